@@ -24,25 +24,25 @@ struct model_needs {
 /* Reads the cluster's state; `needs` selects the parts. A large state arrives in several answers, each from its own
  * moment (ModelKind in proto/ctl.proto). Fails like ctl_call(). Owner of *ret: caller
  * (gantry__ctl_model__free_unpacked). */
-int cmd_model_needed(struct invocation *inv, const struct model_needs *needs, Gantry__CtlModel **ret);
+int cmd_fetch_partial_model(struct invocation *inv, const struct model_needs *needs, Gantry__CtlModel **ret);
 /* Reads the hosts, the domain of this name (NULL: all domains), and its saved image. Fails like ctl_call(). Owner of
  * *ret: caller. */
-int cmd_model_of_domain(struct invocation *inv, const char *domain, Gantry__CtlModel **ret);
-/* Like cmd_model_of_domain(), with the domain's passwords, to export it or to connect to its screen. Fails like
+int cmd_fetch_domain_model(struct invocation *inv, const char *domain, Gantry__CtlModel **ret);
+/* Like cmd_fetch_domain_model(), with the domain's passwords, to export it or to connect to its display. Fails like
  * ctl_call(). Owner of *ret: caller. */
-int cmd_model_with_secrets(struct invocation *inv, const char *domain, Gantry__CtlModel **ret);
+int cmd_fetch_model_secrets(struct invocation *inv, const char *domain, Gantry__CtlModel **ret);
 /* Reads only these complete lists. Fails like ctl_call(). Owner of *ret: caller. */
-int cmd_model_lists(struct invocation *inv, unsigned kinds, Gantry__CtlModel **ret);
+int cmd_fetch_lists(struct invocation *inv, unsigned kinds, Gantry__CtlModel **ret);
 /* Reads everything except events. Fails like ctl_call(). Owner of *ret: caller. */
-int cmd_model(struct invocation *inv, Gantry__CtlModel **ret);
+int cmd_fetch_model(struct invocation *inv, Gantry__CtlModel **ret);
 /* Queries the state once; -ECONNREFUSED and similar errors while clusterd is not running. Owner of *ret: caller. */
-int cmd_ask_status(struct ctl_client *c, Gantry__CtlStatus **ret, struct err *err);
+int cmd_query_status(struct ctl_client *c, Gantry__CtlStatus **ret, struct err *err);
 /* Predicts for each online host what would happen if it failed now: ret[i] belongs to m->model->hosts[i], NULL for
- * offline hosts. Fails like ctl_call(). Owner of *ret: caller, cmd_plans_free(). */
-int cmd_plans(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan ***ret);
-void cmd_plans_free(Gantry__CtlPlan **plans, size_t n);
+ * offline hosts. Fails like ctl_call(). Owner of *ret: caller, cmd_free_failover_plans(). */
+int cmd_fetch_failover_plans(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan ***ret);
+void cmd_free_failover_plans(Gantry__CtlPlan **plans, size_t n);
 /* Returns "HA is DISARMED until ...", or NULL if it is armed. Owner: caller. */
-char *cmd_ha_disarmed(const Gantry__ClusterModel *m);
+char *cmd_ha_disarmed_notice(const Gantry__ClusterModel *m);
 /* Calls each() for the events after *after_id, which it updates, and with go_on also for new ones. Ends when each()
  * returns false, at the last event, at deadline_ms (of clock_monotonic_ms(); 0: none; -ETIMEDOUT), or with -EINTR.
  * Reconnects if clusterd restarts. -EPIPE: stdout cannot be written. Also fails like ctl_connect() or ctl_receive(). */
@@ -50,29 +50,29 @@ int cmd_watch_events(struct invocation *inv, bool go_on, uint64_t deadline_ms, u
 		     bool (*each)(void *data, const Gantry__Event *e), void *data);
 void cmd_print_event(const struct invocation *inv, const Gantry__Event *e);
 /* Splits POOL/NAME; -EINVAL. Owner of both: caller. */
-int cmd_split_volume(struct invocation *inv, const char *text, char **ret_pool, char **ret_name);
+int cmd_split_volume_name(struct invocation *inv, const char *text, char **ret_pool, char **ret_name);
 /* Returns the state as xl's six letters. Owner: caller. */
-char *cmd_state_letters(const Gantry__CtlModel *m, const Gantry__Domain *d);
+char *cmd_xl_state_flags(const Gantry__CtlModel *m, const Gantry__Domain *d);
 /* Returns why a domain that should run does not, or NULL. Owner: caller. */
 char *cmd_why_not_running(const Gantry__CtlModel *m, const Gantry__Domain *d);
 /* Finds the domain named by the first argument; -ENOENT with a message. */
-int cmd_domain_named(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain **ret);
+int cmd_find_domain(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain **ret);
 /* Reads the domain named by the first argument, with its secrets, as it will be at its next start. -ENOENT: there is no
  * such domain. Also fails like ctl_call(). Owner of *ret: caller. */
-int cmd_next_spec(struct invocation *inv, Gantry__DomainSpec **ret);
+int cmd_fetch_pending_spec(struct invocation *inv, Gantry__DomainSpec **ret);
 /* Changes the domain from `seen` to `wanted`; properties that a file cannot express stay unchanged. Takes fields out of
- * `wanted`. *ret_text: the changes as text, or NULL if there are none; owner: caller. Fails like xlcfg_read_back() or
- * ctl_propose(). */
+ * `wanted`. *ret_text: the changes as text, or NULL if there are none; owner: caller. Fails like xlcfg_parse_existing()
+ * or ctl_propose(). */
 int cmd_edit_by_spec(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec *wanted,
 		     char **ret_text);
 /* Applies n "k=v" settings of xl.cfg to spec; everything else stays unchanged. -EINVAL: a setting is invalid; -EIO:
  * there are no random numbers for MAC addresses. */
 int cmd_spec_change(struct invocation *inv, Gantry__DomainSpec *spec, const char *const *settings, size_t n);
-/* Connects the VNC viewer on this socket to the domain's screen until the viewer disconnects or the domain ends.
+/* Connects the VNC viewer on this socket to the domain's display until the viewer disconnects or the domain ends.
  * -ENOENT: the domain is not running; -EPROTO: the VNC session has failed; -EIO: there are no random numbers. */
-int cmd_screen_serve(struct invocation *inv, int viewer);
+int cmd_display_serve(struct invocation *inv, int viewer);
 /* Returns the first disk name (xvdb) that the domain does not use, or NULL. Owner: caller. */
-char *cmd_free_vdev(const Gantry__DomainSpec *spec);
+char *cmd_find_unused_vdev(const Gantry__DomainSpec *spec);
 /* Prints view_bridge_warning() to stderr. */
 void cmd_warn_of_default_bridge(const struct invocation *inv, const Gantry__CtlModel *m,
 				const Gantry__DomainSpec *spec);
@@ -81,21 +81,22 @@ void cmd_warn_of_bridges(struct invocation *inv, const Gantry__DomainSpec *spec)
 /* Splits a list such as "web1,@tier=db" and appends its elements. */
 void cmd_split_list(const char *text, char ***ret, size_t *ret_n);
 /* Finds the host named by the first argument; -ENOENT with a message. */
-int cmd_host_named(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Host **ret);
+int cmd_find_host(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Host **ret);
 /* Returns "2026-11-21 07:30:12" in local time, or "-" for 0. Owner: caller. */
-char *cmd_time(uint64_t ms);
+char *cmd_format_time(uint64_t ms);
 /* Splits key=value; -EINVAL. Owner of both: caller. */
 int cmd_split_pair(struct invocation *inv, const char *text, char **ret_key, char **ret_value);
 /* Fills *ret for a new volume named by the first argument, of this format (NULL: qcow2). -EINVAL: the name or the
  * format is invalid. Owner of pool and name, which *ret uses as well: caller. */
-int cmd_volume_new(struct invocation *inv, const char *format, char **ret_pool, char **ret_name, Gantry__Volume *ret);
+int cmd_parse_new_volume(struct invocation *inv, const char *format, char **ret_pool, char **ret_name,
+			 Gantry__Volume *ret);
 /* Opens a disk image, a block device or "-" (stdin) for reading. -EINVAL: it is a terminal or another kind of file;
  * otherwise the errno of open(2) or the errors of file_target_copy(). Owner of *ret: caller. */
 int cmd_open_image(struct invocation *inv, const char *path, int *ret);
 /* Creates the volume (pool, name and format are set) from the image in fd and waits until it is done. format: the
  * image's format as qemu-img names it; NULL: detect it. -EINVAL: the format is invalid, or --host or --no-wait is
  * given. Also fails like task_run(). */
-int cmd_volume_of_file(struct invocation *inv, Gantry__Volume *volume, int fd, const char *format);
+int cmd_volume_from_file(struct invocation *inv, Gantry__Volume *volume, int fd, const char *format);
 struct file_target;
 /* Copies a volume to the empty file at path, in the directory of the target; file: its format. Fails like
  * task_run(). */
@@ -105,13 +106,13 @@ int cmd_volume_to_file(struct invocation *inv, const char *pool, const char *nam
 void cmd_volume_drop(struct invocation *inv, const char *pool, const char *name);
 /* Parses a size such as "20G" for the volume named by the first argument. -EINVAL: it is malformed, or too small for a
  * disk. */
-int cmd_volume_size(struct invocation *inv, const char *text, uint64_t *ret);
+int cmd_parse_volume_size(struct invocation *inv, const char *text, uint64_t *ret);
 /* Checks whether the host that answers can use this pool, so that a wrong address is reported immediately.
  * -EHOSTUNREACH: it cannot; -EEXIST: another cluster uses the pool. Also fails like ctl_call(). */
-int cmd_try_pool(struct invocation *inv, Gantry__PoolCheck *check);
+int cmd_probe_pool(struct invocation *inv, Gantry__PoolCheck *check);
 /* Lets the host that answers open a repository of backups, or create it if the place is empty, and takes over its id.
- * Fails like repository_ask(). */
-int cmd_try_repository(struct invocation *inv, Gantry__Repository *r);
+ * Fails like repository_request(). */
+int cmd_probe_repository(struct invocation *inv, Gantry__Repository *r);
 /* Reads a password. how: "ask" on the terminal, with `what` in the prompt, or "file:/PATH". Owner of *ret: caller.
  * data: unused. -ENOTTY: there is no terminal; -ECANCELED: the password is empty. Also fails like cmd_read_file(). */
 int cmd_get_password(void *data, const char *what, const char *how, char **ret, struct err *err);
@@ -122,7 +123,7 @@ void cmd_write_findings(FILE *out, const struct findings *found);
 struct host_setup;
 /* Prints to stderr what would prevent this host from joining the host at inv->args[0] with this token (NULL: from
  * creating a cluster). Returns -EINVAL with STATUS_NEEDS_FORCE if there is more than warnings, unless forced. Also
- * fails like host_peer_ask(). */
+ * fails like host_peer_run_check(). */
 int cmd_check_setup(struct invocation *inv, const struct host_setup *s, const char *token);
 /* Like invocation_client(), with a longer timeout for queries that access storage. Fails like ctl_client_new(). */
 int cmd_pool_client(struct invocation *inv, struct ctl_client **ret);
@@ -137,8 +138,8 @@ int migrate_check_run(struct invocation *inv, const char *domain, const char *ho
 		      const Gantry__MigrationOptions *options);
 /* Gets the result of the check as a CtlMigrateChecked; predict: also predict duration and downtime, which takes a few
  * seconds. options may be NULL. Fails like ctl_call(). Owner of *ret: caller. */
-int migrate_check_ask(struct invocation *inv, const char *domain, const char *host,
-		      const Gantry__MigrationOptions *options, bool predict, Gantry__CtlMessage **ret);
+int migrate_check_query(struct invocation *inv, const char *domain, const char *host,
+			const Gantry__MigrationOptions *options, bool predict, Gantry__CtlMessage **ret);
 
 /* Carries out `export --format ova` for a stopped domain. -EINVAL: --to is missing, or an OVA cannot have its disks;
  * -EBUSY: it runs. Also fails like file_target_open(), cmd_volume_to_file() or ova_write(). */
@@ -150,15 +151,16 @@ int cmd_console_attach(struct invocation *inv);
 int migrate_cold_run(struct invocation *inv, const char *domain, const char *host,
 		     const Gantry__MigrationOptions *options);
 /* Sends a query to the cluster's planner. Fails like ctl_call(). Owner of *ret: caller. */
-int cmd_ask_planner(struct invocation *inv, Gantry__CtlPlanAsk *ask, Gantry__CtlPlanned **ret);
+int cmd_query_planner(struct invocation *inv, Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret);
 /* Carries out `restore --backup`. -EIO: the repository does not return the backup. Also fails like backup_find_one(),
  * backup_restore_plan() or task_run(). */
 int restore_backup_run(struct invocation *inv, const char *what);
 
 /* The commands. Each returns 0, a positive exit status after it has printed its result (a check that has found
- * problems, a task that continues), or a negative errno with inv->err. Only the exit status that err_status() derives
- * matters to the caller. The common errors are -EINVAL: an invalid argument; -ENOENT: no such object; -EEXIST: the name
- * is in use; -EPERM: a confirmation or root is required; and the errors of ctl_call(), task_run() and output_object().
+ * problems, a task that continues), or a negative errno with inv->err. Only the exit status that err_exit_status()
+ * derives matters to the caller. The common errors are -EINVAL: an invalid argument; -ENOENT: no such object; -EEXIST:
+ * the name is in use; -EPERM: a confirmation or root is required; and the errors of ctl_call(), task_run() and
+ * output_object().
  * */
 int cmd_cluster_check_host(struct invocation *inv);
 int cmd_cluster_make_bridge(struct invocation *inv);
@@ -270,7 +272,7 @@ int cmd_notes(struct invocation *inv);
 int cmd_enroll_keys(struct invocation *inv);
 int cmd_uptime(struct invocation *inv);
 int cmd_top(struct invocation *inv);
-int cmd_top_since(struct invocation *inv);
+int cmd_top_history(struct invocation *inv);
 int cmd_reboot(struct invocation *inv);
 int cmd_trigger(struct invocation *inv);
 int cmd_sysrq(struct invocation *inv);

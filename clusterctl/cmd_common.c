@@ -17,24 +17,24 @@
 #include "lib/base/paths.h"
 #include "lib/pb/pb.h"
 
-int cmd_ask_status(struct ctl_client *c, Gantry__CtlStatus **ret, struct err *err)
+int cmd_query_status(struct ctl_client *c, Gantry__CtlStatus **ret, struct err *err)
 {
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlStatusRequest body = GANTRY__CTL_STATUS_REQUEST__INIT;
 
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_STATUS_REQUEST;
 	request.status_request = &body;
-	int rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_STATUS, &answer, err);
+	int rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_STATUS, &reply, err);
 	if (rc < 0)
 		return rc;
-	*ret = answer->status;
-	answer->body_case = GANTRY__CTL_MESSAGE__BODY__NOT_SET;
-	answer->status = NULL;
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	*ret = reply->status;
+	reply->body_case = GANTRY__CTL_MESSAGE__BODY__NOT_SET;
+	reply->status = NULL;
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return 0;
 }
 
-static int split(const char *text, char mark, char **ret_left, char **ret_right)
+static int split_at_separator(const char *text, char mark, char **ret_left, char **ret_right)
 {
 	const char *at = strchr(text, mark);
 
@@ -45,9 +45,9 @@ static int split(const char *text, char mark, char **ret_left, char **ret_right)
 	return 0;
 }
 
-int cmd_split_volume(struct invocation *inv, const char *text, char **ret_pool, char **ret_name)
+int cmd_split_volume_name(struct invocation *inv, const char *text, char **ret_pool, char **ret_name)
 {
-	if (strchr(text, '/') != strrchr(text, '/') || split(text, '/', ret_pool, ret_name) < 0)
+	if (strchr(text, '/') != strrchr(text, '/') || split_at_separator(text, '/', ret_pool, ret_name) < 0)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "invalid volume '%.60s': use POOL/NAME, such as vms/web1", text);
 	return 0;
@@ -58,13 +58,13 @@ void cmd_split_list(const char *text, char ***ret, size_t *ret_n)
 	_cleanup_free_ char *copy = str_dup(text);
 	char *rest = NULL;
 
-	for (char *word = strtok_r(copy, ",", &rest); word; word = strtok_r(NULL, ",", &rest))
-		pb_string_append(ret, ret_n, word);
+	for (char *item = strtok_r(copy, ",", &rest); item; item = strtok_r(NULL, ",", &rest))
+		pb_string_append(ret, ret_n, item);
 }
 
 int cmd_split_pair(struct invocation *inv, const char *text, char **ret_key, char **ret_value)
 {
-	if (split(text, '=', ret_key, ret_value) < 0)
+	if (split_at_separator(text, '=', ret_key, ret_value) < 0)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "'%.60s' is not of the form key=value", text);
 	return 0;
 }
@@ -82,9 +82,9 @@ static bool is_network(struct invocation *inv, const char *name)
 	Gantry__CtlModel *m = NULL;
 	bool found;
 
-	if (cmd_model_lists(inv, NEEDS(SETTINGS), &m) < 0)
+	if (cmd_fetch_lists(inv, NEEDS(SETTINGS), &m) < 0)
 		return false;
-	found = view_network(m, name) != NULL;
+	found = view_find_network(m, name) != NULL;
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return found;
 }
@@ -101,32 +101,32 @@ void cmd_warn_of_bridges(struct invocation *inv, const Gantry__DomainSpec *spec)
 		    !is_network(inv, bridge))
 			fprintf(stderr,
 				"clusterctl: warning: host %s has no bridge '%s', and the cluster has no such network: "
-				"the host creates the bridge without an uplink; network cards without an explicit "
+				"the host creates the bridge without an uplink; NICs without an explicit "
 				"bridge use '%s'\n",
 				conf.name, bridge, conf.bridge);
 	}
 	hostconf_free(&conf);
 }
 
-int cmd_host_named(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Host **ret)
+int cmd_find_host(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Host **ret)
 {
-	*ret = view_host(m, inv->args[0]);
+	*ret = view_find_host(m, inv->args[0]);
 	if (*ret)
 		return 0;
 	return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'",
 			      inv->args[0]);
 }
 
-int cmd_domain_named(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain **ret)
+int cmd_find_domain(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain **ret)
 {
-	*ret = view_domain(m, inv->args[0]);
+	*ret = view_find_domain(m, inv->args[0]);
 	if (*ret)
 		return 0;
 	return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no domain '%.60s'; see 'clusterctl list'",
 			      inv->args[0]);
 }
 
-char *cmd_time(uint64_t ms)
+char *cmd_format_time(uint64_t ms)
 {
 	time_t seconds = (time_t)(ms / 1000);
 	struct tm tm;
@@ -169,14 +169,14 @@ int cmd_read_file(const char *path, size_t max, struct buf *out, struct err *err
 
 #define PASSWORD_MAX 1024
 
-static void cut_line_end(struct buf *text)
+static void strip_newline(struct buf *text)
 {
 	while (text->len > 0 && (text->data[text->len - 1] == '\n' || text->data[text->len - 1] == '\r'))
 		text->len--;
 }
 
 /* Reads a password from the terminal, even if stdin is redirected. */
-static int ask_password(const char *what, struct buf *text, struct err *err)
+static int prompt_password(const char *what, struct buf *text, struct err *err)
 {
 	_cleanup_close_ int tty = open("/dev/tty", O_RDWR | O_CLOEXEC);
 	struct termios before, silent;
@@ -201,12 +201,12 @@ static int ask_password(const char *what, struct buf *text, struct err *err)
 int cmd_get_password(void *data, const char *what, const char *how, char **ret, struct err *err)
 {
 	struct buf text = {0};
-	int rc = strcmp(how, CLUSTER_FILE_ASK) == 0
-			 ? ask_password(what, &text, err)
+	int rc = strcmp(how, CLUSTER_FILE_PROMPT) == 0
+			 ? prompt_password(what, &text, err)
 			 : cmd_read_file(how + strlen(CLUSTER_FILE_FILE), PASSWORD_MAX, &text, err);
 
 	if (rc == 0) {
-		cut_line_end(&text);
+		strip_newline(&text);
 		*ret = str_dup(text.len ? buf_str(&text) : "");
 	}
 	buf_free(&text);

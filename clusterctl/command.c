@@ -4,14 +4,14 @@
 #include "clusterctl/cmd.h"
 #include "clusterctl/command.h"
 #include "clusterctl/text_wrap.h"
-#include "clusterctl/xl_words.h"
+#include "clusterctl/xl_commands.h"
 #include "lib/base/cleanup.h"
 #include "lib/cluster/settings.h"
 #include "lib/cluster/units.h"
 #include "proto/model.pb-c.h"
 
 /* Finds the n-th word of a command's name; returns its length, or 0 if there is none. */
-static size_t name_word(const struct command *command, size_t n, const char **ret)
+static size_t command_name_token(const struct command *command, size_t n, const char **ret)
 {
 	const char *p = command->name;
 
@@ -25,38 +25,40 @@ static size_t name_word(const struct command *command, size_t n, const char **re
 
 enum match { MATCH_NO, MATCH_PREFIX, MATCH_EXACT };
 
-static enum match word_match(const struct command *command, size_t n, const char *word)
+static enum match match_command_token(const struct command *command, size_t n, const char *token)
 {
 	const char *have;
-	size_t len = name_word(command, n, &have), want = strlen(word);
+	size_t len = command_name_token(command, n, &have), want = strlen(token);
 
-	if (len < want || want == 0 || strncmp(have, word, want) != 0)
+	if (len < want || want == 0 || strncmp(have, token, want) != 0)
 		return MATCH_NO;
 	return len == want ? MATCH_EXACT : MATCH_PREFIX;
 }
 
 /* Finds the one command whose word n matches, among those that share the first n words of `like` (NULL: among all).
  * Lists candidates if there are several or none. */
-static const struct command *find_word(const struct command *like, size_t n, const char *word, struct buf *candidates)
+static const struct command *find_command_by_token(const struct command *like, size_t n, const char *token,
+						   struct buf *candidates)
 {
 	const struct command *found = NULL, *last = NULL;
 	bool several = false;
 	const char *have, *first_have;
 
-	for (size_t i = 0; command_at(i); i++) {
-		const struct command *c = command_at(i);
+	for (size_t i = 0; command_by_index(i); i++) {
+		const struct command *c = command_by_index(i);
 		if (like) {
-			size_t len = name_word(like, 0, &first_have);
-			if (name_word(c, 0, &have) != len || strncmp(have, first_have, len) != 0)
+			size_t len = command_name_token(like, 0, &first_have);
+			if (command_name_token(c, 0, &have) != len || strncmp(have, first_have, len) != 0)
 				continue;
 		}
-		enum match match = word_match(c, n, word);
+		enum match match = match_command_token(c, n, token);
 		if (match == MATCH_EXACT)
 			return c;
-		size_t len = name_word(c, n, &have);
+		size_t len = command_name_token(c, n, &have);
 		if (len == 0 || (match == MATCH_NO && !like))
 			continue;
-		bool same = last && name_word(last, n, &first_have) == len && strncmp(have, first_have, len) == 0;
+		bool same =
+			last && command_name_token(last, n, &first_have) == len && strncmp(have, first_have, len) == 0;
 		if (!same)
 			buf_printf(candidates, "%s%.*s", candidates->len ? ", " : "", (int)len, have);
 		if (match == MATCH_PREFIX) {
@@ -69,9 +71,9 @@ static const struct command *find_word(const struct command *like, size_t n, con
 }
 
 /* Common longer forms of short words. */
-static const char *unalias(const char *word)
+static const char *resolve_alias(const char *token)
 {
-	return strcmp(word, "volume") == 0 ? "vol" : word;
+	return strcmp(token, "volume") == 0 ? "vol" : token;
 }
 
 /* Returns the verb that other tools' "add" or "remove" stands for, or NULL. */
@@ -81,54 +83,54 @@ static const char *standard_verb(const char *verb)
 }
 
 /* Finds a command by the name that Xen's users know. */
-static int find_xl_word(const char *word, const struct command **ret, struct err *err)
+static int find_xl_command(const char *token, const struct command **ret, struct err *err)
 {
-	const char *here = xl_command_here(word), *hint = xl_command_hint(word);
+	const char *here = xl_command_equivalent(token), *hint = xl_command_hint(token);
 
-	for (size_t i = 0; here && command_at(i); i++)
-		if (strcmp(command_at(i)->name, here) == 0) {
-			*ret = command_at(i);
+	for (size_t i = 0; here && command_by_index(i); i++)
+		if (strcmp(command_by_index(i)->name, here) == 0) {
+			*ret = command_by_index(i);
 			return 0;
 		}
-	for (size_t i = 0; !hint && command_at(i); i++)
-		if (str_is_one_slip(word, command_at(i)->name))
+	for (size_t i = 0; !hint && command_by_index(i); i++)
+		if (str_is_typo_of(token, command_by_index(i)->name))
 			return err_set_status(err, EINVAL, STATUS(USAGE), "unknown command '%.40s'; did you mean '%s'?",
-					      word, command_at(i)->name);
-	return err_set_status(err, EINVAL, STATUS(USAGE), "unknown command '%.40s'%s%s", word,
+					      token, command_by_index(i)->name);
+	return err_set_status(err, EINVAL, STATUS(USAGE), "unknown command '%.40s'%s%s", token,
 			      hint ? ": " : "; see 'clusterctl help'", hint ? hint : "");
 }
 
-int command_find(const char *const *words, size_t n, const struct command **ret, size_t *ret_used, struct err *err)
+int command_find(const char *const *tokens, size_t n, const struct command **ret, size_t *ret_used, struct err *err)
 {
 	struct buf candidates = {0};
-	const struct command *first = find_word(NULL, 0, unalias(words[0]), &candidates), *second;
+	const struct command *first = find_command_by_token(NULL, 0, resolve_alias(tokens[0]), &candidates), *second;
 	const char *second_name;
 	int rc = 0;
 
 	if (!first) {
-		rc = candidates.len ? err_set_status(err, EINVAL, STATUS(USAGE), "'%.40s' is ambiguous: %s", words[0],
+		rc = candidates.len ? err_set_status(err, EINVAL, STATUS(USAGE), "'%.40s' is ambiguous: %s", tokens[0],
 						     buf_str(&candidates))
-				    : find_xl_word(words[0], ret, err);
+				    : find_xl_command(tokens[0], ret, err);
 		*ret_used = rc == 0 ? 1 : *ret_used;
 		buf_free(&candidates);
 		return rc;
 	}
 	buf_free(&candidates);
-	if (name_word(first, 1, &second_name) == 0) {
+	if (command_name_token(first, 1, &second_name) == 0) {
 		*ret = first;
 		*ret_used = 1;
 		return 0;
 	}
 	const char *group;
-	int group_len = (int)name_word(first, 0, &group);
-	second = find_word(first, 1, n > 1 ? words[1] : "", &candidates);
-	if (!second && n > 1 && standard_verb(words[1])) {
+	int group_len = (int)command_name_token(first, 0, &group);
+	second = find_command_by_token(first, 1, n > 1 ? tokens[1] : "", &candidates);
+	if (!second && n > 1 && standard_verb(tokens[1])) {
 		buf_free(&candidates);
-		second = find_word(first, 1, standard_verb(words[1]), &candidates);
+		second = find_command_by_token(first, 1, standard_verb(tokens[1]), &candidates);
 	}
 	if (!second && n > 1)
 		rc = err_set_status(err, EINVAL, STATUS(USAGE), "unknown command '%.*s %.40s'; use one of: %s",
-				    group_len, group, words[1], buf_str(&candidates));
+				    group_len, group, tokens[1], buf_str(&candidates));
 	else if (!second)
 		rc = err_set_status(err, EINVAL, STATUS(USAGE), "'%.*s' needs one of: %s", group_len, group,
 				    buf_str(&candidates));
@@ -144,11 +146,11 @@ int command_find(const char *const *words, size_t n, const struct command **ret,
 
 static int parse_progress(const char *value, enum progress_form *ret, struct err *err)
 {
-	static const char *const words[] = {
+	static const char *const tokens[] = {
 		[PROGRESS_TEXT] = "text", [PROGRESS_ALL] = "all", [PROGRESS_JSON] = "json", [PROGRESS_NONE] = "none"};
 
-	for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-		if (strcmp(value, words[i]) == 0) {
+	for (size_t i = 0; i < ARRAY_SIZE(tokens); i++)
+		if (strcmp(value, tokens[i]) == 0) {
 			*ret = (enum progress_form)i;
 			return 0;
 		}
@@ -156,7 +158,8 @@ static int parse_progress(const char *value, enum progress_form *ret, struct err
 			      value);
 }
 
-static int set_global(struct invocation *inv, const struct command_option *option, const char *value, struct err *err)
+static int set_global_option(struct invocation *inv, const struct command_option *option, const char *value,
+			     struct err *err)
 {
 	uint64_t number;
 	int rc = 0;
@@ -206,7 +209,7 @@ struct parse {
 };
 
 /* Parses an option: "--name", "--name=value", "-x", "-x value" or "-xvalue". */
-static int take_one(struct parse *p, const char *arg)
+static int parse_single_option(struct parse *p, const char *arg)
 {
 	const char *value = NULL;
 	bool is_long = arg[1] == '-';
@@ -242,11 +245,11 @@ static int take_one(struct parse *p, const char *arg)
 		p->inv->values[own - command->options] = value ? value : "";
 		return 0;
 	}
-	return set_global(p->inv, option, value, p->err);
+	return set_global_option(p->inv, option, value, p->err);
 }
 
 /* Parses argv[at], which is an option or several letters, all of which except the last are flags: -pc. */
-static int take_option(struct parse *p)
+static int parse_option(struct parse *p)
 {
 	const struct command *command = p->inv->command;
 	const char *arg = p->argv[p->at];
@@ -260,7 +263,7 @@ static int take_option(struct parse *p)
 			break;
 		p->inv->values[own - command->options] = "";
 	}
-	return take_one(p, arg);
+	return parse_single_option(p, arg);
 }
 
 static bool is_option(const char *arg)
@@ -269,7 +272,7 @@ static bool is_option(const char *arg)
 }
 
 /* Accepts xl's options before the command: -N, -v (may be repeated), -t, -T, -f. The last three have no effect. */
-static bool take_xl_flags(struct parse *p)
+static bool parse_xl_flags(struct parse *p)
 {
 	const char *letters = p->argv[p->at] + 1;
 
@@ -295,21 +298,21 @@ static int set_dry_run(struct parse *p)
 }
 
 /* Parses the options before the command, then the command's words. */
-static int take_command(struct parse *p)
+static int parse_command(struct parse *p)
 {
-	const char *words[COMMAND_WORDS_MAX];
+	const char *tokens[COMMAND_TOKENS_MAX];
 	size_t n = 0, used;
 	int rc = 0;
 
 	for (; rc == 0 && p->at < p->argc && is_option(p->argv[p->at]); p->at++)
-		rc = take_xl_flags(p) ? 0 : take_option(p);
-	while (p->at + (int)n < p->argc && n < COMMAND_WORDS_MAX && !is_option(p->argv[p->at + (int)n])) {
-		words[n] = p->argv[p->at + (int)n];
+		rc = parse_xl_flags(p) ? 0 : parse_option(p);
+	while (p->at + (int)n < p->argc && n < COMMAND_TOKENS_MAX && !is_option(p->argv[p->at + (int)n])) {
+		tokens[n] = p->argv[p->at + (int)n];
 		n++;
 	}
 	if (rc < 0 || n == 0)
 		return rc;
-	rc = command_find(words, n, &p->inv->command, &used, p->err);
+	rc = command_find(tokens, n, &p->inv->command, &used, p->err);
 	p->at += rc < 0 ? 0 : (int)used;
 	return rc == 0 && p->dry_run ? set_dry_run(p) : rc;
 }
@@ -317,7 +320,7 @@ static int take_command(struct parse *p)
 int command_parse(int argc, char *const *argv, struct invocation *inv, struct err *err)
 {
 	struct parse p = {.argc = argc, .argv = argv, .inv = inv, .err = err};
-	int rc = take_command(&p);
+	int rc = parse_command(&p);
 	bool plain = false;
 
 	if (rc < 0 || !inv->command) {
@@ -330,7 +333,7 @@ int command_parse(int argc, char *const *argv, struct invocation *inv, struct er
 		if (!plain && strcmp(argv[p.at], "--") == 0)
 			plain = true;
 		else if (!plain && is_option(argv[p.at]))
-			rc = take_option(&p);
+			rc = parse_option(&p);
 		else
 			inv->args[inv->n_args++] = argv[p.at];
 	}
@@ -363,9 +366,9 @@ static void append_options(struct buf *out, const struct command_option *options
 void command_help_print(struct buf *text)
 {
 	struct buf joined = {0}, wrapped = {0};
-	size_t width = output_width();
+	size_t width = output_terminal_width();
 
-	text_join(&joined, buf_str(text));
+	text_unwrap(&joined, buf_str(text));
 	/* Longer lines are hard to read; a pager gets a width that fits everywhere. */
 	text_wrap(&wrapped, buf_str(&joined), width == 0 || width > HELP_WIDTH_MAX ? HELP_WIDTH_MAX : width);
 	fputs(buf_str(&wrapped), stdout);
@@ -378,8 +381,8 @@ void command_help_all(struct buf *out)
 {
 	buf_printf(out, "clusterctl manages a cluster of hosts that run virtual machines (domains).\n\nUsage: "
 			"clusterctl [OPTIONS] COMMAND [ARGUMENTS] [OPTIONS]\n\nCommands:\n");
-	for (size_t i = 0; command_at(i); i++)
-		buf_printf(out, "  %-16s  %s\n", command_at(i)->name, command_at(i)->summary);
+	for (size_t i = 0; command_by_index(i); i++)
+		buf_printf(out, "  %-16s  %s\n", command_by_index(i)->name, command_by_index(i)->summary);
 	buf_printf(out, "\nCommands can be abbreviated if they stay unique: 'clusterctl mig web1 hostB'.\n\nOptions of "
 			"every command:\n");
 	append_options(out, command_globals, SIZE_MAX);
@@ -408,7 +411,7 @@ void command_help_one(const struct command *command, struct buf *out)
 
 /* ---- Completion for bash. The script contains all words and options, and runs clusterctl for names. */
 
-static const char *kind_function(enum arg_kind kind)
+static const char *completion_function_for(enum arg_kind kind)
 {
 	switch (kind) {
 	case ARG_FILE:
@@ -480,14 +483,14 @@ static void append_names(struct buf *out, const struct command_option *options, 
 }
 
 /* Collects the distinct first words, or the second words of a group. */
-static void append_words(struct buf *out, const char *below)
+static void append_command_names(struct buf *out, const char *below)
 {
 	size_t below_len = below ? strcspn(below, " ") : 0;
 	const char *last = "";
 	size_t last_len = 0;
 
-	for (size_t i = 0; command_at(i); i++) {
-		const char *name = command_at(i)->name;
+	for (size_t i = 0; command_by_index(i); i++) {
+		const char *name = command_by_index(i)->name;
 		size_t len = strcspn(name, " ");
 		if (below) {
 			if (len != below_len || strncmp(name, below, len) != 0)
@@ -512,14 +515,14 @@ static void append_command(struct buf *out, const struct command *c)
 	for (size_t i = 0; i < COMMAND_OPTIONS_MAX && c->options[i].name; i++)
 		if (c->options[i].value)
 			buf_printf(out, "\t\t[ \"$previous\" = --%s ] && { %s; return; }\n", c->options[i].name,
-				   kind_function(c->options[i].kind));
+				   completion_function_for(c->options[i].kind));
 	buf_printf(out, "\t\tcase $n in\n");
 	for (size_t i = 0; i < 3; i++)
 		buf_printf(out, "\t\t%s) argument='%s' ;;\n",
 			   i == 0   ? "0"
 			   : i == 1 ? "1"
 				    : "*",
-			   kind_function(c->kinds[i]));
+			   completion_function_for(c->kinds[i]));
 	buf_printf(out, "\t\tesac ;;\n");
 }
 
@@ -528,16 +531,16 @@ static void append_groups(struct buf *out)
 	const char *last = "";
 
 	buf_printf(out, "\tcase $verb in\n");
-	for (size_t i = 0; command_at(i); i++) {
-		const char *name = command_at(i)->name;
+	for (size_t i = 0; command_by_index(i); i++) {
+		const char *name = command_by_index(i)->name;
 		size_t len = strcspn(name, " ");
-		struct buf words = {0};
+		struct buf tokens = {0};
 		if (name[len] == '\0' || strncmp(name, last, len + 1) == 0)
 			continue;
 		last = name;
-		append_words(&words, name);
-		buf_printf(out, "\t%.*s) _clusterctl_words \"%s\"; return ;;\n", (int)len, name, buf_str(&words));
-		buf_free(&words);
+		append_command_names(&tokens, name);
+		buf_printf(out, "\t%.*s) _clusterctl_words \"%s\"; return ;;\n", (int)len, name, buf_str(&tokens));
+		buf_free(&tokens);
 	}
 	buf_printf(out, "\tesac\n");
 }
@@ -567,16 +570,16 @@ static const char scan[] =
 
 static void append_lists(struct buf *out)
 {
-	struct buf words = {0}, groups = {0}, valued = {0}, settings = {0};
+	struct buf tokens = {0}, groups = {0}, valued = {0}, settings = {0};
 	const char *last = "";
 
-	append_words(&words, NULL);
+	append_command_names(&tokens, NULL);
 	append_names(&valued, command_globals, SIZE_MAX, true);
 	buf_printf(&valued, " -o");
-	for (size_t i = 0; command_at(i); i++) {
-		const char *name = command_at(i)->name;
+	for (size_t i = 0; command_by_index(i); i++) {
+		const char *name = command_by_index(i)->name;
 		size_t len = strcspn(name, " ");
-		append_names(&valued, command_at(i)->options, COMMAND_OPTIONS_MAX, true);
+		append_names(&valued, command_by_index(i)->options, COMMAND_OPTIONS_MAX, true);
 		if (name[len] != '\0' && strncmp(name, last, len + 1) != 0) {
 			buf_printf(&groups, "%s%.*s", groups.len ? " " : "", (int)len, name);
 			last = name;
@@ -587,8 +590,8 @@ static void append_lists(struct buf *out)
 	buf_printf(out,
 		   "_clusterctl_commands=\"%s\"\n_clusterctl_groups=\"%s\"\n_clusterctl_valued=\"%s\"\n_clusterctl_"
 		   "settings=\"%s\"\n",
-		   buf_str(&words), buf_str(&groups), buf_str(&valued), buf_str(&settings));
-	buf_free(&words);
+		   buf_str(&tokens), buf_str(&groups), buf_str(&valued), buf_str(&settings));
+	buf_free(&tokens);
 	buf_free(&groups);
 	buf_free(&valued);
 	buf_free(&settings);
@@ -608,13 +611,14 @@ void completion_bash(struct buf *out)
 	buf_printf(out, "\tif [ $n -lt 0 ]; then\n");
 	append_groups(out);
 	buf_printf(out, "\tfi\n\tcase $verb in\n");
-	for (size_t i = 0; command_at(i); i++)
-		append_command(out, command_at(i));
+	for (size_t i = 0; command_by_index(i); i++)
+		append_command(out, command_by_index(i));
 	buf_printf(out, "\tesac\n\tcase $previous in\n");
 	buf_printf(out,
 		   "\t-o|--output) %s; return ;;\n\t--timeout) return ;;\n\t--socket) %s; return ;;\n\t--progress) %s; "
 		   "return ;;\n",
-		   kind_function(ARG_FORMAT), kind_function(ARG_FILE), kind_function(ARG_PROGRESS));
+		   completion_function_for(ARG_FORMAT), completion_function_for(ARG_FILE),
+		   completion_function_for(ARG_PROGRESS));
 	buf_printf(out, "\tesac\n\tcase $current in\n\t-*) _clusterctl_words \"$options\" ;;\n"
 			"\t*) [ -n \"$argument\" ] && eval \"$argument\" ;;\n\tesac\n}\n"
 			"complete -F _clusterctl clusterctl\n");
@@ -623,13 +627,13 @@ void completion_bash(struct buf *out)
 /* ---- help, completion, version. */
 
 /* Lists all commands that begin with "vol". */
-static bool help_group(const char *word, struct buf *text)
+static bool print_group_help(const char *token, struct buf *text)
 {
-	size_t len = strlen(word);
+	size_t len = strlen(token);
 
-	for (size_t i = 0; command_at(i); i++)
-		if (strncmp(command_at(i)->name, word, len) == 0 && command_at(i)->name[len] == ' ')
-			buf_printf(text, "  %-16s  %s\n", command_at(i)->name, command_at(i)->summary);
+	for (size_t i = 0; command_by_index(i); i++)
+		if (strncmp(command_by_index(i)->name, token, len) == 0 && command_by_index(i)->name[len] == ' ')
+			buf_printf(text, "  %-16s  %s\n", command_by_index(i)->name, command_by_index(i)->summary);
 	return text->len > 0;
 }
 
@@ -644,7 +648,7 @@ static int cmd_help(struct invocation *inv)
 		command_help_print(&text);
 		return 0;
 	}
-	if (inv->n_args == 1 && help_group(inv->args[0], &text)) {
+	if (inv->n_args == 1 && print_group_help(inv->args[0], &text)) {
 		command_help_print(&text);
 		return 0;
 	}
@@ -715,7 +719,7 @@ const struct command_option command_globals[] = {
 	{NULL},
 };
 
-const struct command *command_at(size_t i)
+const struct command *command_by_index(size_t i)
 {
 	static const struct command *const parts[] = {commands_domain,	 commands_storage,  commands_cluster,
 						      commands_device,	 commands_access,   commands_backup,

@@ -12,7 +12,7 @@
 #include "lib/base/err.h"
 
 #define COMMAND_OPTIONS_MAX 28
-#define COMMAND_WORDS_MAX 2
+#define COMMAND_TOKENS_MAX 2
 
 /* The kind of an argument or of an option's value, for completion. */
 enum arg_kind {
@@ -100,7 +100,7 @@ extern const struct command commands_domain[], commands_storage[], commands_clus
 	commands_backup[], commands_device[], commands_firewall[], commands_notify[], commands_peer[],
 	commands_takeover[];
 /* Returns the command with this index, or NULL after the last one. */
-const struct command *command_at(size_t i);
+const struct command *command_by_index(size_t i);
 extern const struct command_option command_globals[]; /* ends with an option without a name */
 
 /* Parses the program's arguments (without argv[0]) into inv. Errors are -EINVAL with a message and status 64.
@@ -109,7 +109,7 @@ int command_parse(int argc, char *const *argv, struct invocation *inv, struct er
 void invocation_clear(struct invocation *inv);
 /* Finds a command by its words, which may be abbreviated if unique. *ret_used: number of words used. -EINVAL: it is
  * unknown or ambiguous. */
-int command_find(const char *const *words, size_t n, const struct command **ret, size_t *ret_used, struct err *err);
+int command_find(const char *const *tokens, size_t n, const struct command **ret, size_t *ret_used, struct err *err);
 /* Returns an option's value, "" for a flag, or NULL if it is not given. The name has to be in the table. */
 const char *invocation_option(const struct invocation *inv, const char *name);
 

@@ -79,7 +79,7 @@ int ctl_client_new(const struct ctl_options *options, struct ctl_client **ret, s
 	if (!c->options.socket)
 		c->options.socket = PATH_CTL_SOCKET;
 	if (c->options.timeout_ms == 0)
-		c->options.timeout_ms = CTL_ANSWER_TIMEOUT_MS;
+		c->options.timeout_ms = CTL_REPLY_TIMEOUT_MS;
 	rc = uv_loop_init(&c->loop);
 	if (rc < 0) {
 		free(c);
@@ -170,7 +170,7 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 }
 
 /* Runs the loop once, with the timer set to the deadline (0: none). */
-static int turn(struct ctl_client *c, uint64_t deadline_ms, struct err *err)
+static int run_loop_once(struct ctl_client *c, uint64_t deadline_ms, struct err *err)
 {
 	uint64_t now = clock_monotonic_ms();
 
@@ -187,13 +187,13 @@ static int turn(struct ctl_client *c, uint64_t deadline_ms, struct err *err)
 	return 0;
 }
 
-int ctl_pause(struct ctl_client *c, uint32_t ms, struct err *err)
+int ctl_sleep(struct ctl_client *c, uint32_t ms, struct err *err)
 {
 	uint64_t deadline = clock_monotonic_ms() + ms;
 	int rc = 0;
 
 	while (rc == 0)
-		rc = turn(c, deadline, err);
+		rc = run_loop_once(c, deadline, err);
 	return rc == -ETIMEDOUT ? 0 : rc;
 }
 
@@ -254,7 +254,7 @@ static int connect_once(struct ctl_client *c, struct err *err)
 	}
 	uint64_t deadline = clock_monotonic_ms() + CONNECT_TIMEOUT_MS + 1000;
 	while (!c->open && c->conn) {
-		rc = turn(c, deadline, err);
+		rc = run_loop_once(c, deadline, err);
 		if (rc < 0)
 			return rc;
 	}
@@ -276,7 +276,7 @@ int ctl_connect(struct ctl_client *c, struct err *err)
 		bool returns = c->close_rc == -ECONNREFUSED || (c->close_rc == -ENOENT && c->next_id);
 		if (c->options.host || !returns || clock_monotonic_ms() - began >= CTL_RESTART_MS)
 			return fail_unreachable(c, c->close_rc, &c->close_err, err);
-		rc = ctl_pause(c, CTL_RETRY_PAUSE_MS, err);
+		rc = ctl_sleep(c, CTL_RETRY_PAUSE_MS, err);
 		if (rc < 0)
 			return rc;
 	}
@@ -343,7 +343,7 @@ int ctl_receive(struct ctl_client *c, uint64_t id, uint64_t deadline_ms, Gantry_
 				       c->close_err.text);
 			return -ENOTCONN;
 		}
-		int rc = turn(c, deadline_ms, err);
+		int rc = run_loop_once(c, deadline_ms, err);
 		if (rc < 0)
 			return rc;
 	}
@@ -352,39 +352,39 @@ int ctl_receive(struct ctl_client *c, uint64_t id, uint64_t deadline_ms, Gantry_
 static int call_once(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessage__BodyCase want,
 		     uint64_t deadline_ms, Gantry__CtlMessage **ret, struct err *err)
 {
-	Gantry__CtlMessage *answer = NULL;
+	Gantry__CtlMessage *reply = NULL;
 	uint64_t id;
 	int rc = ctl_connect(c, err);
 
 	if (rc == 0)
 		rc = ctl_send(c, request, &id, err);
 	if (rc == 0)
-		rc = ctl_receive(c, id, deadline_ms, &answer, err);
+		rc = ctl_receive(c, id, deadline_ms, &reply, err);
 	if (rc < 0)
 		return rc;
-	if (answer->body_case != want) {
-		gantry__ctl_message__free_unpacked(answer, NULL);
+	if (reply->body_case != want) {
+		gantry__ctl_message__free_unpacked(reply, NULL);
 		return err_set_status(err, EREMOTEIO, STATUS(FAILED),
 				      "clusterd sent an answer that this clusterctl (%s) does not know",
 				      GANTRY_VERSION);
 	}
-	if (want == GANTRY__CTL_MESSAGE__BODY_RESULT && answer->result->result) {
+	if (want == GANTRY__CTL_MESSAGE__BODY_RESULT && reply->result->result) {
 		/* A refusal with an index in the log is final: a repetition would get the same answer. */
-		const Gantry__CommandResult *result = answer->result->result;
+		const Gantry__CommandResult *result = reply->result->result;
 		if (result->status != STATUS(OK)) {
 			rc = remote_error(result->status, result->text, err);
 			rc = rc == -EAGAIN && result->log_index != 0 ? -EREMOTEIO : rc;
 			c->refused_change = result->change;
 			c->overtaken = result->overtaken;
-			gantry__ctl_message__free_unpacked(answer, NULL);
+			gantry__ctl_message__free_unpacked(reply, NULL);
 			return rc;
 		}
 	}
-	*ret = answer;
+	*ret = reply;
 	return 0;
 }
 
-static bool is_lost(int rc)
+static bool is_connection_lost(int rc)
 {
 	return rc != 0 && rc != -EINTR && rc != -ETIMEDOUT && rc != -EREMOTEIO && rc != -EAGAIN;
 }
@@ -405,13 +405,13 @@ int ctl_call(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessa
 				       "clusterd has not answered within %u s; the command may still be carried out",
 				       c->options.timeout_ms / 1000);
 		if (rc == 0 || rc == -EINTR || rc == -ETIMEDOUT || rc == -EREMOTEIO ||
-		    (is_lost(rc) && !was_connected)) {
+		    (is_connection_lost(rc) && !was_connected)) {
 			if (err && rc < 0)
 				*err = why;
 			return rc;
 		}
 		uint64_t now = clock_monotonic_ms();
-		if (!is_lost(rc))
+		if (!is_connection_lost(rc))
 			lost_at = 0;
 		else if (lost_at == 0)
 			lost_at = now;
@@ -420,7 +420,7 @@ int ctl_call(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessa
 				*err = why;
 			return rc;
 		}
-		rc = ctl_pause(c, CTL_RETRY_PAUSE_MS, err);
+		rc = ctl_sleep(c, CTL_RETRY_PAUSE_MS, err);
 		if (rc < 0)
 			return rc;
 	}
@@ -439,7 +439,7 @@ static void set_body(Gantry__Command *command, ProtobufCMessage *body)
 int ctl_propose(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandResult **ret, struct err *err)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlPropose propose = GANTRY__CTL_PROPOSE__INIT;
 
 	set_body(&command, body);
@@ -449,24 +449,24 @@ int ctl_propose(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandRes
 	propose.command = &command;
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	request.propose = &propose;
-	int rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_RESULT, &answer, err);
+	int rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_RESULT, &reply, err);
 	if (rc < 0)
 		return rc;
 	if (ret) {
-		*ret = answer->result->result ? answer->result->result
-					      : PB_NEW(Gantry__CommandResult, gantry__command_result__init);
-		answer->result->result = NULL;
+		*ret = reply->result->result ? reply->result->result
+					     : PB_NEW(Gantry__CommandResult, gantry__command_result__init);
+		reply->result->result = NULL;
 	}
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return 0;
 }
 
-uint32_t ctl_refused_change(const struct ctl_client *c)
+uint32_t ctl_refused_change_index(const struct ctl_client *c)
 {
 	return c->refused_change;
 }
 
-bool ctl_was_overtaken(const struct ctl_client *c)
+bool ctl_had_edit_conflict(const struct ctl_client *c)
 {
 	return c->overtaken;
 }

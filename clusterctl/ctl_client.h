@@ -16,7 +16,7 @@
 #define CTL_RECONNECT_MS 10000
 #define CTL_RESTART_MS 3000 /* time for a killed clusterd to restart */
 #define CTL_RETRY_PAUSE_MS 200
-#define CTL_ANSWER_TIMEOUT_MS 30000
+#define CTL_REPLY_TIMEOUT_MS 30000
 #define CTL_ANY_ID 0
 
 struct ctl_options {
@@ -24,7 +24,7 @@ struct ctl_options {
 	const char *host;	 /* address of another host's clusterd: TLS with this host's certificate */
 	struct tls_context *tls; /* used with `host` instead of this host's own files; borrowed */
 	const char *credential;	 /* API token: requests have the rights of its user; NULL: those of root */
-	uint32_t timeout_ms;	 /* timeout of an answer, including retries; 0: CTL_ANSWER_TIMEOUT_MS */
+	uint32_t timeout_ms;	 /* timeout of an answer, including retries; 0: CTL_REPLY_TIMEOUT_MS */
 };
 
 struct ctl_client;
@@ -63,9 +63,9 @@ int ctl_call(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessa
  * fails like ctl_call(). Owner of *ret: caller. */
 int ctl_propose(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandResult **ret, struct err *err);
 /* Returns which change of the last refused command was at fault, from 1 on, or 0. */
-uint32_t ctl_refused_change(const struct ctl_client *c);
+uint32_t ctl_refused_change_index(const struct ctl_client *c);
 /* Returns whether the last command was refused because its object has been changed in the meantime. */
-bool ctl_was_overtaken(const struct ctl_client *c);
+bool ctl_had_edit_conflict(const struct ctl_client *c);
 
 /* Runs the loop for this long; -EINTR. */
-int ctl_pause(struct ctl_client *c, uint32_t ms, struct err *err);
+int ctl_sleep(struct ctl_client *c, uint32_t ms, struct err *err);

@@ -7,16 +7,16 @@
 #include "clusterctl/name_hint.h"
 #include "lib/base/cleanup.h"
 
-static int fail(const struct err *err, int rc)
+static int print_error(const struct err *err, int rc)
 {
 	fflush(stdout);
 	if (err->text[0] != '\0')
 		fprintf(stderr, "clusterctl: %s\n", err->text);
-	return err_status(err, rc);
+	return err_exit_status(err, rc);
 }
 
 /* Gets the names of all objects, and the devices of the domain that the command is about. */
-static int ask_names(struct invocation *inv, Gantry__CtlModel **ret)
+static int query_object_names(struct invocation *inv, Gantry__CtlModel **ret)
 {
 	struct model_needs needs = {.kinds = NEEDS(HOST) | NEEDS(POOL) | NEEDS(TASK) | NEEDS(DOMAIN) | NEEDS(IMAGE) |
 					     NEEDS(SNAPSHOT) | NEEDS(VOLUME),
@@ -24,16 +24,16 @@ static int ask_names(struct invocation *inv, Gantry__CtlModel **ret)
 
 	for (size_t i = 0; i < ARRAY_SIZE(inv->command->kinds); i++)
 		needs.brief = needs.brief && inv->command->kinds[i] != ARG_DISK;
-	return cmd_model_needed(inv, &needs, ret);
+	return cmd_fetch_partial_model(inv, &needs, ret);
 }
 
 /* Suggests a similar name if a name is unknown. */
 static int fail_command(struct invocation *inv, int rc)
 {
-	int status = fail(&inv->err, rc);
+	int status = print_error(&inv->err, rc);
 	Gantry__CtlModel *m = NULL;
 
-	if (status == STATUS(NO_SUCH) && ask_names(inv, &m) == 0) {
+	if (status == STATUS(NO_SUCH) && query_object_names(inv, &m) == 0) {
 		_cleanup_free_ char *hint = name_hint(inv, m->model);
 		if (hint)
 			fprintf(stderr, "clusterctl: %s\n", hint);
@@ -62,7 +62,7 @@ int main(int argc, char **argv)
 	signal(SIGPIPE, SIG_IGN); /* a closed connection is an error, not the end of the program */
 	int rc = command_parse(argc - 1, argv + 1, &inv, &inv.err);
 	if (rc < 0)
-		status = fail(&inv.err, rc);
+		status = print_error(&inv.err, rc);
 	else if (inv.version)
 		status = cmd_version(&inv);
 	else if (inv.help)

@@ -1,10 +1,10 @@
 # All but main, so that tests can link it.
 # VNC, for viewers whose domain moves: its words, and a viewer's connection.
-lib_rfb_words = static_library('rfb_words', 'vnc/rfb_message.c', include_directories : root_inc,
+lib_rfb_messages = static_library('rfb_messages', 'vnc/rfb_message.c', include_directories : root_inc,
   dependencies : dep_base)
 lib_rfb = static_library('rfb', ['vnc/rfb_password.c', 'vnc/rfb_relay.c'], include_directories : root_inc,
   dependencies : [dep_base, dep_openssl])
-dep_rfb = declare_dependency(link_with : [lib_rfb, lib_rfb_words], dependencies : [dep_base, dep_openssl])
+dep_rfb = declare_dependency(link_with : [lib_rfb, lib_rfb_messages], dependencies : [dep_base, dep_openssl])
 xm_program = custom_target('xm_program', input : 'import/xm_program.py', output : 'xm_program.c',
   command : [find_program('../tools/embed-text'), '@INPUT@', '@OUTPUT@'])
 clusterctl_deps = [dep_cluster_view, dep_finish, dep_password, dep_openssl, dep_rfb, dep_spec, dep_xxhash, dep_archive,
@@ -23,7 +23,7 @@ lib_clusterctl = static_library('clusterctl', [xm_program,
   'task_wait.c',
   'task_watch.c',
   'text_wrap.c',
-  'xl_words.c',
+  'xl_commands.c',
   'yaml_emit.c',
   'cluster_file/cluster_export.c',
   'cluster_file/cluster_file.c',
@@ -88,7 +88,7 @@ lib_clusterctl = static_library('clusterctl', [xm_program,
   'commands/domains/cmd_import.c',
   'commands/domains/cmd_list.c',
   'commands/domains/cmd_save.c',
-  'commands/domains/cmd_screen.c',
+  'commands/domains/cmd_display.c',
   'commands/domains/cmd_snapshot.c',
   'commands/domains/cmd_stop.c',
   'commands/domains/cmd_template.c',
@@ -149,7 +149,7 @@ lib_clusterctl = static_library('clusterctl', [xm_program,
   'import/esxi/vmdk_layer.c',
   'import/takeover/cmd_takeover.c',
   'import/takeover/disk_location.c',
-  'import/takeover/firmware_carry.c',
+  'import/takeover/firmware_import.c',
   'import/takeover/source.c',
   'import/takeover/source_libvirt.c',
   'import/takeover/source_pve.c',

@@ -39,7 +39,8 @@ static void add_volumes(struct buf *names, const Gantry__ClusterModel *m)
 }
 
 /* The names of a domain's disks and snapshots. */
-static void add_own(struct buf *names, const Gantry__ClusterModel *m, enum arg_kind kind, const Gantry__Domain *of)
+static void add_disk_and_snapshot_names(struct buf *names, const Gantry__ClusterModel *m, enum arg_kind kind,
+					const Gantry__Domain *of)
 {
 	for (size_t i = 0; kind == ARG_DISK && i < of->spec->n_disks; i++)
 		add_name(names, of->spec->disks[i]->vdev);
@@ -49,7 +50,8 @@ static void add_own(struct buf *names, const Gantry__ClusterModel *m, enum arg_k
 }
 
 /* of: the domain that the command is about, or NULL */
-static void names_of(const Gantry__ClusterModel *m, enum arg_kind kind, const Gantry__Domain *of, struct buf *names)
+static void collect_names(const Gantry__ClusterModel *m, enum arg_kind kind, const Gantry__Domain *of,
+			  struct buf *names)
 {
 	for (size_t i = 0; (kind == ARG_DOMAIN || kind == ARG_IMAGE) && i < m->n_domains; i++)
 		add_name(names, m->domains[i]->spec->name);
@@ -64,13 +66,13 @@ static void names_of(const Gantry__ClusterModel *m, enum arg_kind kind, const Ga
 	if (kind == ARG_VOLUME)
 		add_volumes(names, m);
 	if (of)
-		add_own(names, m, kind, of);
+		add_disk_and_snapshot_names(names, m, kind, of);
 }
 
 /* Ways in which a name can match: exactly; except for case; except for one typing error; as a prefix of the other. */
 enum likeness { SAME, SAME_LETTERS, ONE_SLIP, SAME_BEGIN, N_LIKENESS };
 
-static bool is_like(const char *a, const char *b, enum likeness how)
+static bool is_similar_name(const char *a, const char *b, enum likeness how)
 {
 	size_t shorter = strlen(a) < strlen(b) ? strlen(a) : strlen(b);
 
@@ -80,21 +82,21 @@ static bool is_like(const char *a, const char *b, enum likeness how)
 	case SAME_LETTERS:
 		return strcasecmp(a, b) == 0;
 	case ONE_SLIP:
-		return str_is_one_slip(a, b);
+		return str_is_typo_of(a, b);
 	default:
 		return shorter >= PREFIX_MIN && strncasecmp(a, b, shorter) == 0;
 	}
 }
 
 /* Returns how many names match. The first ones are listed in `found`. */
-static size_t look_for(const char *name, struct buf *names, enum likeness how, struct buf *found)
+static size_t find_matching_names(const char *name, struct buf *names, enum likeness how, struct buf *found)
 {
 	_cleanup_free_ char *all = str_dup(buf_str(names));
 	char *rest = all;
 	size_t n = 0;
 
 	for (char *one; (one = strsep(&rest, "\n"));) {
-		if (*one == '\0' || !is_like(one, name, how))
+		if (*one == '\0' || !is_similar_name(one, name, how))
 			continue;
 		if (n++ < ALIKE_MAX && found)
 			buf_printf(found, "%s'%s'", found->len ? " or " : "", one);
@@ -102,14 +104,14 @@ static size_t look_for(const char *name, struct buf *names, enum likeness how, s
 	return n;
 }
 
-static bool is_there(const Gantry__ClusterModel *m, enum arg_kind kind, const Gantry__Domain *of, const char *name)
+static bool object_exists(const Gantry__ClusterModel *m, enum arg_kind kind, const Gantry__Domain *of, const char *name)
 {
 	struct buf names = {0};
 
 	if (kind == ARG_DOMAIN)
 		return domain_of(m, name) != NULL;
-	names_of(m, kind, of, &names);
-	size_t n = look_for(name, &names, SAME, NULL);
+	collect_names(m, kind, of, &names);
+	size_t n = find_matching_names(name, &names, SAME, NULL);
 	buf_free(&names);
 	return n > 0;
 }
@@ -120,12 +122,12 @@ static char *hint_other_kind(const struct invocation *inv, const Gantry__Cluster
 {
 	static const struct {
 		enum arg_kind kind;
-		const char *word;
+		const char *name;
 	} kinds[] = {{ARG_HOST, "a host"}, {ARG_POOL, "a pool"}, {ARG_VOLUME, "a volume"}, {ARG_DOMAIN, "a domain"}};
 
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
-		if (kinds[i].kind != kind && is_there(m, kinds[i].kind, NULL, name))
-			return str_printf("'%s' is %s; usage: clusterctl %s %s", name, kinds[i].word,
+		if (kinds[i].kind != kind && object_exists(m, kinds[i].kind, NULL, name))
+			return str_printf("'%s' is %s; usage: clusterctl %s %s", name, kinds[i].name,
 					  inv->command->name, inv->command->arguments);
 	return NULL;
 }
@@ -143,16 +145,16 @@ static char *hint_running_tasks(const Gantry__ClusterModel *m)
 	return hint;
 }
 
-static size_t look_for_alike(const char *name, struct buf *names, struct buf *found)
+static size_t find_similar_names(const char *name, struct buf *names, struct buf *found)
 {
 	size_t n = 0;
 
 	for (enum likeness how = SAME_LETTERS; n == 0 && how < N_LIKENESS; how++)
-		n = look_for(name, names, how, found);
+		n = find_matching_names(name, names, how, found);
 	return n;
 }
 
-static char *all_of(struct buf *names)
+static char *join_names(struct buf *names)
 {
 	_cleanup_free_ char *all = str_dup(buf_str(names));
 	struct buf text = {0};
@@ -166,28 +168,29 @@ static char *all_of(struct buf *names)
 	return ret;
 }
 
-char *name_hint_among(const char *name, struct buf *names)
+char *name_hint_from_list(const char *name, struct buf *names)
 {
 	struct buf found = {0};
-	size_t n = look_for_alike(name, names, &found);
-	char *hint = n > 0 && n <= ALIKE_MAX ? str_printf("did you mean %s?", buf_str(&found)) : all_of(names);
+	size_t n = find_similar_names(name, names, &found);
+	char *hint = n > 0 && n <= ALIKE_MAX ? str_printf("did you mean %s?", buf_str(&found)) : join_names(names);
 
 	buf_free(&found);
 	return hint;
 }
 
-static char *hint_for(const struct invocation *inv, const Gantry__ClusterModel *m, enum arg_kind kind, const char *name)
+static char *hint_for_name(const struct invocation *inv, const Gantry__ClusterModel *m, enum arg_kind kind,
+			   const char *name)
 {
 	const Gantry__Domain *of =
 		inv->n_args > 0 && inv->command->kinds[0] == ARG_DOMAIN ? domain_of(m, inv->args[0]) : NULL;
 	struct buf names = {0}, found = {0};
 	char *hint = NULL;
 
-	if (is_there(m, kind, of, name))
+	if (object_exists(m, kind, of, name))
 		return NULL;
-	names_of(m, kind, of, &names);
+	collect_names(m, kind, of, &names);
 	/* Similar numbers do not indicate an error in typing. */
-	size_t n = kind != ARG_TASK ? look_for_alike(name, &names, &found) : 0;
+	size_t n = kind != ARG_TASK ? find_similar_names(name, &names, &found) : 0;
 	hint = hint_other_kind(inv, m, kind, name);
 	if (!hint && kind == ARG_TASK)
 		hint = hint_running_tasks(m);
@@ -199,7 +202,7 @@ static char *hint_for(const struct invocation *inv, const Gantry__ClusterModel *
 }
 
 /* Returns the part of an argument that is a name: without the pool of a volume, and without a disk's options. */
-static char *name_in(enum arg_kind kind, const char *text)
+static char *name_from_argument(enum arg_kind kind, const char *text)
 {
 	size_t len = kind == ARG_POOL && text[0] != '/' ? strcspn(text, "/")
 		     : kind == ARG_VOLUME		? strcspn(text, ",")
@@ -208,7 +211,7 @@ static char *name_in(enum arg_kind kind, const char *text)
 	return str_printf("%.*s", (int)len, text);
 }
 
-static enum arg_kind kind_of(const struct invocation *inv, size_t i)
+static enum arg_kind argument_object_kind(const struct invocation *inv, size_t i)
 {
 	const struct command *c = inv->command;
 
@@ -224,14 +227,14 @@ char *name_hint(const struct invocation *inv, const Gantry__ClusterModel *m)
 	char *hint = NULL;
 
 	for (size_t i = 0; !hint && i < inv->n_args; i++) {
-		_cleanup_free_ char *name = name_in(kind_of(inv, i), inv->args[i]);
-		if (kind_of(inv, i) >= ARG_DOMAIN && kind_of(inv, i) <= ARG_TASK)
-			hint = hint_for(inv, m, kind_of(inv, i), name);
-		else if (kind_of(inv, i) == ARG_DISK || kind_of(inv, i) == ARG_SNAPSHOT)
-			hint = hint_for(inv, m, kind_of(inv, i), name);
+		_cleanup_free_ char *name = name_from_argument(argument_object_kind(inv, i), inv->args[i]);
+		if (argument_object_kind(inv, i) >= ARG_DOMAIN && argument_object_kind(inv, i) <= ARG_TASK)
+			hint = hint_for_name(inv, m, argument_object_kind(inv, i), name);
+		else if (argument_object_kind(inv, i) == ARG_DISK || argument_object_kind(inv, i) == ARG_SNAPSHOT)
+			hint = hint_for_name(inv, m, argument_object_kind(inv, i), name);
 	}
 	for (size_t k = 0; !hint && k < COMMAND_OPTIONS_MAX && inv->command->options[k].name; k++)
 		if (inv->values[k] && inv->command->options[k].kind == ARG_HOST)
-			hint = hint_for(inv, m, ARG_HOST, inv->values[k]);
+			hint = hint_for_name(inv, m, ARG_HOST, inv->values[k]);
 	return hint;
 }

@@ -25,10 +25,10 @@ struct output_table {
 
 int output_format_parse(const char *text, enum output_format *ret, struct err *err)
 {
-	static const char *const words[] = {"table", "json", "yaml", "name"};
+	static const char *const names[] = {"table", "json", "yaml", "name"};
 
-	for (size_t i = 0; i < ARRAY_SIZE(words); i++) {
-		if (strcmp(words[i], text) == 0) {
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		if (strcmp(names[i], text) == 0) {
 			*ret = (enum output_format)i;
 			return 0;
 		}
@@ -62,7 +62,7 @@ static int print_json(enum output_format format, const json_t *json)
 	return rc < 0 ? -EIO : 0;
 }
 
-size_t output_width(void)
+size_t output_terminal_width(void)
 {
 	struct winsize size;
 
@@ -70,7 +70,7 @@ size_t output_width(void)
 }
 
 /* Returns the first columns, aligned, with a line for the titles and one for each row. Owner: caller. */
-static char *align(const struct output_table *t, size_t n_columns)
+static char *align_columns(const struct output_table *t, size_t n_columns)
 {
 	struct libscols_table *scols = scols_new_table();
 	char *text = NULL;
@@ -89,16 +89,16 @@ static char *align(const struct output_table *t, size_t n_columns)
 	return text;
 }
 
-static bool fits(const char *text, size_t width)
+static bool fits_width(const char *text, size_t width)
 {
 	for (; *text != '\0'; text += strcspn(text, "\n"), text += *text == '\n')
-		if (text_chars(text, strcspn(text, "\n")) > width)
+		if (text_count_chars(text, strcspn(text, "\n")) > width)
 			return false;
 	return true;
 }
 
 /* Prints the cells that did not fit into the row. */
-static void append_rest(struct buf *out, const struct output_table *t, size_t row, size_t from, size_t width)
+static void append_overflow_cells(struct buf *out, const struct output_table *t, size_t row, size_t from, size_t width)
 {
 	for (size_t i = from; i < t->n_columns; i++) {
 		const char *cell = t->cells[row * t->n_columns + i];
@@ -109,7 +109,7 @@ static void append_rest(struct buf *out, const struct output_table *t, size_t ro
 	}
 }
 
-void output_table_text(const struct output_table *t, size_t width, struct buf *out)
+void output_table_to_string(const struct output_table *t, size_t width, struct buf *out)
 {
 	size_t n = t->n_columns;
 	char *text;
@@ -119,7 +119,7 @@ void output_table_text(const struct output_table *t, size_t width, struct buf *o
 		buf_printf(out, "%s%s%s", i ? " " : "", t->columns[i].title, i + 1 == n ? "\n" : "");
 	if (t->n_rows == 0)
 		return;
-	while (text = align(t, n), width > 0 && n > 1 && !fits(text, width)) {
+	while (text = align_columns(t, n), width > 0 && n > 1 && !fits_width(text, width)) {
 		free(text);
 		n--;
 	}
@@ -129,12 +129,12 @@ void output_table_text(const struct output_table *t, size_t width, struct buf *o
 		buf_printf(out, "%.*s\n", (int)len, line);
 		line += len + (line[len] == '\n');
 		if (row > 0)
-			append_rest(out, t, row - 1, n, width);
+			append_overflow_cells(out, t, row - 1, n, width);
 	}
 	free(text);
 }
 
-static int print_end(int rc, struct err *err)
+static int flush_stdout(int rc, struct err *err)
 {
 	bool broken = rc < 0 || fflush(stdout) != 0;
 
@@ -166,12 +166,12 @@ int output_table_finish(struct output_table *t, struct err *err)
 	} else if (t->format != OUTPUT_TABLE) {
 		rc = print_json(t->format, t->json);
 	} else {
-		output_table_text(t, output_width(), &text);
+		output_table_to_string(t, output_terminal_width(), &text);
 		fputs(buf_str(&text), stdout);
 		buf_free(&text);
 	}
 	output_table_free(t);
-	return print_end(rc, err);
+	return flush_stdout(rc, err);
 }
 
 int output_object(enum output_format format, json_t *item, struct err *err)
@@ -188,7 +188,7 @@ int output_object(enum output_format format, json_t *item, struct err *err)
 		rc = print_json(format == OUTPUT_TABLE ? OUTPUT_YAML : format, item);
 	}
 	json_decref(item);
-	return print_end(rc, err);
+	return flush_stdout(rc, err);
 }
 
 void output_record(enum output_format format, json_t *item)

@@ -26,9 +26,9 @@ struct output_table *output_table_new(enum output_format format, const struct ou
 void output_table_row(struct output_table *t, char *const *cells, json_t *item);
 /* Returns the table as shown on a terminal of this width (0: unlimited). Columns that do not fit follow below each row.
  */
-void output_table_text(const struct output_table *t, size_t width, struct buf *out);
+void output_table_to_string(const struct output_table *t, size_t width, struct buf *out);
 /* Returns the width of the terminal in characters; 0 if stdout is not a terminal. */
-size_t output_width(void);
+size_t output_terminal_width(void);
 /* Frees the table without printing it. */
 void output_table_free(struct output_table *t);
 /* Prints and frees the table. -EPIPE: nobody reads stdout any more; -EIO: it cannot be written. */

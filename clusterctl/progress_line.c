@@ -18,7 +18,7 @@ void progress_line_begin(struct progress_line *p, const struct invocation *inv)
 	p->tty = p->form == PROGRESS_TEXT && isatty(STDERR_FILENO) == 1;
 }
 
-static int width(void)
+static int terminal_width(void)
 {
 	struct winsize size = {0};
 
@@ -26,11 +26,11 @@ static int width(void)
 }
 
 /* A line that is wider than the terminal cannot be overwritten. */
-void progress_line_live(struct progress_line *p, const char *text)
+void progress_line_overwrite(struct progress_line *p, const char *text)
 {
 	if (!p->tty)
 		return;
-	fprintf(stderr, "\r%.*s\033[K", width() - 1, text);
+	fprintf(stderr, "\r%.*s\033[K", terminal_width() - 1, text);
 	fflush(stderr);
 	p->open = true;
 }
@@ -43,7 +43,7 @@ void progress_line_break(struct progress_line *p)
 }
 
 /* Returns whether the text is new, and remembers it. */
-static bool changed(char **last, const char *text)
+static bool update_last_text(char **last, const char *text)
 {
 	if (strcmp(*last ? *last : "", text) == 0)
 		return false;
@@ -52,7 +52,7 @@ static bool changed(char **last, const char *text)
 	return true;
 }
 
-static void say(struct progress_line *p, const char *text)
+static void print_line(struct progress_line *p, const char *text)
 {
 	progress_line_break(p);
 
@@ -68,47 +68,47 @@ static void show_migration(struct progress_line *p, const Gantry__CtlTask *now)
 	bool news = stage != p->stage || round != p->round || p->form == PROGRESS_ALL;
 
 	/* A change of strategy gets a line that stays. */
-	if (changed(&p->note, m ? m->note : "") && p->note[0] != '\0')
-		say(p, p->note);
-	if (stage == 0 || (now->task->remote && now->task->remote->trouble))
-		news = changed(&p->reason, line) || p->form == PROGRESS_ALL;
+	if (update_last_text(&p->note, m ? m->note : "") && p->note[0] != '\0')
+		print_line(p, p->note);
+	if (stage == 0 || (now->task->remote && now->task->remote->error))
+		news = update_last_text(&p->reason, line) || p->form == PROGRESS_ALL;
 	p->stage = stage;
 	p->round = round;
 	if (p->tty)
-		progress_line_live(p, line);
+		progress_line_overwrite(p, line);
 	else if (news)
-		say(p, line);
+		print_line(p, line);
 }
 
 /* Shows a save or restore; without a terminal only one line per step. Returns false if it has not started yet. */
-static bool show_image(struct progress_line *p, const Gantry__CtlTask *now)
+static bool show_save_progress(struct progress_line *p, const Gantry__CtlTask *now)
 {
-	_cleanup_free_ char *line = image_progress_text(now);
+	_cleanup_free_ char *line = image_progress_to_string(now);
 
 	if (!line)
 		return false;
 	if (p->tty)
-		progress_line_live(p, line);
-	else if (changed(&p->note, now->progress->note) || p->form == PROGRESS_ALL)
-		say(p, line);
+		progress_line_overwrite(p, line);
+	else if (update_last_text(&p->note, now->progress->note) || p->form == PROGRESS_ALL)
+		print_line(p, line);
 	return true;
 }
 
-/* Shows why a domain waits: for a host, or for something on its host, such as room in a pool. */
+/* Shows why a domain waits: for a host, or for something on its host, such as capacity in a pool. */
 static void show_waiting(struct progress_line *p, const Gantry__CtlTask *now)
 {
 	_cleanup_free_ char *line = task_waiting_line(now);
 
-	if (changed(&p->reason, line) && line[0] != '\0')
+	if (update_last_text(&p->reason, line) && line[0] != '\0')
 		fprintf(stderr, "%s\n", line);
 }
 
-static void show_clones(struct progress_line *p, const Gantry__CtlTask *now)
+static void show_clone_progress(struct progress_line *p, const Gantry__CtlTask *now)
 {
 	_cleanup_free_ char *line = task_clones_line(now->task), *failed = task_failed_clones(now->task);
 
 	if (!now->ended) {
-		progress_line_live(p, line);
+		progress_line_overwrite(p, line);
 		return;
 	}
 	progress_line_break(p);
@@ -118,14 +118,14 @@ static void show_clones(struct progress_line *p, const Gantry__CtlTask *now)
 void progress_line_show(struct progress_line *p, const Gantry__CtlTask *now)
 {
 	if (p->form == PROGRESS_JSON) {
-		output_record(OUTPUT_JSON, task_json(now));
+		output_record(OUTPUT_JSON, task_to_json(now));
 		fflush(stdout);
 	} else if (p->form != PROGRESS_NONE && now->task->kind == GANTRY__TASK_KIND__TASK_KIND_CLONE) {
-		show_clones(p, now);
+		show_clone_progress(p, now);
 	} else if (p->form != PROGRESS_NONE && !now->ended) {
 		if (now->task->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE)
 			show_migration(p, now);
-		else if (!show_image(p, now))
+		else if (!show_save_progress(p, now))
 			show_waiting(p, now);
 		fflush(stderr);
 	}

@@ -18,7 +18,7 @@ struct waiting {
 	Gantry__CtlTask *end;
 };
 
-static void on_news(void *data, size_t which, const Gantry__CtlTask *news)
+static void on_task_update(void *data, size_t which, const Gantry__CtlTask *news)
 {
 	struct waiting *w = data;
 
@@ -27,13 +27,13 @@ static void on_news(void *data, size_t which, const Gantry__CtlTask *news)
 		w->end = pb_clone(news);
 }
 
-static int fail_ended(struct invocation *inv, const Gantry__Task *task)
+static int report_task_failure(struct invocation *inv, const Gantry__Task *task)
 {
 	bool cancelled = task->state == GANTRY__TASK_STATE__TASK_STATE_CANCELLED;
 
 	return err_set_status(&inv->err, EREMOTEIO, STATUS(FAILED), "%s: task %" PRIu64 " (%s) %s%s%s",
 			      task_subject(task), task->id,
-			      pbjson_enum_word(&gantry__task_kind__descriptor, task->kind),
+			      pbjson_enum_to_string(&gantry__task_kind__descriptor, task->kind),
 			      cancelled ? "was cancelled" : "failed", task->reason[0] ? ": " : "", task->reason);
 }
 
@@ -42,7 +42,7 @@ int task_wait(struct invocation *inv, uint64_t task_id, Gantry__CtlTask **ret)
 	struct waiting w = {0};
 
 	progress_line_begin(&w.line, inv);
-	int rc = task_watch(inv, &task_id, 1, on_news, &w);
+	int rc = task_watch(inv, &task_id, 1, on_task_update, &w);
 	progress_line_end(&w.line);
 	if (rc == -EINTR || rc == -ETIMEDOUT) {
 		fprintf(stderr,
@@ -56,7 +56,7 @@ int task_wait(struct invocation *inv, uint64_t task_id, Gantry__CtlTask **ret)
 			       ? rc
 			       : err_prefix(&inv->err, rc, "task %" PRIu64 " continues in the background", task_id);
 	if (w.end->task->state != GANTRY__TASK_STATE__TASK_STATE_DONE) {
-		rc = fail_ended(inv, w.end->task);
+		rc = report_task_failure(inv, w.end->task);
 		gantry__ctl_task__free_unpacked(w.end, NULL);
 		return rc;
 	}
@@ -65,7 +65,7 @@ int task_wait(struct invocation *inv, uint64_t task_id, Gantry__CtlTask **ret)
 }
 
 /* Returns the finished task and the current state of its domain. */
-static json_t *end_json(const struct invocation *inv, const Gantry__CtlTask *end)
+static json_t *finished_task_to_json(const struct invocation *inv, const Gantry__CtlTask *end)
 {
 	json_t *json, *domain;
 
@@ -93,7 +93,7 @@ int task_print_end(struct invocation *inv, const Gantry__CtlTask *end, const cha
 	} else if (inv->format == OUTPUT_NAME) {
 		puts(task_subject(end->task));
 	} else if (inv->format != OUTPUT_TABLE) {
-		return output_object(inv->format, end_json(inv, end), &inv->err);
+		return output_object(inv->format, finished_task_to_json(inv, end), &inv->err);
 	} else {
 		_cleanup_free_ char *summary = done ? str_dup(done) : task_summary(end);
 		puts(summary);
@@ -101,7 +101,7 @@ int task_print_end(struct invocation *inv, const Gantry__CtlTask *end, const cha
 	return 0;
 }
 
-static json_t *result_json(const struct invocation *inv, const Gantry__CommandResult *result)
+static json_t *result_to_json(const struct invocation *inv, const Gantry__CommandResult *result)
 {
 	json_t *json = pbjson_from_message(&result->base, true);
 
@@ -115,7 +115,7 @@ int task_print_result(struct invocation *inv, const Gantry__CommandResult *resul
 	if (inv->quiet)
 		return 0;
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		return output_object(inv->format, result_json(inv, result), &inv->err);
+		return output_object(inv->format, result_to_json(inv, result), &inv->err);
 	if (result->task_id != 0)
 		printf(inv->format == OUTPUT_NAME ? "%" PRIu64 "\n" : "started as task %" PRIu64 "\n", result->task_id);
 	else if (inv->format == OUTPUT_TABLE)

@@ -25,7 +25,7 @@ struct watcher {
 	void *data;
 };
 
-static int watch_one(struct watcher *w, size_t i, struct err *err)
+static int subscribe_task(struct watcher *w, size_t i, struct err *err)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlWatchTask body = GANTRY__CTL_WATCH_TASK__INIT;
@@ -38,7 +38,7 @@ static int watch_one(struct watcher *w, size_t i, struct err *err)
 
 /* A connection can watch this many tasks. Running tasks are among the first ones, because a host runs fewer at a time.
  */
-static int watch_more(struct watcher *w, struct err *err)
+static int subscribe_more_tasks(struct watcher *w, struct err *err)
 {
 	size_t watched = 0;
 	int rc = 0;
@@ -47,13 +47,13 @@ static int watch_more(struct watcher *w, struct err *err)
 		if (w->tasks[i].ended)
 			continue;
 		if (w->tasks[i].watch == 0)
-			rc = watch_one(w, i, err);
+			rc = subscribe_task(w, i, err);
 		watched++;
 	}
 	return rc;
 }
 
-static void take_news(struct watcher *w, const Gantry__CtlMessage *message)
+static void handle_task_update(struct watcher *w, const Gantry__CtlMessage *message)
 {
 	for (size_t i = 0; i < w->n; i++) {
 		if (w->tasks[i].watch != message->id || w->tasks[i].ended)
@@ -66,7 +66,7 @@ static void take_news(struct watcher *w, const Gantry__CtlMessage *message)
 }
 
 /* Watches until all tasks have ended or the connection is lost. */
-static int watch_connected(struct watcher *w, struct err *err)
+static int watch_until_disconnect(struct watcher *w, struct err *err)
 {
 	int rc = ctl_connect(w->c, err);
 	bool heard = false;
@@ -75,14 +75,14 @@ static int watch_connected(struct watcher *w, struct err *err)
 		w->tasks[i].watch = 0;
 	while (rc == 0 && w->left > 0) {
 		Gantry__CtlMessage *message = NULL;
-		rc = watch_more(w, err);
+		rc = subscribe_more_tasks(w, err);
 		if (rc == 0)
 			rc = ctl_receive(w->c, CTL_ANY_ID, w->deadline_ms, &message, err);
 		if (rc < 0)
 			break;
 		heard = true;
 		if (message->body_case == GANTRY__CTL_MESSAGE__BODY_TASK && message->task->task)
-			take_news(w, message);
+			handle_task_update(w, message);
 		gantry__ctl_message__free_unpacked(message, NULL);
 	}
 	if (heard && rc != -EREMOTEIO)
@@ -100,14 +100,14 @@ int task_watch(struct invocation *inv, const uint64_t *ids, size_t n, task_news_
 	w.deadline_ms = inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0;
 	w.tasks = mem_alloc((n + 1) * sizeof(*w.tasks));
 	for (bool again = false;; again = true) {
-		rc = watch_connected(&w, &inv->err);
+		rc = watch_until_disconnect(&w, &inv->err);
 		/* A clusterd that was restarted learns of the newest tasks only when it is back in the quorum. */
 		bool behind = again && inv->err.status == STATUS(NO_SUCH);
 
 		if (rc == 0 || rc == -EINTR || rc == -ETIMEDOUT || (rc == -EREMOTEIO && !behind) ||
 		    clock_monotonic_ms() - w.heard_ms >= CTL_RECONNECT_MS)
 			break;
-		rc = ctl_pause(w.c, CTL_RETRY_PAUSE_MS, &inv->err);
+		rc = ctl_sleep(w.c, CTL_RETRY_PAUSE_MS, &inv->err);
 		if (rc < 0)
 			break;
 	}

@@ -5,7 +5,7 @@
 
 #define HANG_SHARE 2 /* an indentation takes at most this part of the line */
 
-size_t text_chars(const char *text, size_t len)
+size_t text_count_chars(const char *text, size_t len)
 {
 	size_t n = 0;
 
@@ -15,7 +15,7 @@ size_t text_chars(const char *text, size_t len)
 }
 
 /* Returns the column where the text of a line begins; wrapped lines are indented to it. */
-static size_t hang_of(const char *line, size_t len, size_t width)
+static size_t hanging_indent(const char *line, size_t len, size_t width)
 {
 	size_t indent = strspn(line, " "), at = indent;
 
@@ -23,20 +23,20 @@ static size_t hang_of(const char *line, size_t len, size_t width)
 		at++;
 	if (at + 1 < len) {
 		at += strspn(line + at, " ");
-		at = text_chars(line, at);
+		at = text_count_chars(line, at);
 	}
 	return at + 1 < len && at < width / HANG_SHARE ? at : indent < width / HANG_SHARE ? indent : 0;
 }
 
-/* Returns the end of the last word that fits into `room` characters; at least one word. */
-static size_t fit(const char *text, size_t len, size_t room)
+/* Returns the end of the last word that fits into `capacity` characters; at least one word. */
+static size_t find_line_break(const char *text, size_t len, size_t width)
 {
 	size_t end = 0, at = strspn(text, " ");
 
 	while (at < len) {
 		while (at < len && text[at] != ' ')
 			at++;
-		if (end > 0 && text_chars(text, at) > room)
+		if (end > 0 && text_count_chars(text, at) > width)
 			return end;
 		end = at;
 		while (at < len && text[at] == ' ')
@@ -47,10 +47,10 @@ static size_t fit(const char *text, size_t len, size_t room)
 
 static void wrap_line(struct buf *out, const char *line, size_t len, size_t width)
 {
-	size_t hang = width > 0 ? hang_of(line, len, width) : 0, indent = 0;
+	size_t hang = width > 0 ? hanging_indent(line, len, width) : 0, indent = 0;
 
-	while (width > 0 && text_chars(line, len) > width - indent) {
-		size_t end = fit(line, len, width - indent);
+	while (width > 0 && text_count_chars(line, len) > width - indent) {
+		size_t end = find_line_break(line, len, width - indent);
 		if (end == 0 || end >= len)
 			break;
 		buf_printf(out, "%*s%.*s\n", (int)indent, "", (int)end, line);
@@ -83,7 +83,7 @@ static bool is_prose(const char *line)
 	return line[0] != ' ' && line[0] != '\n' && line[0] != '\0' && (!blanks || (end && blanks > end));
 }
 
-void text_join(struct buf *out, const char *text)
+void text_unwrap(struct buf *out, const char *text)
 {
 	while (*text != '\0') {
 		size_t len = strcspn(text, "\n");

@@ -19,7 +19,7 @@
 
 #define DEVICE GANTRY__FENCE_METHOD__FENCE_METHOD_DEVICE
 
-enum goal { GOAL_OFF, GOAL_ON, GOAL_TELL, GOAL_LOOK };
+enum goal { GOAL_OFF, GOAL_ON, GOAL_STATUS, GOAL_VERIFY_OFF };
 
 struct fence_run {
 	uv_loop_t *loop;
@@ -29,7 +29,7 @@ struct fence_run {
 	Gantry__FenceDevice **devices; /* sorted by level */
 	size_t n, at;
 	enum goal goal;
-	bool asking_status, cancelled, done;
+	bool querying_status, cancelled, done;
 	Gantry__FenceMethod confirmed_by; /* belongs to the confirmation in `agreed` */
 	uint64_t device_started_ms;
 	struct buf agreed, failed; /* the texts of the result */
@@ -51,7 +51,7 @@ static void run_free(uv_handle_t *timer)
 	free(r);
 }
 
-static void finish(struct fence_run *r, int rc, const struct err *err)
+static void finish_fence_run(struct fence_run *r, int rc, const struct err *err)
 {
 	if (r->done)
 		return;
@@ -66,7 +66,7 @@ static bool is_watchdog(const Gantry__FenceDevice *d)
 }
 
 /* What this device confirms together with those of its level that have agreed before. */
-static Gantry__FenceMethod method_with(const struct fence_run *r, const Gantry__FenceDevice *d)
+static Gantry__FenceMethod combined_fence_method(const struct fence_run *r, const Gantry__FenceDevice *d)
 {
 	bool by_disks = !r->agreed.len || r->confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_DISKS;
 
@@ -83,7 +83,7 @@ static uint32_t timeout_ms(const Gantry__FenceDevice *d)
 }
 
 /* The agents strip blanks around a line and skip one that begins with '#': " action" would be another action. */
-static bool key_ok(const char *key)
+static bool is_valid_option_key(const char *key)
 {
 	return *key && !key[strspn(key, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.")];
 }
@@ -99,7 +99,7 @@ static int options_text(const struct fence_run *r, const Gantry__FenceDevice *d,
 		const Gantry__FenceParam *p = d->params[i];
 
 		/* An invalid key is not quoted: it may be half of a torn "password=...". */
-		if (!key_ok(p->key))
+		if (!is_valid_option_key(p->key))
 			return err_set(
 				err, EINVAL,
 				"%s: the name of parameter %zu is invalid: use letters, digits, '_', '-' and '.'",
@@ -119,13 +119,13 @@ static int options_text(const struct fence_run *r, const Gantry__FenceDevice *d,
 
 static void next_device(struct fence_run *r);
 
-static const char *goal_word(const struct fence_run *r)
+static const char *goal_to_string(const struct fence_run *r)
 {
 	return r->goal == GOAL_ON ? "on" : "off";
 }
 
 /* A device that fails makes its whole level fail. */
-static void level_failed(struct fence_run *r, const char *why)
+static void on_level_failed(struct fence_run *r, const char *why)
 {
 	uint32_t level = r->devices[r->at]->level;
 
@@ -136,43 +136,43 @@ static void level_failed(struct fence_run *r, const char *why)
 	r->confirmed_by = DEVICE;
 }
 
-static void device_failed(struct fence_run *r, const char *why)
+static void on_device_failed(struct fence_run *r, const char *why)
 {
-	level_failed(r, why);
+	on_level_failed(r, why);
 	next_device(r);
 }
 
-static void device_agreed(struct fence_run *r)
+static void on_device_confirmed(struct fence_run *r)
 {
 	const Gantry__FenceDevice *d = r->devices[r->at];
 	double seconds = (uv_now(r->loop) - r->device_started_ms) / 1000.0;
 
-	r->confirmed_by = method_with(r, d);
+	r->confirmed_by = combined_fence_method(r, d);
 	buf_printf(&r->agreed, "%s%s at level %u: ", r->agreed.len ? "; " : "", d->agent, d->level);
 	if (is_watchdog(d))
 		buf_printf(&r->agreed, "no keepalive for %u s", DEADLINE_WATCHDOG_FENCE_MS / 1000);
-	else if (r->goal == GOAL_LOOK)
+	else if (r->goal == GOAL_VERIFY_OFF)
 		buf_printf(&r->agreed, "already off, %.1f s", seconds);
 	else
-		buf_printf(&r->agreed, "%s, status %s, %.1f s", goal_word(r), goal_word(r), seconds);
+		buf_printf(&r->agreed, "%s, status %s, %.1f s", goal_to_string(r), goal_to_string(r), seconds);
 	if (r->at + 1 < r->n && r->devices[r->at + 1]->level == d->level) {
 		r->at++;
 		next_device(r);
 		return;
 	}
-	finish(r, 0, NULL);
+	finish_fence_run(r, 0, NULL);
 }
 
-static void ask_status(struct fence_run *r);
+static void query_status(struct fence_run *r);
 
 static void on_timer(uv_timer_t *timer)
 {
 	struct fence_run *r = timer->data;
 
 	if (is_watchdog(r->devices[r->at]))
-		device_agreed(r);
+		on_device_confirmed(r);
 	else
-		ask_status(r);
+		query_status(r);
 }
 
 static size_t longer_secret(const Gantry__FenceParam *p, const char *at, size_t longest)
@@ -193,7 +193,7 @@ static size_t longer_secret(const Gantry__FenceParam *p, const char *at, size_t 
 
 /* Returns how many bytes at `at` are a secret, in the form in which agents read it: without surrounding blanks and
  * quotes. Secrets of all devices count: two outlets of one rack often share theirs. */
-static size_t secret_at(const struct fence_run *r, const char *at)
+static size_t secret_length_at(const struct fence_run *r, const char *at)
 {
 	size_t longest = 0;
 
@@ -209,7 +209,7 @@ static size_t secret_at(const struct fence_run *r, const char *at)
 static void hide_secrets(const struct fence_run *r, const char *text, struct buf *out)
 {
 	while (*text) {
-		size_t len = secret_at(r, text);
+		size_t len = secret_length_at(r, text);
 
 		if (len)
 			buf_printf(out, "***");
@@ -241,8 +241,8 @@ static const char *last_line(char *text, size_t len)
 	return hint;
 }
 
-static void describe(const struct fence_run *r, const struct subprocess_result *result, const char *action, char *out,
-		     size_t size)
+static void describe_agent_exit(const struct fence_run *r, const struct subprocess_result *result, const char *action,
+				char *out, size_t size)
 {
 	struct buf text = {0};
 	const char *line;
@@ -251,27 +251,27 @@ static void describe(const struct fence_run *r, const struct subprocess_result *
 	hide_secrets(r, result->err_out ? result->err_out : "", &text);
 	buf_str(&text); /* ends the run */
 	line = text.len ? last_line((char *)text.data, text.len) : "";
-	snprintf(out, size, "'%s' %s%s%.*s", action, subprocess_end_text(result, end, sizeof(end)), *line ? ": " : "",
-		 QUOTE_MAX, line);
+	snprintf(out, size, "'%s' %s%s%.*s", action, subprocess_describe_exit(result, end, sizeof(end)),
+		 *line ? ": " : "", QUOTE_MAX, line);
 	buf_free(&text);
 }
 
 /* Whether the device reports the host in the requested state. */
-static void on_state(struct fence_run *r, bool on)
+static void on_power_state(struct fence_run *r, bool on)
 {
 	char why[80];
 
-	if (r->goal == GOAL_TELL) {
+	if (r->goal == GOAL_STATUS) {
 		buf_printf(&r->agreed, on ? "on" : "off");
-		finish(r, 0, NULL);
+		finish_fence_run(r, 0, NULL);
 	} else if (on == (r->goal == GOAL_ON)) {
-		device_agreed(r);
-	} else if (r->goal == GOAL_LOOK) {
-		device_failed(r, "it is on");
+		on_device_confirmed(r);
+	} else if (r->goal == GOAL_VERIFY_OFF) {
+		on_device_failed(r, "it is on");
 	} else if (uv_now(r->loop) - r->device_started_ms >= timeout_ms(r->devices[r->at])) {
-		snprintf(why, sizeof(why), "it was told to switch %s and still reports %s", goal_word(r),
+		snprintf(why, sizeof(why), "it was told to switch %s and still reports %s", goal_to_string(r),
 			 on ? "on" : "off");
-		device_failed(r, why);
+		on_device_failed(r, why);
 	} else {
 		uv_timer_start(&r->timer, on_timer, STATUS_REPEAT_MS, 0);
 	}
@@ -282,23 +282,23 @@ static void on_status(struct fence_run *r, const struct subprocess_result *resul
 	char why[256];
 
 	if (result->rc == 0 && (result->exit_status == AGENT_OK || result->exit_status == AGENT_STATUS_OFF)) {
-		on_state(r, result->exit_status == AGENT_OK);
+		on_power_state(r, result->exit_status == AGENT_OK);
 		return;
 	}
-	describe(r, result, "status", why, sizeof(why));
-	device_failed(r, why);
+	describe_agent_exit(r, result, "status", why, sizeof(why));
+	on_device_failed(r, why);
 }
 
-static void on_switched(struct fence_run *r, const struct subprocess_result *result)
+static void on_power_switched(struct fence_run *r, const struct subprocess_result *result)
 {
 	char why[256];
 
 	if (result->rc == 0 && result->exit_status == AGENT_OK) {
-		ask_status(r);
+		query_status(r);
 		return;
 	}
-	describe(r, result, goal_word(r), why, sizeof(why));
-	device_failed(r, why);
+	describe_agent_exit(r, result, goal_to_string(r), why, sizeof(why));
+	on_device_failed(r, why);
 }
 
 static void on_agent_end(void *data, const struct subprocess_result *result)
@@ -308,14 +308,14 @@ static void on_agent_end(void *data, const struct subprocess_result *result)
 
 	r->running = NULL;
 	if (r->cancelled) {
-		finish(r, err_set(&err, ECANCELED, "%s: fencing was cancelled", r->host), &err);
+		finish_fence_run(r, err_set(&err, ECANCELED, "%s: fencing was cancelled", r->host), &err);
 		return;
 	}
 	uv_update_time(r->loop);
-	if (r->asking_status)
+	if (r->querying_status)
 		on_status(r, result);
 	else
-		on_switched(r, result);
+		on_power_switched(r, result);
 }
 
 static int run_agent(struct fence_run *r, const char *action, struct err *err)
@@ -340,13 +340,13 @@ static int run_agent(struct fence_run *r, const char *action, struct err *err)
 	return rc;
 }
 
-static void ask_status(struct fence_run *r)
+static void query_status(struct fence_run *r)
 {
 	struct err err = {0};
 
-	r->asking_status = true;
+	r->querying_status = true;
 	if (run_agent(r, "status", &err) < 0)
-		device_failed(r, err.text);
+		on_device_failed(r, err.text);
 }
 
 /* The watchdog device runs no program: a host without keepalives has been reset when this time is over
@@ -366,30 +366,30 @@ static int run_watchdog(struct fence_run *r, struct err *err)
 static int run_device(struct fence_run *r, struct err *err)
 {
 	r->device_started_ms = uv_now(r->loop);
-	r->asking_status = r->goal == GOAL_TELL || r->goal == GOAL_LOOK;
+	r->querying_status = r->goal == GOAL_STATUS || r->goal == GOAL_VERIFY_OFF;
 	if (is_watchdog(r->devices[r->at]))
 		return run_watchdog(r, err);
-	return run_agent(r, r->asking_status ? "status" : goal_word(r), err);
+	return run_agent(r, r->querying_status ? "status" : goal_to_string(r), err);
 }
 
 static void next_device(struct fence_run *r)
 {
 	static const char *const texts[] = {[GOAL_OFF] = "%s is not confirmed off: %s",
-					    [GOAL_LOOK] = "%s is not off yet: %s",
+					    [GOAL_VERIFY_OFF] = "%s is not off yet: %s",
 					    [GOAL_ON] = "%s is not confirmed on: %s",
-					    [GOAL_TELL] = "the status of %s cannot be determined: %s"};
+					    [GOAL_STATUS] = "the status of %s cannot be determined: %s"};
 	struct err err = {0};
 
 	while (r->at < r->n) {
 		if (run_device(r, &err) == 0)
 			return;
-		/* Not recursive through device_failed(): each device is visited once. */
-		level_failed(r, err.text);
+		/* Not recursive through on_device_failed(): each device is visited once. */
+		on_level_failed(r, err.text);
 	}
-	finish(r, err_set(&err, EHOSTUNREACH, texts[r->goal], r->host, buf_str(&r->failed)), &err);
+	finish_fence_run(r, err_set(&err, EHOSTUNREACH, texts[r->goal], r->host, buf_str(&r->failed)), &err);
 }
 
-static int by_level(const void *a, const void *b)
+static int compare_by_level(const void *a, const void *b)
 {
 	const Gantry__FenceDevice *x = *(Gantry__FenceDevice *const *)a, *y = *(Gantry__FenceDevice *const *)b;
 
@@ -401,8 +401,8 @@ static void on_begin(uv_timer_t *timer)
 	next_device(timer->data);
 }
 
-static int start(uv_loop_t *loop, const struct fence_target *target, enum goal goal, fence_cb cb, void *data,
-		 struct fence_run **ret, struct err *err)
+static int start_fence_run(uv_loop_t *loop, const struct fence_target *target, enum goal goal, fence_cb cb, void *data,
+			   struct fence_run **ret, struct err *err)
 {
 	struct fence_run *r;
 
@@ -417,7 +417,7 @@ static int start(uv_loop_t *loop, const struct fence_target *target, enum goal g
 	r->devices = mem_alloc(target->n_devices * sizeof(*r->devices));
 	for (r->n = 0; r->n < target->n_devices; r->n++)
 		r->devices[r->n] = pb_clone(target->devices[r->n]);
-	qsort(r->devices, r->n, sizeof(*r->devices), by_level);
+	qsort(r->devices, r->n, sizeof(*r->devices), compare_by_level);
 	r->goal = goal;
 	r->cb = cb;
 	r->data = data;
@@ -433,25 +433,25 @@ static int start(uv_loop_t *loop, const struct fence_target *target, enum goal g
 int fence_off(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
 	      struct err *err)
 {
-	return start(loop, target, GOAL_OFF, cb, data, ret, err);
+	return start_fence_run(loop, target, GOAL_OFF, cb, data, ret, err);
 }
 
-int fence_look(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
-	       struct err *err)
+int fence_verify_off(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data,
+		     struct fence_run **ret, struct err *err)
 {
-	return start(loop, target, GOAL_LOOK, cb, data, ret, err);
+	return start_fence_run(loop, target, GOAL_VERIFY_OFF, cb, data, ret, err);
 }
 
 int fence_on(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
 	     struct err *err)
 {
-	return start(loop, target, GOAL_ON, cb, data, ret, err);
+	return start_fence_run(loop, target, GOAL_ON, cb, data, ret, err);
 }
 
 int fence_status(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
 		 struct err *err)
 {
-	return start(loop, target, GOAL_TELL, cb, data, ret, err);
+	return start_fence_run(loop, target, GOAL_STATUS, cb, data, ret, err);
 }
 
 void fence_cancel(struct fence_run *r)
@@ -465,5 +465,5 @@ void fence_cancel(struct fence_run *r)
 	if (r->running)
 		subprocess_cancel(r->running);
 	else
-		finish(r, err_set(&err, ECANCELED, "%s: fencing was cancelled", r->host), &err);
+		finish_fence_run(r, err_set(&err, ECANCELED, "%s: fencing was cancelled", r->host), &err);
 }

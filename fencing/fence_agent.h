@@ -40,8 +40,8 @@ int fence_off(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, v
 	      struct err *err);
 /* Confirms like fence_off() that a host is off already, without switching anything; fails if a device reports "on".
  * Fails like fence_off(). */
-int fence_look(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
-	       struct err *err);
+int fence_verify_off(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data,
+		     struct fence_run **ret, struct err *err);
 /* Switches the host on, in the same way. Fails like fence_off(). */
 int fence_on(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
 	     struct err *err);

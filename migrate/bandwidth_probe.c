@@ -79,11 +79,11 @@ static struct probe *probe_new(uv_loop_t *loop)
 
 /* ---- sending ---- */
 
-static void fill(struct probe *p)
+static void fill_send_queue(struct probe *p)
 {
 	Gantry__MigrationProbe end = GANTRY__MIGRATION_PROBE__INIT;
 
-	while (!p->ended && rpc_conn_queued(p->conn) <= SEND_AHEAD_BYTES) {
+	while (!p->ended && rpc_conn_queued_bytes(p->conn) <= SEND_AHEAD_BYTES) {
 		if (uv_hrtime() - p->began_ns >= BANDWIDTH_PROBE_MS * UINT64_C(1000000) ||
 		    p->bytes >= LIMIT_PROBE_BYTES) {
 			p->ended = true;
@@ -103,15 +103,15 @@ static void on_open(struct rpc_conn *conn, void *data)
 
 	send_message(p, GANTRY__MIGRATION_MESSAGE__BODY_PROBE, &begin);
 	p->began_ns = uv_hrtime();
-	fill(p);
+	fill_send_queue(p);
 }
 
 static void on_drain(struct rpc_conn *conn, void *data)
 {
-	fill(data);
+	fill_send_queue(data);
 }
 
-static void on_answer(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_reply(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct probe *p = data;
 	Gantry__MigrationMessage *m = frame->kind == FRAME_MIGRATION
@@ -133,7 +133,7 @@ int bandwidth_probe_start(uv_loop_t *loop, struct tls_context *tls, const char *
 			  bandwidth_probe_cb cb, void *data, struct err *err)
 {
 	static const struct rpc_callbacks callbacks = {
-		.on_open = on_open, .on_frame = on_answer, .on_close = on_close, .on_drain = on_drain};
+		.on_open = on_open, .on_frame = on_reply, .on_close = on_close, .on_drain = on_drain};
 	struct probe *p = probe_new(loop);
 	int rc;
 

@@ -115,7 +115,7 @@ static bool ipsec_decrypt(struct cipher *s, const struct record *r, const uint8_
 }
 
 /* Leaves OpenSSL selected on a processor without AES instructions. */
-static void ipsec_probe(void)
+static void detect_ipsec_mb(void)
 {
 	static const struct backend backend = {ipsec_set_key, ipsec_encrypt, ipsec_decrypt};
 	IMB_ARCH arch = IMB_ARCH_NONE;
@@ -129,7 +129,7 @@ static void ipsec_probe(void)
 #endif
 
 /* HKDF-Expand (RFC 5869 section 2.3). */
-static void expand(const uint8_t secret[CIPHER_SECRET_BYTES], const char *info, uint8_t *out, size_t len)
+static void hkdf_expand(const uint8_t secret[CIPHER_SECRET_BYTES], const char *info, uint8_t *out, size_t len)
 {
 	EVP_KDF *kdf = EVP_KDF_fetch(NULL, "HKDF", NULL);
 	EVP_KDF_CTX *ctx = EVP_KDF_CTX_new(kdf);
@@ -148,11 +148,11 @@ static void expand(const uint8_t secret[CIPHER_SECRET_BYTES], const char *info, 
 	EVP_KDF_free(kdf);
 }
 
-static void next_key(struct cipher *s)
+static void derive_next_key(struct cipher *s)
 {
 	uint8_t block[CIPHER_SECRET_BYTES + KEY_BYTES + NONCE_BYTES];
 
-	expand(s->secret, s->reply ? "gantry migration reply" : "gantry migration forward", block, sizeof(block));
+	hkdf_expand(s->secret, s->reply ? "gantry migration reply" : "gantry migration forward", block, sizeof(block));
 	memcpy(s->secret, block, CIPHER_SECRET_BYTES);
 	memcpy(s->start, block + CIPHER_SECRET_BYTES + KEY_BYTES, NONCE_BYTES);
 	s->backend->set_key(s, block + CIPHER_SECRET_BYTES);
@@ -160,7 +160,8 @@ static void next_key(struct cipher *s)
 	s->records = s->bytes = 0;
 }
 
-static struct cipher *create(const struct backend *backend, const uint8_t secret[CIPHER_SECRET_BYTES], bool reply)
+static struct cipher *create_cipher(const struct backend *backend, const uint8_t secret[CIPHER_SECRET_BYTES],
+				    bool reply)
 {
 	struct cipher *s = aligned_alloc(64, (sizeof(*s) + 63) & ~(size_t)63);
 
@@ -170,7 +171,7 @@ static struct cipher *create(const struct backend *backend, const uint8_t secret
 	memcpy(s->secret, secret, CIPHER_SECRET_BYTES);
 	s->backend = backend;
 	s->reply = reply;
-	next_key(s);
+	derive_next_key(s);
 	return s;
 }
 
@@ -179,14 +180,14 @@ struct cipher *cipher_new(const uint8_t secret[CIPHER_SECRET_BYTES], bool reply)
 #ifdef HAVE_IPSEC_MB
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 
-	pthread_once(&once, ipsec_probe);
+	pthread_once(&once, detect_ipsec_mb);
 #endif
-	return create(fastest_backend, secret, reply);
+	return create_cipher(fastest_backend, secret, reply);
 }
 
 struct cipher *cipher_new_openssl(const uint8_t secret[CIPHER_SECRET_BYTES], bool reply)
 {
-	return create(&openssl_backend, secret, reply);
+	return create_cipher(&openssl_backend, secret, reply);
 }
 
 struct cipher *cipher_free(struct cipher *s)
@@ -203,7 +204,7 @@ struct cipher *cipher_free(struct cipher *s)
 static void next_nonce(struct cipher *s, size_t len, uint8_t nonce[NONCE_BYTES])
 {
 	if (s->bytes >= CIPHER_KEY_BYTES)
-		next_key(s);
+		derive_next_key(s);
 	memcpy(nonce, s->start, NONCE_BYTES);
 	for (int i = 0; i < 8; i++)
 		nonce[NONCE_BYTES - 1 - i] ^= (uint8_t)(s->records >> 8 * i);
@@ -211,8 +212,8 @@ static void next_nonce(struct cipher *s, size_t len, uint8_t nonce[NONCE_BYTES])
 	s->bytes += len;
 }
 
-void cipher_close(struct cipher *s, uint8_t *bytes, size_t len, const void *aad, size_t aad_len,
-		  uint8_t ret_tag[CIPHER_TAG_BYTES])
+void cipher_encrypt(struct cipher *s, uint8_t *bytes, size_t len, const void *aad, size_t aad_len,
+		    uint8_t ret_tag[CIPHER_TAG_BYTES])
 {
 	struct record r = {bytes, len, aad, aad_len};
 
@@ -220,8 +221,8 @@ void cipher_close(struct cipher *s, uint8_t *bytes, size_t len, const void *aad,
 	s->backend->encrypt(s, &r, ret_tag);
 }
 
-int cipher_open(struct cipher *s, uint8_t *bytes, size_t len, const void *aad, size_t aad_len,
-		const uint8_t tag[CIPHER_TAG_BYTES])
+int cipher_decrypt(struct cipher *s, uint8_t *bytes, size_t len, const void *aad, size_t aad_len,
+		   const uint8_t tag[CIPHER_TAG_BYTES])
 {
 	struct record r = {bytes, len, aad, aad_len};
 

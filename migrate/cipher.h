@@ -23,9 +23,9 @@ struct cipher *cipher_new(const uint8_t secret[CIPHER_SECRET_BYTES], bool reply)
 struct cipher *cipher_new_openssl(const uint8_t secret[CIPHER_SECRET_BYTES], bool reply);
 struct cipher *cipher_free(struct cipher *s); /* NULL is allowed; wipes the keys */
 /* Encrypts in place. aad: sent in the clear before the record, and authenticated with it. */
-void cipher_close(struct cipher *s, uint8_t *bytes, size_t len, const void *aad, size_t aad_len,
-		  uint8_t ret_tag[CIPHER_TAG_BYTES]);
+void cipher_encrypt(struct cipher *s, uint8_t *bytes, size_t len, const void *aad, size_t aad_len,
+		    uint8_t ret_tag[CIPHER_TAG_BYTES]);
 /* Decrypts in place. -EBADMSG: this is not what the peer sent next; neither the bytes nor the channel can be used any
  * more. */
-int cipher_open(struct cipher *s, uint8_t *bytes, size_t len, const void *aad, size_t aad_len,
-		const uint8_t tag[CIPHER_TAG_BYTES]);
+int cipher_decrypt(struct cipher *s, uint8_t *bytes, size_t len, const void *aad, size_t aad_len,
+		   const uint8_t tag[CIPHER_TAG_BYTES]);

@@ -39,12 +39,12 @@ struct compressor *compressor_free(struct compressor *s)
 	return NULL;
 }
 
-static void learn(double *average, double now)
+static void update_average(double *average, double now)
 {
 	*average = *average > 0 ? *average * (1 - SMOOTH) + now * SMOOTH : now;
 }
 
-size_t compressor_pack(struct compressor *s, const uint8_t *bytes, size_t len, uint8_t *out)
+size_t compressor_compress(struct compressor *s, const uint8_t *bytes, size_t len, uint8_t *out)
 {
 	uint64_t began = uv_hrtime();
 	size_t packed;
@@ -54,24 +54,24 @@ size_t compressor_pack(struct compressor *s, const uint8_t *bytes, size_t len, u
 	if (!s->pack && !(s->pack = ZSTD_createCCtx()))
 		abort();
 	packed = ZSTD_compressCCtx(s->pack, out, len, bytes, len, LEVEL);
-	if (ZSTD_isError(packed) || packed >= len) /* no room: the chunk would not get smaller */
+	if (ZSTD_isError(packed) || packed >= len) /* no space: the chunk would not get smaller */
 		packed = 0;
 	if (s->automatic) {
-		learn(&s->pack_ns, (double)(uv_hrtime() - began) / (double)len);
-		learn(&s->ratio, packed ? (double)packed / (double)len : 1);
+		update_average(&s->pack_ns, (double)(uv_hrtime() - began) / (double)len);
+		update_average(&s->ratio, packed ? (double)packed / (double)len : 1);
 		s->pays = s->net_ns > 0 && s->pack_ns + s->ratio * s->net_ns < GAIN_MIN * s->net_ns;
 	}
 	return packed;
 }
 
-void compressor_sent(struct compressor *s, size_t len, uint64_t took_ns)
+void compressor_record_send_time(struct compressor *s, size_t len, uint64_t took_ns)
 {
 	if (s->automatic && len)
-		learn(&s->net_ns, (double)took_ns / (double)len);
+		update_average(&s->net_ns, (double)took_ns / (double)len);
 }
 
-int compressor_unpack(struct compressor *s, const uint8_t *bytes, size_t len, uint8_t *out, size_t plain_len,
-		      struct err *err)
+int compressor_decompress(struct compressor *s, const uint8_t *bytes, size_t len, uint8_t *out, size_t plain_len,
+			  struct err *err)
 {
 	if (!s->unpack && !(s->unpack = ZSTD_createDCtx()))
 		abort();

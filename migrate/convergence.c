@@ -47,7 +47,7 @@ void convergence_init(struct convergence *c, const struct convergence_limits *li
 		c->limits.fixed_ms = CONVERGENCE_FIXED_MS;
 }
 
-static void begin_round(struct convergence *c, const struct convergence_sample *s)
+static void begin_precopy_round(struct convergence *c, const struct convergence_sample *s)
 {
 	c->round = s->round;
 	c->round_since_ms = s->elapsed_ms;
@@ -55,7 +55,7 @@ static void begin_round(struct convergence *c, const struct convergence_sample *
 }
 
 /* Evaluates the rounds that ended since the last sample: their progress, and the guest's dirty rate. */
-static void note_rounds(struct convergence *c, const struct convergence_sample *s)
+static void evaluate_finished_rounds(struct convergence *c, const struct convergence_sample *s)
 {
 	double seconds = (double)(s->elapsed_ms - c->round_since_ms) / 1000 / (s->round - c->round);
 
@@ -76,26 +76,27 @@ static void note_rounds(struct convergence *c, const struct convergence_sample *
 	} else if (!c->stalled++) {
 		c->stalled_since_ms = s->elapsed_ms;
 	}
-	begin_round(c, s);
+	begin_precopy_round(c, s);
 }
 
-static void note(struct convergence *c, const struct convergence_sample *s)
+static void record_sample(struct convergence *c, const struct convergence_sample *s)
 {
 	if (!c->whole_bytes) {
 		c->whole_bytes = c->least_bytes = c->moved_bytes = s->remaining_bytes;
 		c->moved_ms = s->elapsed_ms;
 		c->first_round = s->round;
-		begin_round(c, s);
+		begin_precopy_round(c, s);
 		c->round_since_ms = 0;
 	} else if (s->round > c->round || s->remaining_bytes + c->whole_bytes / STUCK_PART < c->moved_bytes) {
 		c->moved_ms = s->elapsed_ms;
 		c->moved_bytes = s->remaining_bytes;
 	}
 	if (s->round > c->round)
-		note_rounds(c, s);
+		evaluate_finished_rounds(c, s);
 }
 
-static struct foreseen foresee(const struct convergence *c, const struct convergence_sample *s, const struct outlook *o)
+static struct foreseen forecast_completion(const struct convergence *c, const struct convergence_sample *s,
+					   const struct outlook *o)
 {
 	double takes = o->left_ms, in_round = (double)(s->elapsed_ms - c->round_since_ms);
 	struct foreseen f = {0};
@@ -104,7 +105,7 @@ static struct foreseen foresee(const struct convergence *c, const struct converg
 		return (struct foreseen){true, o->stop_ms, o->stop_ms + (double)c->limits.fixed_ms};
 	for (int i = 0; i < ROUNDS_FORESEEN && !f.converges; i++) {
 		f.ms += takes;
-		takes = dirty_curve_at(&c->curve, (in_round + takes) / 1000) / o->rate;
+		takes = dirty_curve_bytes_at(&c->curve, (in_round + takes) / 1000) / o->rate;
 		in_round = 0;
 		f.converges = takes <= o->allowed_ms;
 	}
@@ -114,7 +115,7 @@ static struct foreseen foresee(const struct convergence *c, const struct converg
 }
 
 /* Compares the time that is left with the user's deadline. */
-static void look_at_deadline(const struct convergence *c, const struct convergence_sample *s, struct outlook *o)
+static void check_deadline(const struct convergence *c, const struct convergence_sample *s, struct outlook *o)
 {
 	uint64_t end_ms = c->limits.deadline_ms;
 
@@ -128,7 +129,7 @@ static void look_at_deadline(const struct convergence *c, const struct convergen
 		o->over = s->elapsed_ms >= end_ms + END_GRACE_MS;
 }
 
-static void look(const struct convergence *c, const struct convergence_sample *s, struct outlook *o)
+static void assess_convergence(const struct convergence *c, const struct convergence_sample *s, struct outlook *o)
 {
 	double written, pass, allowed = (double)c->limits.max_downtime_ms - (double)c->limits.fixed_ms;
 	unsigned patience = c->throttled ? STALLED_THROTTLED : STALLED_HOPELESS;
@@ -139,21 +140,21 @@ static void look(const struct convergence *c, const struct convergence_sample *s
 	o->rate = (double)s->true_rate / 1000;
 	if (o->rate > 0) {
 		pass = s->round == c->first_round && s->memory_rate ? (double)s->memory_rate / 1000 : o->rate;
-		written = dirty_curve_at(&c->curve, (double)(s->elapsed_ms - c->round_since_ms) / 1000);
+		written = dirty_curve_bytes_at(&c->curve, (double)(s->elapsed_ms - c->round_since_ms) / 1000);
 		o->left_ms = (double)s->remaining_bytes / pass + (double)s->buffered_bytes / o->rate;
 		o->stop_ms = o->left_ms + fmin(written, (double)c->whole_bytes - fmin((double)s->remaining_bytes,
 										      (double)c->whole_bytes)) /
 						  o->rate;
-		o->foreseen = foresee(c, s, o);
+		o->foreseen = forecast_completion(c, s, o);
 		o->hopeless = c->stalled >= patience || (c->stalled && !c->throttled && !o->foreseen.converges);
 		if (o->stop_ms <= SMALL_REST_MS && s->elapsed_ms - c->stalled_since_ms < SMALL_REST_TRIED_MS)
 			o->hopeless = false;
 	}
-	look_at_deadline(c, s, o);
+	check_deadline(c, s, o);
 }
 
 /* Returns the downtime-limit at which QEMU pauses the guest if copying the rest really takes copy_ms. */
-static uint64_t qemu_limit(const struct convergence_sample *s, double copy_ms)
+static uint64_t qemu_downtime_limit(const struct convergence_sample *s, double copy_ms)
 {
 	double true_rate = (double)s->true_rate, qemu_rate = fmax((double)s->qemu_rate, true_rate), bytes;
 
@@ -169,17 +170,18 @@ static uint64_t qemu_limit(const struct convergence_sample *s, double copy_ms)
 /* While rounds still halve the rest, a much shorter downtime than the allowed one costs hardly any time. Later the
  * whole downtime is used only if the rest would fit: QEMU ends a round as soon as its limit is reached, so the rest
  * shrinks to the limit and, if the guest writes much, never below it. */
-static uint64_t usual_limit(const struct convergence *c, const struct convergence_sample *s, const struct outlook *o)
+static uint64_t preferred_downtime_limit(const struct convergence *c, const struct convergence_sample *s,
+					 const struct outlook *o)
 {
 	if (!c->slow)
-		return qemu_limit(s, (double)c->limits.max_downtime_ms / CONVERGENCE_FIRST_PART);
-	return qemu_limit(s, o->stop_ms <= o->allowed_ms ? o->allowed_ms : o->allowed_ms / 2);
+		return qemu_downtime_limit(s, (double)c->limits.max_downtime_ms / CONVERGENCE_FIRST_PART);
+	return qemu_downtime_limit(s, o->stop_ms <= o->allowed_ms ? o->allowed_ms : o->allowed_ms / 2);
 }
 
-static void say_figures(const struct convergence *c, const struct convergence_sample *s,
-			char text[CONVERGENCE_TEXT_MAX], const char *then)
+static void format_statistics(const struct convergence *c, const struct convergence_sample *s,
+			      char text[CONVERGENCE_TEXT_MAX], const char *then)
 {
-	uint64_t dirty = (uint64_t)dirty_curve_rate(&c->curve);
+	uint64_t dirty = (uint64_t)dirty_curve_initial_rate(&c->curve);
 
 	if (s->dirty_rate > dirty)
 		dirty = s->dirty_rate;
@@ -192,8 +194,8 @@ static void say_figures(const struct convergence *c, const struct convergence_sa
 			 dirty / MIB, s->true_rate / MIB, then);
 }
 
-static void give_up(const struct convergence *c, const struct convergence_sample *s, const struct outlook *o,
-		    struct convergence_answer *ret)
+static void abort_not_converging(const struct convergence *c, const struct convergence_sample *s,
+				 const struct outlook *o, struct convergence_decision *ret)
 {
 	char then[200];
 
@@ -211,7 +213,7 @@ static void give_up(const struct convergence *c, const struct convergence_sample
 		 c->limits.max_pause_ms > c->limits.max_downtime_ms ? c->limits.max_pause_ms
 								    : c->limits.max_downtime_ms,
 		 c->limits.deadline_ms ? ", or more time" : "");
-	say_figures(c, s, ret->text, then);
+	format_statistics(c, s, ret->text, then);
 }
 
 static bool pause_allowed(const struct convergence *c, const struct outlook *o)
@@ -221,39 +223,40 @@ static bool pause_allowed(const struct convergence *c, const struct outlook *o)
 }
 
 /* The rounds alone do not complete the migration in time. */
-static void remedy(struct convergence *c, const struct convergence_sample *s, const struct outlook *o,
-		   struct convergence_answer *ret)
+static void choose_convergence_action(struct convergence *c, const struct convergence_sample *s,
+				      const struct outlook *o, struct convergence_decision *ret)
 {
 	if (o->stuck) { /* the guest must not depend on this connection */
-		give_up(c, s, o, ret);
+		abort_not_converging(c, s, o, ret);
 	} else if (c->limits.post_copy && o->rate > 0) {
 		c->post_copy = true;
 		ret->action = CONVERGENCE_POST_COPY;
 		ret->expected_ms = (uint64_t)o->stop_ms;
 		ret->downtime_ms = c->limits.fixed_ms;
-		say_figures(c, s, ret->text,
-			    o->hopeless ? "it switches to post-copy" : "to keep the deadline it switches to post-copy");
+		format_statistics(c, s, ret->text,
+				  o->hopeless ? "it switches to post-copy"
+					      : "to keep the deadline it switches to post-copy");
 	} else if (o->hopeless && c->limits.auto_converge && !c->throttled) {
 		c->throttled = true;
 		c->stalled = 0;
 		ret->action = CONVERGENCE_THROTTLE;
-		say_figures(c, s, ret->text, "its vCPUs are throttled");
+		format_statistics(c, s, ret->text, "its vCPUs are throttled");
 	} else if (o->rate > 0 && pause_allowed(c, o)) {
 		/* Slightly more than needed now: the amount will differ when QEMU checks. */
 		double copy_ms = fmin(o->stop_ms * 1.25, (double)(c->limits.max_pause_ms - c->limits.fixed_ms));
 
 		ret->action = CONVERGENCE_PAUSE;
-		ret->limit_ms = qemu_limit(s, copy_ms);
+		ret->limit_ms = qemu_downtime_limit(s, copy_ms);
 		ret->pause_ms = ret->downtime_ms = (uint64_t)o->stop_ms + c->limits.fixed_ms;
 		ret->expected_ms = (uint64_t)o->stop_ms;
-		say_figures(c, s, ret->text, "it is paused for the rest");
+		format_statistics(c, s, ret->text, "it is paused for the rest");
 	} else if (o->over ||
 		   (!c->limits.deadline_ms && c->stalled >= (c->throttled ? STALLED_THROTTLED : STALLED_GIVE_UP))) {
-		give_up(c, s, o, ret);
+		abort_not_converging(c, s, o, ret);
 	}
 }
 
-void convergence_step(struct convergence *c, const struct convergence_sample *sample, struct convergence_answer *ret)
+void convergence_step(struct convergence *c, const struct convergence_sample *sample, struct convergence_decision *ret)
 {
 	struct convergence_sample known = *sample, *s = &known;
 	struct outlook o;
@@ -261,9 +264,9 @@ void convergence_step(struct convergence *c, const struct convergence_sample *sa
 	memset(ret, 0, sizeof(*ret));
 	if (!s->true_rate) /* only pages of zeros so far */
 		s->true_rate = s->memory_rate;
-	note(c, s);
-	look(c, s, &o);
-	ret->limit_ms = usual_limit(c, s, &o);
+	record_sample(c, s);
+	assess_convergence(c, s, &o);
+	ret->limit_ms = preferred_downtime_limit(c, s, &o);
 	if (o.rate > 0 && (o.foreseen.converges || c->post_copy)) {
 		ret->expected_ms = (uint64_t)(c->post_copy ? o.stop_ms : o.foreseen.ms);
 		ret->downtime_ms = (uint64_t)(c->post_copy ? c->limits.fixed_ms : o.foreseen.downtime_ms);
@@ -271,5 +274,5 @@ void convergence_step(struct convergence *c, const struct convergence_sample *sa
 	if (c->post_copy)
 		return;
 	if (o.stuck || o.over || (o.rate > 0 && o.stop_ms > o.allowed_ms && (o.hopeless || o.late)))
-		remedy(c, s, &o, ret);
+		choose_convergence_action(c, s, &o, ret);
 }

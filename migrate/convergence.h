@@ -59,7 +59,7 @@ enum convergence_action {
 	CONVERGENCE_GIVE_UP,   /* text is the reason, with figures and remedies */
 };
 
-struct convergence_answer {
+struct convergence_decision {
 	enum convergence_action action;
 	uint64_t limit_ms;		 /* the value of `downtime-limit`, in every result: set it when it changes */
 	uint64_t expected_ms;		 /* time left until the end; 0: not known, or no end in sight */
@@ -86,4 +86,4 @@ struct convergence {
 };
 
 void convergence_init(struct convergence *c, const struct convergence_limits *limits);
-void convergence_step(struct convergence *c, const struct convergence_sample *sample, struct convergence_answer *ret);
+void convergence_step(struct convergence *c, const struct convergence_sample *sample, struct convergence_decision *ret);

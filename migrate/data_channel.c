@@ -18,8 +18,8 @@
 
 #define PREFIX_BYTES 4
 #define READ_BYTES (256u << 10) /* read from QEMU's stream at once: fits into the processor's cache */
-#define ALLOWED_LOOK_MS 1
-#define DATA_AT 128 /* offset in a pump's buffer: room for the prefix and the head before the bytes */
+#define ALLOWED_POLL_MS 1
+#define DATA_AT 128 /* offset in a pump's buffer: space for the prefix and the head before the bytes */
 #define BUFFER_BYTES (DATA_AT + LIMIT_MIGRATION_CHUNK_BYTES + CIPHER_TAG_BYTES)
 
 _Static_assert(DATA_AT >= PREFIX_BYTES + STREAM_HEAD_MAX, "the head stands before the bytes");
@@ -58,7 +58,7 @@ struct data_channel {
 
 /* Returns 1 if the socket is ready (or broken, which the next call reports); -ECANCELED: the data channel is being
  * freed. */
-static int wait_for(const struct data_channel *l, int fd, short events)
+static int wait_for_socket(const struct data_channel *l, int fd, short events)
 {
 	struct pollfd fds[] = {{.fd = fd, .events = events}, {.fd = l->stop_fd, .events = POLLIN}};
 
@@ -81,7 +81,7 @@ static ssize_t read_some(const struct data_channel *l, int fd, uint8_t *bytes, s
 			continue;
 		if (errno != EAGAIN)
 			return -errno;
-		rc = wait_for(l, fd, POLLIN);
+		rc = wait_for_socket(l, fd, POLLIN);
 		if (rc < 0)
 			return rc;
 	}
@@ -111,7 +111,7 @@ static int channel_send(const struct data_channel *l, int fd, const uint8_t *byt
 			bytes += n;
 			len -= (size_t)n;
 		} else if (errno == EAGAIN) {
-			rc = wait_for(l, fd, POLLOUT);
+			rc = wait_for_socket(l, fd, POLLOUT);
 			if (rc < 0)
 				return rc;
 		} else if (errno != EINTR) {
@@ -122,26 +122,26 @@ static int channel_send(const struct data_channel *l, int fd, const uint8_t *byt
 }
 
 /* Waits until more may be sent: polls, because that is soon. */
-static int wait_until_allowed(struct pump *p)
+static int wait_for_send_window(struct pump *p)
 {
 	struct pollfd stop = {.fd = p->data_channel->stop_fd, .events = POLLIN};
 
 	while (atomic_load_explicit(&p->read_bytes, memory_order_relaxed) >=
 	       atomic_load_explicit(&p->allowed, memory_order_relaxed))
-		if (poll(&stop, 1, ALLOWED_LOOK_MS) > 0)
+		if (poll(&stop, 1, ALLOWED_POLL_MS) > 0)
 			return -ECANCELED;
 	return 0;
 }
 
 /* Pauses between reading and sending, for tests. */
-static int pass(struct pump *p)
+static int wait_if_test_hold(struct pump *p)
 {
 	return __builtin_expect(atomic_load_explicit(&p->held, memory_order_relaxed), 0)
-		       ? wait_for(p->data_channel, -1, 0)
+		       ? wait_for_socket(p->data_channel, -1, 0)
 		       : 0;
 }
 
-static int lost(struct pump *p, int rc)
+static int set_connection_lost(struct pump *p, int rc)
 {
 	if (rc == -ECANCELED)
 		return rc;
@@ -154,7 +154,7 @@ static int lost(struct pump *p, int rc)
 static int send_chunk(struct pump *p, struct stream_chunk *chunk, uint8_t *at)
 {
 	uint8_t head[STREAM_HEAD_MAX], *from, *prefix;
-	size_t head_len = stream_chunk_head(chunk, head), sealed = head_len + chunk->len;
+	size_t head_len = stream_chunk_write_header(chunk, head), sealed = head_len + chunk->len;
 	uint32_t total = (uint32_t)(sealed + CIPHER_TAG_BYTES);
 	int rc;
 
@@ -163,12 +163,12 @@ static int send_chunk(struct pump *p, struct stream_chunk *chunk, uint8_t *at)
 	memcpy(from, head, head_len);
 	for (int i = 0; i < PREFIX_BYTES; i++)
 		prefix[i] = (uint8_t)(total >> 8 * (PREFIX_BYTES - 1 - i));
-	cipher_close(p->cipher, from, sealed, prefix, PREFIX_BYTES, from + sealed);
-	rc = pass(p);
+	cipher_encrypt(p->cipher, from, sealed, prefix, PREFIX_BYTES, from + sealed);
+	rc = wait_if_test_hold(p);
 	if (rc == 0)
 		rc = channel_send(p->data_channel, p->data_channel->o.net_fd, prefix, PREFIX_BYTES + total);
 	if (rc < 0)
-		return lost(p, rc);
+		return set_connection_lost(p, rc);
 	atomic_fetch_add_explicit(&p->wire_bytes, chunk->len, memory_order_relaxed);
 	return 0;
 }
@@ -188,11 +188,11 @@ static int send_bytes(struct pump *p, uint8_t *bytes, size_t len)
 	int rc;
 
 	chunk.crc32c = stream_crc32c(bytes, len);
-	(void)stream_sum_add(&p->sum, &chunk, NULL); /* this side's own numbers: never out of order */
+	(void)stream_digest_add(&p->sum, &chunk, NULL); /* this side's own numbers: never out of order */
 	if (__builtin_expect(p->data_channel->o.test_damage_chunk == chunk.sequence && !p->reply && len, 0))
 		bytes[len / 2] ^= 0x10;
 	if (p->compressor && len)
-		packed = compressor_pack(p->compressor, bytes, len, p->plain + DATA_AT);
+		packed = compressor_compress(p->compressor, bytes, len, p->plain + DATA_AT);
 	if (packed) {
 		at = p->plain + DATA_AT;
 		chunk.plain_len = chunk.len;
@@ -202,15 +202,15 @@ static int send_bytes(struct pump *p, uint8_t *bytes, size_t len)
 	}
 	rc = send_chunk(p, &chunk, at);
 	if (p->compressor && len)
-		compressor_sent(p->compressor, chunk.len, uv_hrtime() - began);
+		compressor_record_send_time(p->compressor, chunk.len, uv_hrtime() - began);
 	atomic_fetch_add_explicit(&p->bytes, len, memory_order_relaxed);
 	return rc;
 }
 
-static int pump_out(struct pump *p)
+static int pump_qemu_to_network(struct pump *p)
 {
 	for (;;) {
-		int rc = wait_until_allowed(p);
+		int rc = wait_for_send_window(p);
 		ssize_t n = rc < 0 ? rc
 				   : read_some(p->data_channel, p->data_channel->o.qemu_fd, p->buffer + DATA_AT,
 					       READ_BYTES);
@@ -239,7 +239,7 @@ static int receive_chunk(struct pump *p, struct stream_chunk *ret)
 	int rc = read_all(p->data_channel, p->data_channel->o.net_fd, prefix, PREFIX_BYTES);
 
 	if (rc < 0)
-		return lost(p, rc);
+		return set_connection_lost(p, rc);
 	for (int i = 0; i < PREFIX_BYTES; i++)
 		total = total << 8 | prefix[i];
 	if (total <= CIPHER_TAG_BYTES || total > STREAM_HEAD_MAX + LIMIT_MIGRATION_CHUNK_BYTES + CIPHER_TAG_BYTES)
@@ -247,9 +247,9 @@ static int receive_chunk(struct pump *p, struct stream_chunk *ret)
 			       p->data_channel->peer, p->data_channel->o.channel, total);
 	rc = read_all(p->data_channel, p->data_channel->o.net_fd, p->buffer, total);
 	if (rc < 0)
-		return lost(p, rc);
+		return set_connection_lost(p, rc);
 	total -= CIPHER_TAG_BYTES;
-	if (cipher_open(p->cipher, p->buffer, total, prefix, PREFIX_BYTES, p->buffer + total) < 0)
+	if (cipher_decrypt(p->cipher, p->buffer, total, prefix, PREFIX_BYTES, p->buffer + total) < 0)
 		return err_set(&p->err, EBADMSG,
 			       "the data from host '%s' on channel %u were modified on the way: the connection was "
 			       "tampered with",
@@ -261,7 +261,7 @@ static int receive_chunk(struct pump *p, struct stream_chunk *ret)
 	return rc;
 }
 
-static int expand_chunk(struct pump *p, const struct stream_chunk *chunk, const uint8_t **ret, size_t *ret_len)
+static int decompress_chunk(struct pump *p, const struct stream_chunk *chunk, const uint8_t **ret, size_t *ret_len)
 {
 	*ret = chunk->data;
 	*ret_len = chunk->len;
@@ -274,10 +274,10 @@ static int expand_chunk(struct pump *p, const struct stream_chunk *chunk, const 
 		p->plain = mem_alloc(BUFFER_BYTES);
 	*ret = p->plain;
 	*ret_len = chunk->plain_len;
-	return compressor_unpack(p->compressor, chunk->data, chunk->len, p->plain, chunk->plain_len, &p->err);
+	return compressor_decompress(p->compressor, chunk->data, chunk->len, p->plain, chunk->plain_len, &p->err);
 }
 
-static int pump_in(struct pump *p)
+static int pump_network_to_qemu(struct pump *p)
 {
 	for (;;) {
 		struct stream_chunk chunk;
@@ -286,14 +286,14 @@ static int pump_in(struct pump *p)
 		int rc = receive_chunk(p, &chunk);
 
 		if (rc == 0)
-			rc = expand_chunk(p, &chunk, &bytes, &len);
+			rc = decompress_chunk(p, &chunk, &bytes, &len);
 		if (rc == 0 && !chunk.end)
 			rc = stream_chunk_check(&chunk, bytes, len, &p->err);
 		if (rc == 0)
-			rc = stream_sum_add(&p->sum, &chunk, &p->err);
+			rc = stream_digest_add(&p->sum, &chunk, &p->err);
 		if (rc < 0 || chunk.end)
 			return rc;
-		rc = pass(p);
+		rc = wait_if_test_hold(p);
 		if (rc == 0)
 			rc = channel_send(p->data_channel, p->data_channel->o.qemu_fd, bytes, len);
 		if (rc == -ECANCELED)
@@ -307,17 +307,17 @@ static int pump_in(struct pump *p)
 
 /* ---- threads and the loop ---- */
 
-static void pump_run(void *arg)
+static void pump_thread_main(void *arg)
 {
 	struct pump *p = arg;
-	int rc = p->out ? pump_out(p) : pump_in(p);
+	int rc = p->out ? pump_qemu_to_network(p) : pump_network_to_qemu(p);
 
 	atomic_store(&p->state, rc == -ECANCELED ? PUMP_STOPPED : rc < 0 ? PUMP_FAILED : PUMP_ENDED);
 	if (rc != -ECANCELED)
 		uv_async_send(&p->data_channel->async);
 }
 
-static struct pump *guest_pump(struct data_channel *l)
+static struct pump *guest_data_pump(struct data_channel *l)
 {
 	return l->o.source ? &l->out : &l->in;
 }
@@ -325,7 +325,7 @@ static struct pump *guest_pump(struct data_channel *l)
 static void on_async(uv_async_t *async)
 {
 	struct data_channel *l = async->data;
-	struct pump *guest = guest_pump(l), *reply = l->o.source ? &l->in : &l->out;
+	struct pump *guest = guest_data_pump(l), *reply = l->o.source ? &l->in : &l->out;
 	struct pump *failed = atomic_load(&guest->state) == PUMP_FAILED	  ? guest
 			      : atomic_load(&reply->state) == PUMP_FAILED ? reply
 									  : NULL;
@@ -354,7 +354,7 @@ static void pump_init(struct data_channel *l, struct pump *p, bool out)
 		p->compressor = compressor_new(l->o.compression == GANTRY__COMPRESSION__COMPRESSION_AUTO);
 		p->plain = mem_alloc(BUFFER_BYTES);
 	}
-	stream_sum_init(&p->sum);
+	stream_digest_init(&p->sum);
 	atomic_store(&p->allowed, UINT64_MAX);
 	atomic_store(&p->state, PUMP_STOPPED);
 }
@@ -363,7 +363,7 @@ static void pump_free(struct pump *p)
 {
 	cipher_free(p->cipher);
 	compressor_free(p->compressor);
-	stream_sum_free(&p->sum);
+	stream_digest_free(&p->sum);
 	free(p->buffer);
 	free(p->plain);
 }
@@ -383,12 +383,12 @@ static void on_closed(uv_handle_t *handle)
 	free(handle->data);
 }
 
-static int start(struct data_channel *l, struct pump *p)
+static int start_pump_thread(struct data_channel *l, struct pump *p)
 {
 	int rc;
 
 	atomic_store(&p->state, PUMP_RUNS);
-	rc = uv_thread_create(&p->thread, pump_run, p);
+	rc = uv_thread_create(&p->thread, pump_thread_main, p);
 	if (rc < 0)
 		atomic_store(&p->state, PUMP_STOPPED);
 	return rc;
@@ -410,8 +410,8 @@ int data_channel_open(uv_loop_t *loop, const struct data_channel_options *o, con
 	l->o.secret = NULL;
 	uv_async_init(loop, &l->async, on_async);
 	l->async.data = l;
-	rc = l->stop_fd < 0 ? -errno : start(l, &l->out);
-	if (rc == 0 && (rc = start(l, &l->in)) < 0) {
+	rc = l->stop_fd < 0 ? -errno : start_pump_thread(l, &l->out);
+	if (rc == 0 && (rc = start_pump_thread(l, &l->in)) < 0) {
 		eventfd_write(l->stop_fd, 1);
 		uv_thread_join(&l->out.thread);
 	}
@@ -426,17 +426,19 @@ int data_channel_open(uv_loop_t *loop, const struct data_channel_options *o, con
 
 uint64_t data_channel_bytes(const struct data_channel *data_channel)
 {
-	return atomic_load_explicit(&guest_pump((struct data_channel *)data_channel)->bytes, memory_order_relaxed);
+	return atomic_load_explicit(&guest_data_pump((struct data_channel *)data_channel)->bytes, memory_order_relaxed);
 }
 
 uint64_t data_channel_wire_bytes(const struct data_channel *data_channel)
 {
-	return atomic_load_explicit(&guest_pump((struct data_channel *)data_channel)->wire_bytes, memory_order_relaxed);
+	return atomic_load_explicit(&guest_data_pump((struct data_channel *)data_channel)->wire_bytes,
+				    memory_order_relaxed);
 }
 
 bool data_channel_is_compressed(const struct data_channel *data_channel)
 {
-	return atomic_load_explicit(&guest_pump((struct data_channel *)data_channel)->compressed, memory_order_relaxed);
+	return atomic_load_explicit(&guest_data_pump((struct data_channel *)data_channel)->compressed,
+				    memory_order_relaxed);
 }
 
 uint64_t data_channel_reply_bytes(const struct data_channel *data_channel)
@@ -461,7 +463,7 @@ uint64_t data_channel_buffered(const struct data_channel *data_channel)
 	return (uint64_t)unread + (uint64_t)unsent;
 }
 
-uint64_t data_channel_taken(const struct data_channel *data_channel)
+uint64_t data_channel_consumed_bytes(const struct data_channel *data_channel)
 {
 	uint64_t given = data_channel_bytes(data_channel);
 	int unread = 0;
@@ -472,21 +474,21 @@ uint64_t data_channel_taken(const struct data_channel *data_channel)
 	return (uint64_t)unread < given ? given - (uint64_t)unread : 0;
 }
 
-void data_channel_allow(struct data_channel *data_channel, uint64_t bytes)
+void data_channel_set_send_limit(struct data_channel *data_channel, uint64_t bytes)
 {
 	atomic_store_explicit(&data_channel->out.allowed, bytes, memory_order_relaxed);
 }
 
-const struct stream_sum *data_channel_sum(const struct data_channel *data_channel)
+const struct stream_sum *data_channel_digest(const struct data_channel *data_channel)
 {
-	return &guest_pump((struct data_channel *)data_channel)->sum;
+	return &guest_data_pump((struct data_channel *)data_channel)->sum;
 }
 
-void data_channel_set_ahead(struct data_channel *data_channel, bool much)
+void data_channel_set_max_in_flight(struct data_channel *data_channel, bool much)
 {
-	qemu_channel_set_ahead(data_channel->o.qemu_fd, much);
+	qemu_channel_set_send_buffer(data_channel->o.qemu_fd, much);
 	if (!much)
-		qemu_channel_set_ahead(data_channel->o.net_fd, false);
+		qemu_channel_set_send_buffer(data_channel->o.net_fd, false);
 }
 
 void data_channel_test_hold(struct data_channel *data_channel, bool reply)

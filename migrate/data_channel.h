@@ -53,14 +53,14 @@ uint64_t data_channel_busy_ns(const struct data_channel *data_channel);
 /* Source: what QEMU has written and the other host has not acknowledged. */
 uint64_t data_channel_buffered(const struct data_channel *data_channel);
 /* Destination: how much QEMU has read, at least. */
-uint64_t data_channel_taken(const struct data_channel *data_channel);
+uint64_t data_channel_consumed_bytes(const struct data_channel *data_channel);
 /* Source: limits the total that is read from QEMU (to slightly more than this) until more is allowed; at first there is
  * no limit. */
-void data_channel_allow(struct data_channel *data_channel, uint64_t bytes);
+void data_channel_set_send_limit(struct data_channel *data_channel, uint64_t bytes);
 /* After on_end: the digest of the guest's data. Borrowed. */
-const struct stream_sum *data_channel_sum(const struct data_channel *data_channel);
+const struct stream_sum *data_channel_digest(const struct data_channel *data_channel);
 /* Limits how much may be in transit; at first the kernel decides for the network. */
-void data_channel_set_ahead(struct data_channel *data_channel, bool much);
+void data_channel_set_max_in_flight(struct data_channel *data_channel, bool much);
 /* Tests only: stops one direction, as if its receiver hung. */
 void data_channel_test_hold(struct data_channel *data_channel, bool reply);
 /* When this returns both threads have ended (they stop within a chunk), and the sockets are closed. QEMU's stream is

@@ -13,7 +13,7 @@ static double clamp_to(double value, uint64_t most)
 	return value < (double)most ? value : (double)most;
 }
 
-struct dirty_curve dirty_curve_line(double bytes_per_s, uint64_t ram_bytes)
+struct dirty_curve dirty_curve_linear(double bytes_per_s, uint64_t ram_bytes)
 {
 	struct dirty_curve c = {0};
 
@@ -25,7 +25,7 @@ struct dirty_curve dirty_curve_line(double bytes_per_s, uint64_t ram_bytes)
 }
 
 /* D(b) / D(a) falls from b/a to 1 as tau goes from infinity to 0: bisection finds the tau with the measured ratio. */
-static double find_tau(struct dirty_point a, struct dirty_point b)
+static double fit_time_constant(struct dirty_point a, struct dirty_point b)
 {
 	double low = a.seconds / 50, high = b.seconds * 50, ratio = b.bytes / a.bytes;
 
@@ -53,23 +53,23 @@ struct dirty_curve dirty_curve_fit(struct dirty_point a, struct dirty_point b, u
 	if (b.bytes <= 0 || b.seconds <= 0)
 		return c;
 	if (a.bytes <= 0 || a.seconds <= 0 || b.bytes * a.seconds * BEND_LEAST >= a.bytes * b.seconds)
-		return dirty_curve_line(b.bytes / b.seconds, ram_bytes);
+		return dirty_curve_linear(b.bytes / b.seconds, ram_bytes);
 	if (b.bytes <= a.bytes * BEND_LEAST) {
 		c.working_set_bytes = clamp_to(a.bytes > b.bytes ? a.bytes : b.bytes, ram_bytes);
 		c.tau_s = a.seconds / SATURATED_WITHIN;
 		return c;
 	}
-	c.tau_s = find_tau(a, b);
+	c.tau_s = fit_time_constant(a, b);
 	c.working_set_bytes = clamp_to(b.bytes / -expm1(-b.seconds / c.tau_s), ram_bytes);
 	return c;
 }
 
-double dirty_curve_at(const struct dirty_curve *c, double seconds)
+double dirty_curve_bytes_at(const struct dirty_curve *c, double seconds)
 {
 	return c->working_set_bytes > 0 && seconds > 0 ? c->working_set_bytes * -expm1(-seconds / c->tau_s) : 0;
 }
 
-double dirty_curve_rate(const struct dirty_curve *c)
+double dirty_curve_initial_rate(const struct dirty_curve *c)
 {
 	return c->working_set_bytes > 0 ? c->working_set_bytes / c->tau_s : 0;
 }

@@ -24,7 +24,7 @@
 
 #define TICK_MS 100
 #define REPORT_MS 250
-#define PEER_WORD_MS 400
+#define PEER_REASON_WAIT_MS 400
 #define CONNECT_TIMEOUT_MS LIMIT_RPC_HANDSHAKE_MS
 #define RECONNECT_TIMEOUT_MS 3000 /* the guest is paused meanwhile */
 #define RELINK_EVERY_MS 1000
@@ -48,7 +48,7 @@ static const struct {
 			     "migrate.destination.pre-migration",
 			     NEXT(ENGINE_RESERVING) | NEXT(ENGINE_FOLLOWING) | ENDINGS,
 			     {15000, 0}},
-	[ENGINE_RESERVING] = {"reserving room on the destination",
+	[ENGINE_RESERVING] = {"reserving capacity on the destination",
 			      GANTRY__MIGRATION_STAGE__STAGE_RESERVATION,
 			      "migrate.source.reservation",
 			      "migrate.destination.reservation",
@@ -114,7 +114,7 @@ bool engine__is_incoming(const struct engine *en)
 
 /* ---- states and reports ---- */
 
-void engine__note(struct engine *en, const char *fmt, ...)
+void engine__set_progress_note(struct engine *en, const char *fmt, ...)
 {
 	char text[ERR_TEXT_MAX];
 	va_list args;
@@ -146,7 +146,7 @@ void engine__report(struct engine *en)
 		en->cb.on_report(en->data, en, en->report);
 }
 
-void engine__move(struct engine *en, enum engine_state state)
+void engine__set_state(struct engine *en, enum engine_state state)
 {
 	const char *fault = engine__is_incoming(en) ? states[state].fault_destination : states[state].fault_source;
 
@@ -175,12 +175,12 @@ void engine__fail(struct engine *en, const char *fmt, ...)
 	va_start(args, fmt);
 	vsnprintf(reason, sizeof(reason), fmt, args);
 	va_end(args);
-	engine__move(en, ENGINE_FAILED);
+	engine__set_state(en, ENGINE_FAILED);
 	en->report->failed = true;
 	pb_set_string(&en->report->reason, reason);
 	engine_channels__close(en);
 	failed.reason = reason;
-	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_FAILED, &failed);
+	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_FAILED, &failed);
 	/* Before the leases were offered the guest runs here and can run nowhere else: the useless copying stops at
 	 * once. Later QEMU is left as it is, paused, with its stream open and idle, until the log has decided. */
 	if (!engine__is_incoming(en) && (was == ENGINE_PREPARING || was == ENGINE_COPYING) && en->qemu &&
@@ -191,7 +191,7 @@ void engine__fail(struct engine *en, const char *fmt, ...)
 
 /* ---- QMP ---- */
 
-static void on_qmp_answer(void *data, int rc, json_t *ret, const struct err *err)
+static void on_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct engine_call *call = data;
 	struct engine *en = call->en;
@@ -206,7 +206,7 @@ static void on_qmp_answer(void *data, int rc, json_t *ret, const struct err *err
 	free(call);
 }
 
-static struct engine_call *call_new(struct engine *en, engine_answer fn)
+static struct engine_call *qmp_call_new(struct engine *en, engine_reply_cb fn)
 {
 	struct engine_call *call = mem_alloc(sizeof(*call));
 
@@ -220,7 +220,7 @@ static struct engine_call *call_new(struct engine *en, engine_answer fn)
 	return call;
 }
 
-static void call_drop(struct engine *en, struct engine_call *call, const char *what, int rc)
+static void qmp_call_drop(struct engine *en, struct engine_call *call, const char *what, int rc)
 {
 	*call->at = call->next;
 	if (call->next)
@@ -229,43 +229,44 @@ static void call_drop(struct engine *en, struct engine_call *call, const char *w
 	engine__fail(en, "QEMU cannot be asked to '%s': %s", what, strerror(-rc));
 }
 
-static void execute(struct engine *en, struct qmp *qmp, bool oob, const char *command, json_t *args, engine_answer fn)
+static void execute_qmp(struct engine *en, struct qmp *qmp, bool oob, const char *command, json_t *args,
+			engine_reply_cb fn)
 {
-	struct engine_call *call = call_new(en, fn);
+	struct engine_call *call = qmp_call_new(en, fn);
 	int rc = -ENOTCONN;
 
 	if (qmp)
-		rc = (oob ? qmp_execute_oob : qmp_execute)(qmp, command, args, on_qmp_answer, call);
+		rc = (oob ? qmp_execute_oob : qmp_execute)(qmp, command, args, on_qmp_reply, call);
 	else
 		json_decref(args);
 	if (rc < 0)
-		call_drop(en, call, command, rc);
+		qmp_call_drop(en, call, command, rc);
 }
 
-void engine__qmp(struct engine *en, const char *command, json_t *args, engine_answer fn)
+void engine__qmp(struct engine *en, const char *command, json_t *args, engine_reply_cb fn)
 {
-	execute(en, en->qemu ? qemu_process_qmp(en->qemu) : NULL, false, command, args, fn);
+	execute_qmp(en, en->qemu ? qemu_process_qmp(en->qemu) : NULL, false, command, args, fn);
 }
 
-void engine__qmp_oob(struct engine *en, const char *command, json_t *args, engine_answer fn)
+void engine__qmp_oob(struct engine *en, const char *command, json_t *args, engine_reply_cb fn)
 {
-	execute(en, en->qemu ? qemu_process_qmp_oob(en->qemu) : NULL, true, command, args, fn);
+	execute_qmp(en, en->qemu ? qemu_process_qmp_oob(en->qemu) : NULL, true, command, args, fn);
 }
 
-void engine__qmp_fd(struct engine *en, const char *fdname, int fd, engine_answer fn)
+void engine__qmp_fd(struct engine *en, const char *fdname, int fd, engine_reply_cb fn)
 {
 	struct qmp *qmp = en->qemu ? qemu_process_qmp(en->qemu) : NULL;
-	struct engine_call *call = call_new(en, fn);
-	int rc = qmp ? qmp_send_fd(qmp, fdname, fd, on_qmp_answer, call) : -ENOTCONN;
+	struct engine_call *call = qmp_call_new(en, fn);
+	int rc = qmp ? qmp_send_fd(qmp, fdname, fd, on_qmp_reply, call) : -ENOTCONN;
 
 	if (rc < 0)
-		call_drop(en, call, "getfd", rc);
+		qmp_call_drop(en, call, "getfd", rc);
 }
 
 /* late-block-activate: the destination opens its disks for writing at `cont`, not before. return-path: `completed`
  * means that the destination has everything. pause-before-switchover: the source waits, paused, for the leases.
  * dirty-bitmaps: the next backup reads only what has changed. A destination accepts them without the capability. */
-json_t *engine__capabilities(enum engine_way way)
+json_t *engine__qemu_capabilities(enum engine_way way)
 {
 	bool post_copy = way == WAY_POST_COPY;
 	const struct {
@@ -287,7 +288,7 @@ json_t *engine__capabilities(enum engine_way way)
 
 /* ---- the peer ---- */
 
-void engine__send(struct engine *en, Gantry__MigrationMessage__BodyCase which, void *body)
+void engine__send_to_peer(struct engine *en, Gantry__MigrationMessage__BodyCase which, void *body)
 {
 	Gantry__MigrationMessage m = GANTRY__MIGRATION_MESSAGE__INIT;
 
@@ -298,13 +299,13 @@ void engine__send(struct engine *en, Gantry__MigrationMessage__BodyCase which, v
 		(void)rpc_send_message(en->conn, FRAME_MIGRATION, &m.base);
 }
 
-static void on_failed(struct engine *en, const Gantry__MigrationFailed *failed)
+static void on_peer_failed(struct engine *en, const Gantry__MigrationFailed *failed)
 {
-	en->report->peer_said = en->state < ENGINE_COMPLETE;
+	en->report->peer_reply = en->state < ENGINE_COMPLETE;
 	engine__fail(en, "%s: %.400s", en->goal->peer_host, failed->reason);
 }
 
-static void take_message(struct engine *en, const struct frame *frame)
+static void handle_peer_message(struct engine *en, const struct frame *frame)
 {
 	Gantry__MigrationMessage *m = pb_unpack(&gantry__migration_message__descriptor, frame->len, frame->payload);
 
@@ -313,7 +314,7 @@ static void take_message(struct engine *en, const struct frame *frame)
 		return;
 	}
 	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_FAILED && en->state != ENGINE_FOLLOWING)
-		on_failed(en, m->failed);
+		on_peer_failed(en, m->failed);
 	else
 		en->side->on_message(en, m);
 	gantry__migration_message__free_unpacked(m, NULL);
@@ -336,7 +337,7 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	if (en->state > ENGINE_FOLLOWING)
 		return;
 	en->moved_ms = uv_now(en->loop);
-	take_message(en, frame);
+	handle_peer_message(en, frame);
 }
 
 static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
@@ -347,7 +348,7 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 	en->conn = NULL;
 	en->conn_open = false;
 	if (en->state == ENGINE_FOLLOWING)
-		engine__unlink(en, err->text[0] ? err->text : "closed by the other side");
+		engine__drop_connections(en, err->text[0] ? err->text : "closed by the other side");
 	if (en->state < ENGINE_COMPLETE && !(engine__is_incoming(en) && en->state == ENGINE_GREETING))
 		engine__fail(en, "%s host '%s': %s", open ? "lost the connection to" : "no connection to",
 			     en->goal->peer_host, err->text[0] ? err->text : "closed by the other side");
@@ -383,7 +384,7 @@ void engine__send_hello(struct engine *en, struct rpc_conn *conn, uint32_t chann
 	hello.token = task->token;
 	hello.cluster_uuid = en->cluster_uuid;
 	hello.qemu_version = en->qemu_version;
-	hello.level = level_supported();
+	hello.level = feature_level_supported();
 	m.body_case = GANTRY__MIGRATION_MESSAGE__BODY_HELLO;
 	m.hello = &hello;
 	(void)rpc_send_message(conn, FRAME_MIGRATION, &m.base);
@@ -408,13 +409,13 @@ int engine__connect(struct engine *en, struct err *err)
 	return connect_peer(en, &engine__rpc_callbacks, en, &en->conn, err);
 }
 
-void engine__unlink(struct engine *en, const char *why)
+void engine__drop_connections(struct engine *en, const char *why)
 {
 	/* Tells QEMU that its stream is broken. A source keeps its stream open by copies, and in `direct` mode only
 	 * QEMU has it: it would wait for a dead peer. An error means that it has noticed by itself, or is complete. A
 	 * destination in `secure` mode sees the end of its stream, and QEMU 7.2 can crash if it is told at the same
 	 * moment. */
-	bool tells = !engine__is_incoming(en) || en->direct;
+	bool notify_qemu = !engine__is_incoming(en) || en->direct;
 
 	if (en->state != ENGINE_FOLLOWING || (!en->linked && !en->relinking))
 		return;
@@ -423,9 +424,10 @@ void engine__unlink(struct engine *en, const char *why)
 	en->linked = en->relinking = false;
 	en->direct = false; /* a descriptor cannot be passed out of band */
 	en->relink_ms = uv_now(en->loop) + RELINK_EVERY_MS;
-	engine__note(en, "the connection to host '%s' is lost (%s): the guest may be blocked; connecting again",
-		     en->goal->peer_host, why);
-	if (tells && en->qemu && qemu_process_qmp_oob(en->qemu) && !en->qemu_completed)
+	engine__set_progress_note(
+		en, "the connection to host '%s' is lost (%s): the guest may be blocked; connecting again",
+		en->goal->peer_host, why);
+	if (notify_qemu && en->qemu && qemu_process_qmp_oob(en->qemu) && !en->qemu_completed)
 		engine__qmp_oob(en, "migrate-pause", NULL, NULL);
 	engine__report(en);
 }
@@ -435,7 +437,7 @@ void engine__unlink(struct engine *en, const char *why)
 static void on_tick(uv_timer_t *tick)
 {
 	struct engine *en = tick->data;
-	uint64_t now = uv_now(en->loop), moved = engine_channels__moved(en);
+	uint64_t now = uv_now(en->loop), moved = engine_channels__total_bytes(en);
 	uint32_t deadline_ms = states[en->state].deadline_ms[engine__is_incoming(en)];
 
 	if (moved != en->moved_bytes) {
@@ -446,7 +448,7 @@ static void on_tick(uv_timer_t *tick)
 		engine__fail(en, "no progress for %u s while %s", deadline_ms / 1000, states[en->state].name);
 		return;
 	}
-	if (en->error.text[0] && now - en->error_ms >= PEER_WORD_MS)
+	if (en->error.text[0] && now - en->error_ms >= PEER_REASON_WAIT_MS)
 		engine__fail(en, "%s", en->error.text);
 	if (en->state >= ENGINE_FAILED)
 		return;
@@ -455,11 +457,11 @@ static void on_tick(uv_timer_t *tick)
 		engine__report(en);
 }
 
-static void on_later(uv_timer_t *later)
+static void on_finish_timer(uv_timer_t *later)
 {
 	struct engine *en = later->data;
 
-	engine__move(en, ENGINE_SETTLED);
+	engine__set_state(en, ENGINE_SETTLED);
 	uv_timer_stop(&en->tick);
 	en->report->settled = true;
 	engine__report(en);
@@ -467,12 +469,12 @@ static void on_later(uv_timer_t *later)
 		en->cb.on_settled(en->data, en, en->settle_rc, &en->settle_err);
 }
 
-void engine__settle_later(struct engine *en, int rc, const struct err *err)
+void engine__schedule_finish(struct engine *en, int rc, const struct err *err)
 {
 	en->settle_rc = rc;
 	if (rc < 0 && err)
 		en->settle_err = *err;
-	uv_timer_start(&en->later, on_later, 0, 0);
+	uv_timer_start(&en->later, on_finish_timer, 0, 0);
 }
 
 /* ---- the engine's life ---- */
@@ -497,8 +499,8 @@ struct engine *engine__new(const struct engine_side *side, uv_loop_t *loop, cons
 	en->direct = en->goal->task->options->plane == GANTRY__DATA_PLANE__DATA_PLANE_DIRECT;
 	for (unsigned i = 0; i < ARRAY_SIZE(en->channels); i++)
 		en->channels[i] = (struct engine_channel){.en = en, .net_fd = -1};
-	en->way = engine_channels__best_way(en);
-	engine_channels__use(en);
+	en->way = engine_channels__best_mode(en);
+	engine_channels__close_unused(en);
 	en->note = str_dup("");
 	en->report = PB_NEW(Gantry__MigrationReport, gantry__migration_report__init);
 	gantry__migration_progress__init(&en->progress);
@@ -518,8 +520,8 @@ struct engine *engine__new(const struct engine_side *side, uv_loop_t *loop, cons
 	en->started_ms = en->state_since_ms = en->moved_ms = uv_now(loop);
 	uv_timer_init(loop, &en->tick);
 	uv_timer_init(loop, &en->later);
-	uv_timer_init(loop, &en->look);
-	en->tick.data = en->later.data = en->look.data = en;
+	uv_timer_init(loop, &en->poll_timer);
+	en->tick.data = en->later.data = en->poll_timer.data = en;
 	en->open_handles = 3;
 	uv_timer_start(&en->tick, on_tick, TICK_MS, TICK_MS);
 	return en;
@@ -538,7 +540,7 @@ void engine_free(struct engine *en)
 	if (!en)
 		return;
 	engine__close_peer(en);
-	rescue_cancel(en->rescue);
+	source_recovery_cancel(en->rescue);
 	engine_channels__close(en);
 	json_decref(en->bar_commands);
 	if (en->end)
@@ -556,10 +558,10 @@ void engine_free(struct engine *en)
 	free(en->qemu_version);
 	uv_close((uv_handle_t *)&en->tick, on_handle_closed);
 	uv_close((uv_handle_t *)&en->later, on_handle_closed);
-	uv_close((uv_handle_t *)&en->look, on_handle_closed);
+	uv_close((uv_handle_t *)&en->poll_timer, on_handle_closed);
 }
 
-const Gantry__MigrationReport *engine_report(const struct engine *en)
+const Gantry__MigrationReport *engine_get_report(const struct engine *en)
 {
 	return en->report;
 }
@@ -593,10 +595,10 @@ void engine_qemu_died(struct engine *en, const char *log_tail)
 	struct err ended;
 
 	if (en->rescue) {
-		rescue_cancel(en->rescue);
+		source_recovery_cancel(en->rescue);
 		en->rescue = NULL;
 		err_set(&ended, ESRCH, "QEMU of the source has ended");
-		engine__settle_later(en, -ESRCH, &ended);
+		engine__schedule_finish(en, -ESRCH, &ended);
 	}
 	en->qemu = NULL;
 	/* The missing memory, or the guest, was in that QEMU: the cluster restarts the domain. */
@@ -606,7 +608,7 @@ void engine_qemu_died(struct engine *en, const char *log_tail)
 	}
 	/* A destination whose QEMU has died is not complete any more, whatever was reported. */
 	if (engine__is_incoming(en) && en->state == ENGINE_COMPLETE) {
-		engine__move(en, ENGINE_FAILED);
+		engine__set_state(en, ENGINE_FAILED);
 		en->report->ready_to_commit = false;
 		en->report->failed = true;
 		pb_set_string(&en->report->reason, "the destination QEMU has ended");
@@ -617,7 +619,7 @@ void engine_qemu_died(struct engine *en, const char *log_tail)
 		     log_tail && *log_tail ? log_tail : "no reason given");
 }
 
-void engine__decided(struct engine *en, bool commit)
+void engine__record_decision(struct engine *en, bool commit)
 {
 	en->committed = commit;
 	en->report->ready_to_commit = false;
@@ -626,12 +628,12 @@ void engine__decided(struct engine *en, bool commit)
 		en->figures.total_ms = uv_now(en->loop) - en->started_ms;
 		engine__report(en);
 	}
-	engine__move(en, ENGINE_SETTLING);
+	engine__set_state(en, ENGINE_SETTLING);
 	engine__close_peer(en);
 	engine_channels__close(en);
 }
 
-void engine_decide(struct engine *en, bool commit)
+void engine_commit_or_abort(struct engine *en, bool commit)
 {
 	if (en->state < ENGINE_SETTLING)
 		en->side->decide(en, commit);
@@ -644,7 +646,7 @@ void engine_decide(struct engine *en, bool commit)
 
 /* ---- opening ---- */
 
-static int take_over(struct engine_channel *c, struct rpc_conn *conn, struct err *err)
+static int detach_channel_socket(struct engine_channel *c, struct rpc_conn *conn, struct err *err)
 {
 	static const struct rpc_callbacks nobody = {0};
 	int rc = rpc_conn_detach(conn, EXPORTER, c->secret, sizeof(c->secret), &c->net_fd, err);
@@ -657,13 +659,13 @@ static int take_over(struct engine_channel *c, struct rpc_conn *conn, struct err
 	return 0;
 }
 
-uint32_t engine_channels__number(const struct engine_channel *c)
+uint32_t engine_channels__id(const struct engine_channel *c)
 {
 	return (uint32_t)(c - c->en->channels) + 1;
 }
 
 /* Both sides compute the same number from the task's options. */
-enum engine_way engine_channels__best_way(const struct engine *en)
+enum engine_way engine_channels__best_mode(const struct engine *en)
 {
 	const Gantry__MigrationOptions *o = en->goal->task->options;
 
@@ -674,7 +676,7 @@ enum engine_way engine_channels__best_way(const struct engine *en)
 	return WAY_POST_COPY;
 }
 
-static unsigned channels_of(const struct engine *en)
+static unsigned channel_count(const struct engine *en)
 {
 	unsigned wanted = en->goal->task->options->channels;
 
@@ -685,10 +687,10 @@ static unsigned channels_of(const struct engine *en)
 		       : LIMIT_MIGRATION_CHANNELS; /* the main channel, and those for memory */
 }
 
-static void not_opened(struct engine *en, const char *why)
+static void on_channel_open_failed(struct engine *en, const char *why)
 {
 	if (en->state == ENGINE_FOLLOWING)
-		engine__unlink(en, why);
+		engine__drop_connections(en, why);
 	else
 		engine__fail(en, "no data channel to host '%s': %s", en->goal->peer_host, why);
 }
@@ -698,11 +700,11 @@ static void on_channel_open(struct rpc_conn *conn, void *data)
 	struct engine_channel *c = data;
 	struct err err = {0};
 
-	engine__send_hello(c->en, conn, engine_channels__number(c));
+	engine__send_hello(c->en, conn, engine_channels__id(c));
 	c->conn = NULL;
-	if (take_over(c, conn, &err) < 0) {
+	if (detach_channel_socket(c, conn, &err) < 0) {
 		rpc_conn_close(conn, NULL);
-		not_opened(c->en, err.text);
+		on_channel_open_failed(c->en, err.text);
 	}
 }
 
@@ -714,7 +716,7 @@ static void on_channel_close(struct rpc_conn *conn, int rc, const struct err *er
 	if (c->conn != conn)
 		return;
 	c->conn = NULL;
-	not_opened(c->en, err->text[0] ? err->text : "closed by the other side");
+	on_channel_open_failed(c->en, err->text[0] ? err->text : "closed by the other side");
 }
 
 /* The channels of the memory come first, then those of the disks. */
@@ -726,13 +728,13 @@ static struct engine_channel *channel_at(const struct engine *en, unsigned i)
 							    : c + LIMIT_MIGRATION_CHANNELS + i - en->n_channels);
 }
 
-bool engine_channels__has(const struct engine *en, uint32_t number)
+bool engine_channels__has_id(const struct engine *en, uint32_t number)
 {
 	return number <= en->n_channels ||
 	       (number > LIMIT_MIGRATION_CHANNELS && number <= LIMIT_MIGRATION_CHANNELS + en->n_disks);
 }
 
-static int connect_one(struct engine_channel *c, struct err *err)
+static int connect_channel(struct engine_channel *c, struct err *err)
 {
 	static const struct rpc_callbacks callbacks = {.on_open = on_channel_open, .on_close = on_channel_close};
 
@@ -742,7 +744,7 @@ static int connect_one(struct engine_channel *c, struct err *err)
 int engine_channels__connect(struct engine *en, struct err *err)
 {
 	for (unsigned i = 0; i < en->n_channels + en->n_disks; i++) {
-		int rc = connect_one(channel_at(en, i), err);
+		int rc = connect_channel(channel_at(en, i), err);
 
 		if (rc < 0)
 			return rc;
@@ -765,20 +767,20 @@ void engine_channels__tick(struct engine *en)
 		c->net_fd = -1;
 		c->open = false;
 		if (++c->drops == DROPS_MAX)
-			not_opened(en, "it has closed each new connection; the log of its agent says why");
-		else if (connect_one(c, &err) < 0)
-			not_opened(en, err.text);
+			on_channel_open_failed(en, "it has closed each new connection; the log of its agent says why");
+		else if (connect_channel(c, &err) < 0)
+			on_channel_open_failed(en, err.text);
 	}
 }
 
-int engine_channels__take(struct engine *en, struct rpc_conn *conn, uint32_t n, struct err *err)
+int engine_channels__accept(struct engine *en, struct rpc_conn *conn, uint32_t n, struct err *err)
 {
 	struct engine_channel *c = &en->channels[n - 1];
 
 	if (c->open || (en->state != ENGINE_GREETING && en->state != ENGINE_RESERVING && !en->relinking))
 		return err_set(err, EALREADY, "task %" PRIu64 ": channel %u is open already, or was",
 			       en->goal->task->id, n);
-	return take_over(c, conn, err);
+	return detach_channel_socket(c, conn, err);
 }
 
 bool engine_channels__are_open(const struct engine *en)
@@ -800,7 +802,7 @@ uint64_t engine_channels__bytes(const struct engine *en)
 	return bytes;
 }
 
-uint64_t engine_channels__moved(const struct engine *en)
+uint64_t engine_channels__total_bytes(const struct engine *en)
 {
 	uint64_t bytes = engine_channels__bytes(en);
 
@@ -846,7 +848,7 @@ Gantry__Compression engine_channels__compression(const struct engine *en)
 	return GANTRY__COMPRESSION__COMPRESSION_OFF;
 }
 
-void engine_channels__sum(const struct engine *en, Gantry__MigrationEnd *ret, uint8_t *digest)
+void engine_channels__digest(const struct engine *en, Gantry__MigrationEnd *ret, uint8_t *digest)
 {
 	EVP_MD_CTX *md = EVP_MD_CTX_new();
 
@@ -854,11 +856,11 @@ void engine_channels__sum(const struct engine *en, Gantry__MigrationEnd *ret, ui
 		abort();
 	for (unsigned i = 0; i < en->n_channels; i++) {
 		const struct stream_sum *sum =
-			en->channels[i].data_channel ? data_channel_sum(en->channels[i].data_channel) : NULL;
+			en->channels[i].data_channel ? data_channel_digest(en->channels[i].data_channel) : NULL;
 
 		if (!sum)
 			continue;
-		stream_sum_digest(sum, digest);
+		stream_digest_get(sum, digest);
 		ret->bytes += sum->bytes;
 		ret->chunks += sum->chunks;
 		if (EVP_DigestUpdate(md, digest, STREAM_DIGEST_BYTES) != 1)
@@ -895,12 +897,12 @@ void engine_channels__close(struct engine *en)
 		OPENSSL_cleanse(c->secret, sizeof(c->secret));
 	}
 	en->n_ended = en->n_disks = 0;
-	engine_plug__close(en);
+	engine_stream__close(en);
 }
 
-void engine_channels__use(struct engine *en)
+void engine_channels__close_unused(struct engine *en)
 {
-	unsigned n = channels_of(en);
+	unsigned n = channel_count(en);
 
 	for (unsigned i = n; i < en->n_channels; i++) {
 		struct engine_channel *c = &en->channels[i];
@@ -924,7 +926,7 @@ void engine_channels__use(struct engine *en)
  * (docs/internals/decisions/migration-keep-socket.md). The destination's QEMU gets none: a guest that will never be
  * complete should end with its agent. */
 
-static bool is_disks(const struct engine *en, const struct data_channel *data_channel)
+static bool is_disk_channel(const struct engine *en, const struct data_channel *data_channel)
 {
 	for (unsigned i = 0; i < en->n_disks; i++)
 		if (en->channels[LIMIT_MIGRATION_CHANNELS + i].data_channel == data_channel)
@@ -936,7 +938,7 @@ static void on_data_channel_end(void *data, struct data_channel *data_channel)
 {
 	struct engine *en = data;
 
-	if (is_disks(en, data_channel))
+	if (is_disk_channel(en, data_channel))
 		return;
 	en->n_ended++;
 	en->side->on_ended(en);
@@ -948,7 +950,7 @@ static void on_data_channel_fail(void *data, struct data_channel *data_channel, 
 	struct engine *en = data;
 
 	if (en->state == ENGINE_FOLLOWING) {
-		engine__unlink(en, err->text);
+		engine__drop_connections(en, err->text);
 	} else if (en->conn_open && !en->error.text[0]) {
 		en->error = *err;
 		en->error_ms = uv_now(en->loop);
@@ -957,7 +959,7 @@ static void on_data_channel_fail(void *data, struct data_channel *data_channel, 
 	}
 }
 
-int engine_plug__open(struct engine_channel *c, int qemu_fd, struct err *err)
+int engine_stream__open(struct engine_channel *c, int qemu_fd, struct err *err)
 {
 	static const struct data_channel_callbacks callbacks = {.on_end = on_data_channel_end,
 								.on_fail = on_data_channel_fail};
@@ -966,7 +968,7 @@ int engine_plug__open(struct engine_channel *c, int qemu_fd, struct err *err)
 		.net_fd = c->net_fd,
 		.qemu_fd = qemu_fd,
 		.secret = c->secret,
-		.channel = engine_channels__number(c),
+		.channel = engine_channels__id(c),
 		.source = !engine__is_incoming(en),
 		.compression = en->goal->task->options->compression,
 		.peer = en->goal->peer_host,
@@ -977,30 +979,30 @@ int engine_plug__open(struct engine_channel *c, int qemu_fd, struct err *err)
 	return data_channel_open(en->loop, &o, &callbacks, en, &c->data_channel, err);
 }
 
-static bool by_path(const struct engine *en)
+static bool uses_socket_path(const struct engine *en)
 {
 	return !en->direct && (en->n_channels > 1 || engine__can_post_copy(en));
 }
 
-static void plug_failed(struct engine *en, const char *why)
+static void on_qemu_stream_failed(struct engine *en, const char *why)
 {
 	if (en->state == ENGINE_FOLLOWING)
-		engine__unlink(en, why);
+		engine__drop_connections(en, why);
 	else
 		engine__fail(en, "%s", why);
 }
 
-static void keep_copy(struct engine_channel *c, int fd)
+static void store_fd_in_qemu(struct engine_channel *c, int fd)
 {
 	char name[64];
 
-	snprintf(name, sizeof(name), ENGINE_FD_KEEP "-%u", engine_channels__number(c));
+	snprintf(name, sizeof(name), ENGINE_FD_KEEP "-%u", engine_channels__id(c));
 	engine__qmp_fd(c->en, name, fd, NULL);
 }
 
 /* ---- one channel ---- */
 
-static void plug_descriptor(struct engine *en, engine_answer fn)
+static void pass_socketpair_to_qemu(struct engine *en, engine_reply_cb fn)
 {
 	bool source = !engine__is_incoming(en);
 	struct err err = {0};
@@ -1008,26 +1010,26 @@ static void plug_descriptor(struct engine *en, engine_answer fn)
 	int fds[2], rc;
 
 	snprintf(name, sizeof(name), "%d-%" PRIu64, (int)qemu_process_pid(en->qemu), en->goal->task->id);
-	rc = qemu_channel_pair(source ? name : NULL, fds, &err);
+	rc = qemu_channel_socketpair(source ? name : NULL, fds, &err);
 	if (rc == 0) {
 		if (source)
-			keep_copy(&en->channels[0], fds[1]);
+			store_fd_in_qemu(&en->channels[0], fds[1]);
 		engine__qmp_fd(en, ENGINE_FD, fds[0], fn);
 		close(fds[0]);
-		rc = engine_plug__open(&en->channels[0], fds[1], &err);
+		rc = engine_stream__open(&en->channels[0], fds[1], &err);
 	}
 	if (rc < 0)
-		plug_failed(en, err.text);
+		on_qemu_stream_failed(en, err.text);
 }
 
 /* QEMU's own status tells when everything has passed. */
-static void plug_socket(struct engine *en, engine_answer fn)
+static void pass_net_socket_to_qemu(struct engine *en, engine_reply_cb fn)
 {
 	struct engine_channel *c = &en->channels[0];
 
 	en->n_ended = en->n_channels;
 	engine__qmp_fd(en, ENGINE_FD, c->net_fd, fn);
-	if (engine__is_incoming(en)) /* engine_catch_up.c watches the socket */
+	if (engine__is_incoming(en)) /* engine_flow_control.c watches the socket */
 		return;
 	close(c->net_fd);
 	c->net_fd = -1;
@@ -1035,21 +1037,22 @@ static void plug_socket(struct engine *en, engine_answer fn)
 
 /* ---- several channels: by path ---- */
 
-/* A QEMU that listens and does not run as root can only create its socket in a folder of its own, if it has one. */
-int engine_plug__address(const struct engine *en, const char *name, struct sockaddr_un *ret, struct err *err)
+/* A QEMU that listens and does not run as root can only create its socket in a directory of its own, if it has one. */
+int engine_stream__address(const struct engine *en, const char *name, struct sockaddr_un *ret, struct err *err)
 {
-	_cleanup_free_ char *own = str_printf("%s/" QEMU_OWN_FOLDER, qemu_process_run_dir(en->qemu));
-	const char *folder = engine__is_incoming(en) && access(own, F_OK) == 0 ? own : qemu_process_run_dir(en->qemu);
-	int n = snprintf(ret->sun_path, sizeof(ret->sun_path), "%s/%s%" PRIu64, folder, name, en->goal->task->id);
+	_cleanup_free_ char *own = str_printf("%s/" QEMU_OWN_DIRECTORY, qemu_process_run_dir(en->qemu));
+	const char *directory =
+		engine__is_incoming(en) && access(own, F_OK) == 0 ? own : qemu_process_run_dir(en->qemu);
+	int n = snprintf(ret->sun_path, sizeof(ret->sun_path), "%s/%s%" PRIu64, directory, name, en->goal->task->id);
 
 	ret->sun_family = AF_UNIX;
 	return n < (int)sizeof(ret->sun_path) ? 0
-					      : err_set(err, ENAMETOOLONG, "the folder %s is too long for a socket",
+					      : err_set(err, ENAMETOOLONG, "the directory %s is too long for a socket",
 							qemu_process_run_dir(en->qemu));
 }
 
 /* Finds QEMU's own ends: its sockets whose peer is our path. The buffer sizes of all are set. */
-static bool set_qemu_end(int fd, void *data)
+static bool tune_qemu_socket(int fd, void *data)
 {
 	struct engine *en = data;
 	struct sockaddr_un peer = {0};
@@ -1057,22 +1060,22 @@ static bool set_qemu_end(int fd, void *data)
 
 	if (getpeername(fd, (struct sockaddr *)&peer, &len) == 0 && peer.sun_family == AF_UNIX && en->listen_path &&
 	    !strcmp(peer.sun_path, en->listen_path))
-		qemu_channel_set_ahead(fd, !en->post_copy_asked);
+		qemu_channel_set_send_buffer(fd, !en->post_copy_requested);
 	return false;
 }
 
-void engine_plug__set_ahead(struct engine *en)
+void engine_stream__set_buffers(struct engine *en)
 {
-	bool much = !en->post_copy_asked && !en->post_copy;
+	bool much = !en->post_copy_requested && !en->post_copy;
 
 	for (unsigned i = 0; i < en->n_channels; i++)
 		if (en->channels[i].data_channel)
-			data_channel_set_ahead(en->channels[i].data_channel, much);
+			data_channel_set_max_in_flight(en->channels[i].data_channel, much);
 	if (en->listen_path)
-		(void)qemu_process_find_socket(en->qemu, set_qemu_end, en);
+		(void)qemu_process_find_socket(en->qemu, tune_qemu_socket, en);
 }
 
-int engine_plug__accept(const struct engine *en, unsigned wanted)
+int engine_stream__accept(const struct engine *en, unsigned wanted)
 {
 	int fd = accept4(en->listen_fd, NULL, NULL, SOCK_CLOEXEC);
 
@@ -1086,22 +1089,22 @@ int engine_plug__accept(const struct engine *en, unsigned wanted)
 static void on_connected(uv_poll_t *poll, int status, int events)
 {
 	struct engine *en = poll->data;
-	int fd = engine_plug__accept(en, en->n_channels);
+	int fd = engine_stream__accept(en, en->n_channels);
 	struct err err = {0};
 
 	if (fd < 0)
 		return;
-	keep_copy(&en->channels[en->n_plugged], fd);
-	if (engine_plug__open(&en->channels[en->n_plugged++], fd, &err) < 0)
-		plug_failed(en, err.text);
+	store_fd_in_qemu(&en->channels[en->n_plugged], fd);
+	if (engine_stream__open(&en->channels[en->n_plugged++], fd, &err) < 0)
+		on_qemu_stream_failed(en, err.text);
 	else if (en->n_plugged == en->n_channels)
-		engine_plug__set_ahead(en);
+		engine_stream__set_buffers(en);
 }
 
-int engine_plug__listen(struct engine *en, const char *name, uv_poll_cb on_connected, struct err *err)
+int engine_stream__listen(struct engine *en, const char *name, uv_poll_cb on_connected, struct err *err)
 {
 	struct sockaddr_un address;
-	int rc = engine_plug__address(en, name, &address, err);
+	int rc = engine_stream__address(en, name, &address, err);
 
 	if (rc < 0)
 		return rc;
@@ -1111,7 +1114,7 @@ int engine_plug__listen(struct engine *en, const char *name, uv_poll_cb on_conne
 	    listen(en->listen_fd, LIMIT_MIGRATION_CHANNELS) < 0)
 		return err_set(err, errno, "socket %s: %s", address.sun_path, strerror(errno));
 	en->listen_path = str_dup(address.sun_path);
-	/* QEMU may run as another user; nobody else can enter the folder. */
+	/* QEMU may run as another user; nobody else can enter the directory. */
 	if (chmod(address.sun_path, 0666) < 0)
 		return err_set(err, errno, "socket %s: %s", address.sun_path, strerror(errno));
 	en->listener = mem_alloc(sizeof(*en->listener));
@@ -1127,12 +1130,12 @@ int engine_plug__listen(struct engine *en, const char *name, uv_poll_cb on_conne
 }
 
 /* QEMU listens: a connection that it has not accepted yet works anyway, and is accepted in order. */
-int engine_plug__connect(struct engine *en, struct err *err)
+int engine_stream__connect(struct engine *en, struct err *err)
 {
 	struct sockaddr_un address;
-	int rc = by_path(en) ? engine_plug__address(en, QEMU_CHANNEL_NAME, &address, err) : 0;
+	int rc = uses_socket_path(en) ? engine_stream__address(en, QEMU_CHANNEL_NAME, &address, err) : 0;
 
-	for (unsigned i = 0; rc == 0 && by_path(en) && i < en->n_channels; i++) {
+	for (unsigned i = 0; rc == 0 && uses_socket_path(en) && i < en->n_channels; i++) {
 		int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 		if (fd < 0 || connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0) {
@@ -1141,38 +1144,38 @@ int engine_plug__connect(struct engine *en, struct err *err)
 			if (fd >= 0)
 				close(fd);
 		} else {
-			rc = engine_plug__open(&en->channels[i], fd, err);
+			rc = engine_stream__open(&en->channels[i], fd, err);
 		}
 	}
-	if (by_path(en))
+	if (uses_socket_path(en))
 		unlink(address.sun_path); /* no other client may connect */
-	engine_plug__set_ahead(en);
+	engine_stream__set_buffers(en);
 	return rc;
 }
 
 /* ---- both ---- */
 
-void engine_plug__prepare(struct engine *en, engine_answer fn)
+void engine_stream__prepare(struct engine *en, engine_reply_cb fn)
 {
 	struct err err = {0};
 
 	if (en->direct) {
-		plug_socket(en, fn);
-	} else if (!by_path(en)) {
-		plug_descriptor(en, fn);
-	} else if (!engine__is_incoming(en) && engine_plug__listen(en, QEMU_CHANNEL_NAME, on_connected, &err) < 0) {
-		plug_failed(en, err.text);
+		pass_net_socket_to_qemu(en, fn);
+	} else if (!uses_socket_path(en)) {
+		pass_socketpair_to_qemu(en, fn);
+	} else if (!engine__is_incoming(en) && engine_stream__listen(en, QEMU_CHANNEL_NAME, on_connected, &err) < 0) {
+		on_qemu_stream_failed(en, err.text);
 	} else {
 		engine__qmp(en, "query-status", NULL,
 			    fn); /* nothing to be given: the next step follows in the same way */
 	}
 }
 
-json_t *engine_plug__uri(const struct engine *en)
+json_t *engine_stream__uri(const struct engine *en)
 {
 	struct sockaddr_un address;
 
-	if (!by_path(en) || engine_plug__address(en, QEMU_CHANNEL_NAME, &address, NULL) < 0)
+	if (!uses_socket_path(en) || engine_stream__address(en, QEMU_CHANNEL_NAME, &address, NULL) < 0)
 		return json_string("fd:" ENGINE_FD);
 	return json_sprintf("unix:%s", address.sun_path);
 }
@@ -1182,7 +1185,7 @@ static void on_listener_closed(uv_handle_t *handle)
 	free(handle);
 }
 
-void engine_plug__close(struct engine *en)
+void engine_stream__close(struct engine *en)
 {
 	if (en->listener)
 		uv_close((uv_handle_t *)en->listener, on_listener_closed);

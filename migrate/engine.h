@@ -1,14 +1,14 @@
 /* The migration engine: runs one side of one live migration through Xen's six stages, between this host's QEMU (qemu/)
  * and the other agent (proto/rpc over TLS, port PORT_MIGRATION). It never decides who runs the guest: the destination
- * says "ready to commit", the log says COMMIT or ABORT, and the agent passes that on by engine_decide().
+ * says "ready to commit", the log says COMMIT or ABORT, and the agent passes that on by engine_commit_or_abort().
  *
  *   source:
  *     PRE_MIGRATION connect, hello -> RESERVATION -> PRE_COPY migrate (pause-before-switchover) ->
  *     at pre-switchover (paused) hand the leases over -> STOP_AND_COPY migrate-continue, last bytes, END -> COMMITMENT
  *     COMMIT: the agent kills the guest. ABORT: the guest resumes (cont, or QEMU's own resume).
- *     In post-copy COMMIT comes while memory is still here: engine_serve(), until the destination has all of it.
- *   destination:
- *     hello checked against the task's token -> the agent starts QEMU with -incoming defer -> data fed -> END compared
+ *     In post-copy COMMIT comes while memory is still here: engine_serve_post_copy(), until the destination has all of
+ * it. destination: hello checked against the task's token -> the agent starts QEMU with -incoming defer -> data fed ->
+ * END compared
  *     -> ready_to_commit -> COMMITMENT
  *     COMMIT: the agent takes the leases and resumes the guest. ABORT: the agent kills it.
  *
@@ -34,15 +34,16 @@ struct engine_callbacks {
 	/* Stage, progress, ready_to_commit or failed have changed. report is borrowed. Called at most every 250 ms if
 	 * only the progress has changed. */
 	void (*on_report)(void *data, struct engine *en, const Gantry__MigrationReport *report);
-	/* Source, at pre-switchover (guest paused): hand the leases over, then call engine_leases_handed(). */
+	/* Source, at pre-switchover (guest paused): hand the leases over, then call engine_on_leases_handed_over(). */
 	void (*on_hand_over)(void *data, struct engine *en);
-	/* Destination: start QEMU (incoming) with its taps and volumes checked, then call engine_reserved(). */
+	/* Destination: start QEMU (incoming) with its taps and volumes checked, then call
+	 * engine_on_destination_reserved(). */
 	void (*on_reserve)(void *data, struct engine *en);
-	/* Destination: what the source has passed to engine_send_connections(); borrowed. May be NULL. */
+	/* Destination: what the source has passed to engine_send_conntrack(); borrowed. May be NULL. */
 	void (*on_connections)(void *data, struct engine *en, const Gantry__MigrationConnections *list);
-	/* After engine_decide(): the engine has released everything (sockets closed, QEMU's migration state is as
-	 * decided). rc 0: as decided. Otherwise err says what failed (the agent then kills QEMU and restarts the domain
-	 * by its policy). */
+	/* After engine_commit_or_abort(): the engine has released everything (sockets closed, QEMU's migration state is
+	 * as decided). rc 0: as decided. Otherwise err says what failed (the agent then kills QEMU and restarts the
+	 * domain by its policy). */
 	void (*on_settled)(void *data, struct engine *en, int rc, const struct err *err);
 };
 
@@ -63,8 +64,8 @@ struct engine_options {
  * callbacks report later failures. Owner of *ret: caller. */
 int engine_source_start(uv_loop_t *loop, const struct engine_options *o, struct qemu_process *qemu,
 			const struct engine_callbacks *cb, void *data, struct engine **ret, struct err *err);
-/* Creates the destination's side of a migration. qemu: only with o->follow, else NULL; engine_reserved() provides it.
- * -EINVAL: the task has no token. Owner of *ret: caller. */
+/* Creates the destination's side of a migration. qemu: only with o->follow, else NULL; engine_on_destination_reserved()
+ * provides it. -EINVAL: the task has no token. Owner of *ret: caller. */
 int engine_destination_new(uv_loop_t *loop, const struct engine_options *o, struct qemu_process *qemu,
 			   const struct engine_callbacks *cb, void *data, struct engine **ret, struct err *err);
 /* The agent's listener passes each new migration connection on with its hello; the engine checks token, task,
@@ -75,16 +76,17 @@ int engine_destination_new(uv_loop_t *loop, const struct engine_options *o, stru
 int engine_destination_accept(struct engine *en, struct rpc_conn *conn, const Gantry__MigrationHello *hello,
 			      struct err *err);
 /* rc 0 and the started QEMU, or a failure with err. */
-void engine_reserved(struct engine *en, int rc, struct qemu_process *qemu, const struct err *err);
-/* Source, between on_hand_over and engine_leases_handed(): the connections that the firewall tracks for the guest. */
-void engine_send_connections(struct engine *en, const Gantry__MigrationConnections *list);
-void engine_leases_handed(struct engine *en, int rc, const struct err *err);
-void engine_decide(struct engine *en, bool commit);
+void engine_on_destination_reserved(struct engine *en, int rc, struct qemu_process *qemu, const struct err *err);
+/* Source, between on_hand_over and engine_on_leases_handed_over(): the connections that the firewall tracks for the
+ * guest. */
+void engine_send_conntrack(struct engine *en, const Gantry__MigrationConnections *list);
+void engine_on_leases_handed_over(struct engine *en, int rc, const struct err *err);
+void engine_commit_or_abort(struct engine *en, bool commit);
 /* Source, after a COMMIT in post-copy: its guest never runs again, and its memory is sent until the destination has all
- * of it. Broken connections are replaced. on_settled is called at the end, or after engine_decide(). */
-void engine_serve(struct engine *en);
+ * of it. Broken connections are replaced. on_settled is called at the end, or after engine_commit_or_abort(). */
+void engine_serve_post_copy(struct engine *en);
 /* Destination: COMMIT is applied, and the guest is about to resume. Only used for the figures. */
-void engine_activating(struct engine *en);
+void engine_mark_activation_start(struct engine *en);
 /* Source: the bandwidth that it may use now, 0: no limit; initially that of MigrationGoal. It changes when other
  * migrations begin or end. */
 void engine_set_bandwidth(struct engine *en, uint64_t bytes_per_s);
@@ -92,13 +94,13 @@ void engine_set_bandwidth(struct engine *en, uint64_t bytes_per_s);
 void engine_qemu_died(struct engine *en, const char *log_tail);
 /* The agent passes on the events of the QEMU process (MIGRATION, MIGRATION_PASS, STOP, RESUME). */
 void engine_qemu_event(struct engine *en, const char *event, json_t *event_data);
-const Gantry__MigrationReport *engine_report(const struct engine *en);
+const Gantry__MigrationReport *engine_get_report(const struct engine *en);
 void engine_free(struct engine *en);
 
 /* After a restart of the agent: returns a source QEMU, whose engine ended with the old agent, to normal operation
  * (abort): cancels or yanks the stalled migration, then resumes the guest if it is paused. Call it only after ABORT is
  * decided. qemu need not be ready: if its QMP is blocked by the stalled stream, that is cut at its socket. qemu must
  * live until cb, which is called once, from the loop, within 30 s. -ESRCH: QEMU has ended. cb gets the errors of
- * rescue_start(). */
-int engine_rescue_source(uv_loop_t *loop, struct qemu_process *qemu,
-			 void (*cb)(void *data, int rc, const struct err *err), void *data, struct err *err);
+ * source_recovery_start(). */
+int engine_recover_source(uv_loop_t *loop, struct qemu_process *qemu,
+			  void (*cb)(void *data, int rc, const struct err *err), void *data, struct err *err);

@@ -13,10 +13,10 @@
 #define LIMIT_MOST_MS 2000000			 /* QEMU's maximum for downtime-limit */
 #define REST_BYTES (1 << 20)
 #define PROGRESS_MS 500
-#define ROUND_LOOK_MS 5
-#define FIGURES_ASKED_MAX 50
+#define ROUND_POLL_MS 5
+#define FIGURES_REQUESTED_MAX 50
 
-static uint64_t number(json_t *object, const char *key)
+static uint64_t get_json_number(json_t *object, const char *key)
 {
 	json_t *value = json_object_get(object, key);
 
@@ -26,7 +26,7 @@ static uint64_t number(json_t *object, const char *key)
 static void begin_convergence(struct engine *en)
 {
 	const Gantry__MigrationOptions *o = en->goal->task->options;
-	uint64_t spent_ms = uv_now(en->loop) - en->started_ms; /* room was made on the destination meanwhile */
+	uint64_t spent_ms = uv_now(en->loop) - en->started_ms; /* space was made on the destination meanwhile */
 	struct convergence_limits limits = {
 		.max_downtime_ms = o->max_downtime_ms,
 		.deadline_ms = o->deadline_ms > spent_ms ? o->deadline_ms - spent_ms : o->deadline_ms != 0,
@@ -42,12 +42,12 @@ static void begin_convergence(struct engine *en)
 		en->limit_ms = 1;
 }
 
-static void set_parameter(struct engine *en, const char *name, uint64_t value)
+static void set_migration_parameter(struct engine *en, const char *name, uint64_t value)
 {
 	engine__qmp(en, "migrate-set-parameters", json_pack("{s:I}", name, (json_int_t)value), NULL);
 }
 
-static uint64_t bandwidth(const struct engine *en)
+static uint64_t bandwidth_limit(const struct engine *en)
 {
 	return en->goal->bandwidth_bytes_per_s ? en->goal->bandwidth_bytes_per_s : NO_LIMIT_BYTES_PER_S;
 }
@@ -61,13 +61,13 @@ void engine_set_bandwidth(struct engine *en, uint64_t bytes_per_s)
 		engine_disks__set_speed(en);
 	if (!changed || engine__is_incoming(en) || en->state < ENGINE_COPYING || en->state > ENGINE_FOLLOWING)
 		return;
-	set_parameter(en, "max-bandwidth", bandwidth(en));
-	set_parameter(en, "max-postcopy-bandwidth", bandwidth(en));
+	set_migration_parameter(en, "max-bandwidth", bandwidth_limit(en));
+	set_migration_parameter(en, "max-postcopy-bandwidth", bandwidth_limit(en));
 }
 
 json_t *engine_converge__begin(struct engine *en)
 {
-	uint64_t rate = bandwidth(en);
+	uint64_t rate = bandwidth_limit(en);
 
 	begin_convergence(en);
 	return json_pack("{s:I, s:I, s:I, s:i, s:i, s:i}", "multifd-channels",
@@ -80,7 +80,7 @@ json_t *engine_converge__begin(struct engine *en)
  * byte that remains. If the guest is idle, QEMU's rate is low, and so is the number of bytes that may remain: it would
  * never be paused. So the limit is raised, but not before the memory is copied: with a higher rate, much more may
  * remain. */
-static uint64_t with_bitmaps(const struct engine *en, uint64_t limit_ms, uint64_t qemu_rate)
+static uint64_t downtime_with_bitmaps(const struct engine *en, uint64_t limit_ms, uint64_t qemu_rate)
 {
 	uint64_t more_ms = qemu_rate ? en->bitmap_bits * 2000 / qemu_rate : 0;
 
@@ -89,74 +89,74 @@ static uint64_t with_bitmaps(const struct engine *en, uint64_t limit_ms, uint64_
 	return limit_ms + more_ms < LIMIT_MOST_MS ? limit_ms + more_ms : LIMIT_MOST_MS;
 }
 
-static void act(struct engine *en, const struct convergence_answer *a, uint64_t qemu_rate)
+static void apply_convergence_action(struct engine *en, const struct convergence_decision *a, uint64_t qemu_rate)
 {
-	uint64_t limit_ms = with_bitmaps(en, a->limit_ms, qemu_rate);
+	uint64_t limit_ms = downtime_with_bitmaps(en, a->limit_ms, qemu_rate);
 
 	if (limit_ms != en->limit_ms)
-		set_parameter(en, "downtime-limit", limit_ms);
+		set_migration_parameter(en, "downtime-limit", limit_ms);
 	en->limit_ms = limit_ms;
 	if (a->text[0])
-		engine__note(en, "%s", a->text);
+		engine__set_progress_note(en, "%s", a->text);
 	en->progress.expected_ms = a->expected_ms;
 	if (a->action == CONVERGENCE_POST_COPY) {
-		en->post_copy_asked = true;
-		engine_catch_up__end(en);
-		engine_plug__set_ahead(en);
+		en->post_copy_requested = true;
+		engine_flow_control__end(en);
+		engine_stream__set_buffers(en);
 		engine__qmp(en, "migrate-start-postcopy", NULL, NULL);
 	} else if (a->action == CONVERGENCE_THROTTLE) {
-		set_parameter(en, "cpu-throttle-increment", THROTTLE_STEP);
-		set_parameter(en, "max-cpu-throttle", THROTTLE_MOST);
+		set_migration_parameter(en, "cpu-throttle-increment", THROTTLE_STEP);
+		set_migration_parameter(en, "max-cpu-throttle", THROTTLE_MOST);
 	} else if (a->action == CONVERGENCE_GIVE_UP) {
 		engine__fail(en, "%s", a->text);
 	}
 }
 
-static uint64_t qemu_rate_of(json_t *ram)
+static uint64_t parse_qemu_transfer_rate(json_t *ram)
 {
 	return (uint64_t)(json_number_value(json_object_get(ram, "mbps")) * 1e6 / 8);
 }
 
 /* With a limit, rounds and the memory that follows in post-copy take as long as the limit makes them, however fast the
  * network is. */
-static uint64_t within_bandwidth(const struct engine *en, uint64_t rate)
+static uint64_t cap_rate_to_bandwidth(const struct engine *en, uint64_t rate)
 {
-	return rate < bandwidth(en) ? rate : bandwidth(en);
+	return rate < bandwidth_limit(en) ? rate : bandwidth_limit(en);
 }
 
-static void note_pace(struct engine *en, json_t *ram)
+static void record_transfer_rate(struct engine *en, json_t *ram)
 {
 	const struct pace_sample sample = {
 		.elapsed_ms = uv_now(en->loop) - en->copying_ms,
 		.round = en->progress.round,
-		.data_bytes = number(ram, "normal-bytes"),
-		.zero_bytes = number(ram, "duplicate") * number(ram, "page-size"),
-		.written_bytes = number(ram, "transferred"),
+		.data_bytes = get_json_number(ram, "normal-bytes"),
+		.zero_bytes = get_json_number(ram, "duplicate") * get_json_number(ram, "page-size"),
+		.written_bytes = get_json_number(ram, "transferred"),
 		.sent_bytes = engine_channels__bytes(en),
 		.busy_ns = engine_channels__busy_ns(en),
 		.by_qemu = en->direct,
-		.qemu_rate = qemu_rate_of(ram),
+		.qemu_rate = parse_qemu_transfer_rate(ram),
 	};
 
-	pace_note(&en->pace, &sample);
+	pace_add_sample(&en->pace, &sample);
 }
 
-static void converge(struct engine *en, json_t *ram)
+static void run_convergence_step(struct engine *en, json_t *ram)
 {
-	struct convergence_answer answer;
+	struct convergence_decision reply;
 	struct convergence_sample sample = {
 		.elapsed_ms = uv_now(en->loop) - en->copying_ms,
 		.round = en->progress.round,
 		.remaining_bytes = en->progress.remaining_bytes,
 		.dirty_rate = en->progress.dirty_rate_bytes_per_s,
-		.true_rate = within_bandwidth(en, en->pace.data_rate),
+		.true_rate = cap_rate_to_bandwidth(en, en->pace.data_rate),
 		.memory_rate = en->pace.memory_rate,
-		.qemu_rate = qemu_rate_of(ram),
+		.qemu_rate = parse_qemu_transfer_rate(ram),
 		.buffered_bytes = engine_channels__buffered(en),
 	};
 
-	convergence_step(&en->convergence, &sample, &answer);
-	act(en, &answer, sample.qemu_rate);
+	convergence_step(&en->convergence, &sample, &reply);
+	apply_convergence_action(en, &reply, sample.qemu_rate);
 }
 
 static void on_progress(struct engine *en, int rc, json_t *ret, const struct err *err)
@@ -165,63 +165,64 @@ static void on_progress(struct engine *en, int rc, json_t *ret, const struct err
 	const char *status = json_string_value(json_object_get(ret, "status"));
 	Gantry__MigrationRound round = GANTRY__MIGRATION_ROUND__INIT;
 
-	en->asking_progress = false;
+	en->querying_progress = false;
 	if (rc == 0 && en->post_copy && status && !strcmp(status, "completed"))
 		engine_converge__completed(en);
 	if (rc < 0 || !ram || en->state > ENGINE_FOLLOWING)
 		return;
-	en->progress.remaining_bytes = number(ram, "remaining");
-	en->progress.total_bytes = number(ram, "total");
-	en->qemu_bytes = number(ram, "transferred");
-	en->progress.dirty_rate_bytes_per_s = number(ram, "dirty-pages-rate") * number(ram, "page-size");
-	en->progress.round = en->figures.rounds = (uint32_t)number(ram, "dirty-sync-count");
-	note_pace(en, ram);
-	if (en->state == ENGINE_COPYING && !en->post_copy_asked)
-		converge(en, ram);
+	en->progress.remaining_bytes = get_json_number(ram, "remaining");
+	en->progress.total_bytes = get_json_number(ram, "total");
+	en->qemu_bytes = get_json_number(ram, "transferred");
+	en->progress.dirty_rate_bytes_per_s =
+		get_json_number(ram, "dirty-pages-rate") * get_json_number(ram, "page-size");
+	en->progress.round = en->figures.rounds = (uint32_t)get_json_number(ram, "dirty-sync-count");
+	record_transfer_rate(en, ram);
+	if (en->state == ENGINE_COPYING && !en->post_copy_requested)
+		run_convergence_step(en, ram);
 	if (en->state != ENGINE_COPYING && en->state != ENGINE_FOLLOWING)
 		return;
 	round.round = en->progress.round;
 	round.remaining_bytes = en->progress.remaining_bytes;
-	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_ROUND, &round);
+	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_ROUND, &round);
 }
 
-void engine_converge__look(struct engine *en)
+void engine_converge__poll(struct engine *en)
 {
-	if (en->asking_progress)
+	if (en->querying_progress)
 		return;
-	en->asked_ms = uv_now(en->loop);
-	en->asking_progress = true;
+	en->requested_ms = uv_now(en->loop);
+	en->querying_progress = true;
 	engine__qmp(en, "query-migrate", NULL, on_progress);
 }
 
-static void on_look(uv_timer_t *timer)
+static void on_poll_timer(uv_timer_t *timer)
 {
 	struct engine *en = timer->data;
 
 	if (en->state == ENGINE_COPYING)
-		engine_converge__look(en);
+		engine_converge__poll(en);
 }
 
 void engine_converge__on_round(struct engine *en)
 {
-	uv_timer_start(&en->look, on_look, ROUND_LOOK_MS, 0);
+	uv_timer_start(&en->poll_timer, on_poll_timer, ROUND_POLL_MS, 0);
 }
 
 void engine_converge__on_stop(struct engine *en)
 {
-	uv_timer_stop(&en->look);
-	engine_catch_up__end(en);
+	uv_timer_stop(&en->poll_timer);
+	engine_flow_control__end(en);
 }
 
 void engine_converge__tick(struct engine *en)
 {
 	bool copying = (en->state >= ENGINE_COPYING && en->state <= ENGINE_SWITCHING) || en->state == ENGINE_FOLLOWING;
 
-	if (copying && uv_now(en->loop) - en->asked_ms >= PROGRESS_MS)
-		engine_converge__look(en);
+	if (copying && uv_now(en->loop) - en->requested_ms >= PROGRESS_MS)
+		engine_converge__poll(en);
 }
 
-uint64_t engine_converge__way_rate(const struct engine *en)
+uint64_t engine_converge__link_rate(const struct engine *en)
 {
 	uint64_t rate = engine_channels__rate(en), memory = en->pace.memory_rate;
 
@@ -232,39 +233,40 @@ uint64_t engine_converge__way_rate(const struct engine *en)
 	return memory && !en->goal->bandwidth_bytes_per_s && memory < rate ? memory : rate;
 }
 
-static void on_last_figures(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_final_stats(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	Gantry__MigrationSourceFigures figures = GANTRY__MIGRATION_SOURCE_FIGURES__INIT;
 
 	if (rc < 0 || en->state > ENGINE_FOLLOWING)
 		return;
 	/* QEMU reports `completed` a moment before its figures are complete. */
-	if (!number(ret, "total-time") && en->figures_asked++ < FIGURES_ASKED_MAX) {
-		engine_converge__last_figures(en);
+	if (!get_json_number(ret, "total-time") && en->figures_requested++ < FIGURES_REQUESTED_MAX) {
+		engine_converge__query_final_stats(en);
 		return;
 	}
-	en->figures.active_ms = figures.active_ms = number(ret, "total-time");
-	en->figures.rounds = figures.rounds = (uint32_t)number(json_object_get(ret, "ram"), "dirty-sync-count");
-	en->qemu_bytes = number(json_object_get(ret, "ram"), "transferred");
+	en->figures.active_ms = figures.active_ms = get_json_number(ret, "total-time");
+	en->figures.rounds = figures.rounds =
+		(uint32_t)get_json_number(json_object_get(ret, "ram"), "dirty-sync-count");
+	en->qemu_bytes = get_json_number(json_object_get(ret, "ram"), "transferred");
 	figures.transferred_bytes = engine_channels__bytes(en);
-	figures.way_bytes_per_s = engine_converge__way_rate(en);
+	figures.way_bytes_per_s = engine_converge__link_rate(en);
 	/* QEMU's own figure is the mean of the whole migration. It does not show the speed of the connection while it
 	 * was limited, nor if there were many zeros: then it counts only if data were sent between two samples. */
 	if (en->direct && !en->post_copy && !en->goal->bandwidth_bytes_per_s &&
 	    (!en->pace.zeros_until || !figures.way_bytes_per_s))
-		figures.way_bytes_per_s = qemu_rate_of(json_object_get(ret, "ram"));
+		figures.way_bytes_per_s = parse_qemu_transfer_rate(json_object_get(ret, "ram"));
 	figures.prediction = en->figures.prediction;
-	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_FIGURES, &figures);
+	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_FIGURES, &figures);
 }
 
-void engine_converge__last_figures(struct engine *en)
+void engine_converge__query_final_stats(struct engine *en)
 {
-	engine__qmp(en, "query-migrate", NULL, on_last_figures);
+	engine__qmp(en, "query-migrate", NULL, on_final_stats);
 }
 
 void engine_converge__completed(struct engine *en)
 {
 	en->qemu_completed = true;
-	if (en->state == ENGINE_FOLLOWING && !en->figures_asked)
-		engine_converge__last_figures(en);
+	if (en->state == ENGINE_FOLLOWING && !en->figures_requested)
+		engine_converge__query_final_stats(en);
 }

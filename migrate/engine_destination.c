@@ -17,26 +17,26 @@
 /* Only a test shows whether this host supports post-copy (userfaultfd). */
 enum { STEP_CAPABILITIES, STEP_PARAMETERS, STEP_PLUG, STEP_DISKS, STEP_INCOMING };
 
-static void next_step(struct engine *en);
+static void run_next_setup_step(struct engine *en);
 
-static void is_waiting(struct engine *en)
+static void on_incoming_qemu_ready(struct engine *en)
 {
 	Gantry__MigrationReserved reserved = GANTRY__MIGRATION_RESERVED__INIT;
 	struct err err = {0};
 
-	if ((en->n_disks ? engine_disks__connect(en, &err) : engine_plug__connect(en, &err)) < 0) {
+	if ((en->n_disks ? engine_disks__connect(en, &err) : engine_stream__connect(en, &err)) < 0) {
 		engine__fail(en, "%s", err.text);
 		return;
 	}
-	engine__move(en, ENGINE_COPYING);
+	engine__set_state(en, ENGINE_COPYING);
 	reserved.prepared_ms = uv_now(en->loop) - en->started_ms;
 	reserved.post_copy = engine__can_post_copy(en);
-	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVED, &reserved);
+	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVED, &reserved);
 	engine__report(en);
-	engine_catch_up__begin(en);
+	engine_flow_control__begin(en);
 }
 
-static void on_step(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_setup_step_reply(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	if (en->state != ENGINE_PREPARING)
 		return;
@@ -46,39 +46,40 @@ static void on_step(struct engine *en, int rc, json_t *ret, const struct err *er
 		engine__fail(en, "%s", err->text);
 		return;
 	} else if (en->step++ == STEP_INCOMING) {
-		is_waiting(en);
+		on_incoming_qemu_ready(en);
 		return;
 	}
-	next_step(en);
+	run_next_setup_step(en);
 }
 
-static void next_step(struct engine *en)
+static void run_next_setup_step(struct engine *en)
 {
 	switch (en->step) {
 	case STEP_CAPABILITIES:
-		engine__qmp(en, "migrate-set-capabilities", engine__capabilities(en->way), on_step);
+		engine__qmp(en, "migrate-set-capabilities", engine__qemu_capabilities(en->way), on_setup_step_reply);
 		break;
 	case STEP_PARAMETERS:
-		engine_channels__use(en);
+		engine_channels__close_unused(en);
 		engine__qmp(
 			en, "migrate-set-parameters",
 			json_pack("{s:i}", "multifd-channels", en->way == WAY_MULTIFD ? (int)en->n_channels - 1 : 2),
-			on_step);
+			on_setup_step_reply);
 		break;
 	case STEP_PLUG:
-		engine_plug__prepare(en, on_step);
+		engine_stream__prepare(en, on_setup_step_reply);
 		break;
 	case STEP_DISKS:
-		engine_disks__export(en, on_step);
+		engine_disks__export(en, on_setup_step_reply);
 		break;
 	case STEP_INCOMING:
-		engine__qmp(en, "migrate-incoming", json_pack("{s:o}", "uri", engine_plug__uri(en)), on_step);
+		engine__qmp(en, "migrate-incoming", json_pack("{s:o}", "uri", engine_stream__uri(en)),
+			    on_setup_step_reply);
 		break;
 	}
 }
 
 /* QEMU executes commands in order, so these are done before it begins to load. */
-static void map_bars(struct engine *en)
+static void map_pci_bars(struct engine *en)
 {
 	json_t *command;
 	size_t i;
@@ -91,12 +92,12 @@ static void prepare_if_connected(struct engine *en)
 {
 	if (en->state != ENGINE_RESERVING || !en->qemu || !engine_channels__are_open(en))
 		return;
-	engine__move(en, ENGINE_PREPARING);
-	map_bars(en);
-	next_step(en);
+	engine__set_state(en, ENGINE_PREPARING);
+	map_pci_bars(en);
+	run_next_setup_step(en);
 }
 
-void engine_reserved(struct engine *en, int rc, struct qemu_process *qemu, const struct err *err)
+void engine_on_destination_reserved(struct engine *en, int rc, struct qemu_process *qemu, const struct err *err)
 {
 	if (en->state != ENGINE_RESERVING)
 		return;
@@ -111,16 +112,16 @@ void engine_reserved(struct engine *en, int rc, struct qemu_process *qemu, const
 /* ---- the end of the stream ---- */
 
 /* Only the decision of the log is missing. */
-static void can_run(struct engine *en)
+static void report_ready_to_commit(struct engine *en)
 {
-	engine__move(en, ENGINE_COMPLETE);
+	engine__set_state(en, ENGINE_COMPLETE);
 	en->complete_ns = uv_hrtime();
 	en->report->ready_to_commit = true;
 	en->report->post_copy = en->post_copy;
 	engine__report(en);
 }
 
-static void confirm_if_whole(struct engine *en)
+static void confirm_if_complete(struct engine *en)
 {
 	Gantry__MigrationComplete complete = GANTRY__MIGRATION_COMPLETE__INIT;
 	Gantry__MigrationEnd come = GANTRY__MIGRATION_END__INIT;
@@ -128,27 +129,27 @@ static void confirm_if_whole(struct engine *en)
 
 	if (en->state != ENGINE_VERIFYING || !en->destination_waits)
 		return;
-	engine_channels__sum(en, &come, digest);
+	engine_channels__digest(en, &come, digest);
 	complete.bytes = come.bytes;
 	complete.chunks = come.chunks;
 	complete.digest = come.digest;
 	en->report->complete = true;
-	can_run(en);
-	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_COMPLETE, &complete);
+	report_ready_to_commit(en);
+	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_COMPLETE, &complete);
 }
 
 /* QEMU has read the whole device state, and the exports of its disks are closed. */
-static void on_machine(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_device_state_loaded(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	if (en->state > ENGINE_VERIFYING)
 		return;
 	if (rc < 0) {
 		engine__fail(en, "%s", err->text);
 	} else if (en->post_copy) {
-		can_run(en);
+		report_ready_to_commit(en);
 	} else {
 		en->destination_waits = true;
-		confirm_if_whole(en);
+		confirm_if_complete(en);
 	}
 }
 
@@ -173,25 +174,25 @@ static void on_status(struct engine *en, int rc, json_t *ret, const struct err *
 	}
 	/* Not earlier: QEMU 7.2 hangs if it gets this command while it reads the device state. */
 	if (en->n_disks)
-		engine__qmp(en, "nbd-server-stop", NULL, on_machine);
+		engine__qmp(en, "nbd-server-stop", NULL, on_device_state_loaded);
 	else
-		on_machine(en, 0, NULL, NULL);
+		on_device_state_loaded(en, 0, NULL, NULL);
 }
 
 /* Post-copy: the device state is here, and missing memory is fetched on demand. */
-static void take_machine(struct engine *en)
+static void handle_post_copy_state(struct engine *en)
 {
 	if (en->state == ENGINE_SWITCHING && en->post_copy)
 		engine__qmp(en, "query-status", NULL, on_status);
 }
 
-static int compare_end(const struct engine *en, struct err *err)
+static int verify_stream_digest(const struct engine *en, struct err *err)
 {
 	const Gantry__MigrationEnd *end = en->end;
 	Gantry__MigrationEnd come = GANTRY__MIGRATION_END__INIT;
 	uint8_t digest[STREAM_DIGEST_BYTES];
 
-	engine_channels__sum(en, &come, digest);
+	engine_channels__digest(en, &come, digest);
 	if (end->bytes != come.bytes || end->chunks != come.chunks)
 		return err_set(err, EBADMSG,
 			       "%" PRIu64 " bytes in %" PRIu64 " chunks arrived, %" PRIu64 " in %" PRIu64 " were sent",
@@ -202,36 +203,36 @@ static int compare_end(const struct engine *en, struct err *err)
 }
 
 /* The message about the end and the last bytes arrive on different connections: either may be first. */
-static void on_ended(struct engine *en)
+static void on_stream_ended(struct engine *en)
 {
 	struct err err;
 
 	if (en->state != ENGINE_SWITCHING || !en->end || en->n_ended < en->n_channels)
 		return;
-	if (compare_end(en, &err) < 0) {
+	if (verify_stream_digest(en, &err) < 0) {
 		engine__fail(en, "%s", err.text);
 		return;
 	}
-	engine__move(en, ENGINE_VERIFYING);
-	confirm_if_whole(en);
+	engine__set_state(en, ENGINE_VERIFYING);
+	confirm_if_complete(en);
 }
 
 /* ---- the peer ---- */
 
-static void take_reserve(struct engine *en, const Gantry__MigrationReserve *reserve)
+static void handle_reserve_request(struct engine *en, const Gantry__MigrationReserve *reserve)
 {
 	if (!reserve->spec || strcmp(reserve->spec->uuid, en->goal->task->domain_uuid) != 0) {
-		engine__fail(en, "host '%s' requests room for another domain than the task's", en->goal->peer_host);
+		engine__fail(en, "host '%s' requests capacity for another domain than the task's", en->goal->peer_host);
 		return;
 	}
 	en->full = reserve->full;
-	en->bar_commands = pci_bars_commands(reserve);
-	engine__move(en, ENGINE_RESERVING);
+	en->bar_commands = pci_bars_map_commands(reserve);
+	engine__set_state(en, ENGINE_RESERVING);
 	engine__report(en);
 	en->cb.on_reserve(en->data, en);
 }
 
-static void take_figures(struct engine *en, const Gantry__MigrationSourceFigures *f)
+static void handle_source_stats(struct engine *en, const Gantry__MigrationSourceFigures *f)
 {
 	en->figures.active_ms = f->active_ms;
 	en->figures.rounds = f->rounds;
@@ -243,10 +244,10 @@ static void take_figures(struct engine *en, const Gantry__MigrationSourceFigures
 		en->qemu_bytes = f->transferred_bytes;
 }
 
-static void take_message(struct engine *en, const Gantry__MigrationMessage *m)
+static void handle_source_message(struct engine *en, const Gantry__MigrationMessage *m)
 {
 	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVE && en->state == ENGINE_GREETING) {
-		take_reserve(en, m->reserve);
+		handle_reserve_request(en, m->reserve);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_DISKS_COPIED && en->state == ENGINE_COPYING) {
 		engine_disks__on_copied(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_ROUND &&
@@ -257,20 +258,20 @@ static void take_message(struct engine *en, const Gantry__MigrationMessage *m)
 		if (en->cb.on_connections)
 			en->cb.on_connections(en->data, en, m->connections);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_STOPPED && en->state == ENGINE_COPYING) {
-		engine_catch_up__on_stopped(en);
+		engine_flow_control__on_stopped(en);
 		en->figures.rounds = m->stopped->rounds;
 		en->stopped_ns = uv_hrtime() - (uint64_t)m->stopped->paused_us * 1000;
-		engine__move(en, ENGINE_SWITCHING);
+		engine__set_state(en, ENGINE_SWITCHING);
 		engine__report(en);
-		take_machine(en);
+		handle_post_copy_state(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_FIGURES) {
-		take_figures(en, m->figures);
+		handle_source_stats(en, m->figures);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_END && en->state == ENGINE_SWITCHING && !en->end) {
 		en->figures.last_copy_us = m->end->paused_us;
 		en->end = pb_clone(m->end);
 		if (m->end->figures)
-			take_figures(en, m->end->figures);
-		on_ended(en);
+			handle_source_stats(en, m->end->figures);
+		on_stream_ended(en);
 	} else {
 		engine__fail(en, "host '%s' sent message %d in the wrong state", en->goal->peer_host,
 			     (int)m->body_case);
@@ -280,10 +281,10 @@ static void take_message(struct engine *en, const Gantry__MigrationMessage *m)
 static void on_message(struct engine *en, const Gantry__MigrationMessage *m)
 {
 	if (en->state != ENGINE_FOLLOWING) {
-		take_message(en, m);
+		handle_source_message(en, m);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_ROUND ||
 		   m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_FIGURES) {
-		take_message(en, m);
+		handle_source_message(en, m);
 		if (en->qemu_completed)
 			engine_post_copy__completed(en);
 	}
@@ -304,12 +305,12 @@ static void set_downtime(struct engine *en, uint64_t now)
 	f->activation_us = whole - activating;
 }
 
-void engine_activating(struct engine *en)
+void engine_mark_activation_start(struct engine *en)
 {
 	en->activating_ns = uv_hrtime();
 }
 
-static void on_event(struct engine *en, const char *event, json_t *event_data)
+static void on_qemu_event(struct engine *en, const char *event, json_t *event_data)
 {
 	const char *status = json_string_value(json_object_get(event_data, "status")) ?: "";
 
@@ -320,10 +321,10 @@ static void on_event(struct engine *en, const char *event, json_t *event_data)
 		}
 		engine__qmp(en, "query-status", NULL, on_status);
 	} else if (!strcmp(event, "MIGRATION") && !strcmp(status, "postcopy-active")) {
-		engine_post_copy__begins(en);
-		take_machine(en);
+		engine_post_copy__on_start(en);
+		handle_post_copy_state(en);
 	} else if (!strcmp(event, "MIGRATION") && !strcmp(status, "postcopy-paused") && en->state == ENGINE_FOLLOWING) {
-		engine__unlink(en, "QEMU has lost its stream");
+		engine__drop_connections(en, "QEMU has lost its stream");
 	} else if (!strcmp(event, "MIGRATION") && !strcmp(status, "failed")) {
 		engine__fail(en, "the destination QEMU could not read the image");
 	} else if (!strcmp(event, "RESUME") && !en->report->running &&
@@ -336,25 +337,25 @@ static void on_event(struct engine *en, const char *event, json_t *event_data)
 	}
 }
 
-static void decide(struct engine *en, bool commit)
+static void apply_commit_or_abort(struct engine *en, bool commit)
 {
 	/* The guest runs here, and its memory follows. */
 	if (commit && en->post_copy && !en->report->complete) {
 		if (en->state == ENGINE_COMPLETE)
-			engine_post_copy__follow(en);
+			engine_post_copy__monitor(en);
 		return;
 	}
 	/* The agent is in charge of the guest: resumed on COMMIT, killed on ABORT. */
-	engine__decided(en, commit);
-	engine__settle_later(en, 0, NULL);
+	engine__record_decision(en, commit);
+	engine__schedule_finish(en, 0, NULL);
 }
 
 static const struct engine_side destination = {
 	.on_message = on_message,
-	.on_event = on_event,
+	.on_event = on_qemu_event,
 	.on_tick = engine_post_copy__tick,
-	.on_ended = on_ended,
-	.decide = decide,
+	.on_ended = on_stream_ended,
+	.decide = apply_commit_or_abort,
 };
 
 /* ---- the beginning ---- */
@@ -391,7 +392,7 @@ static int check_hello(const struct engine *en, const struct rpc_conn *conn, con
 	if (!task->token.len || hello->token.len != task->token.len ||
 	    CRYPTO_memcmp(hello->token.data, task->token.data, task->token.len) != 0)
 		return err_set(err, EACCES, "task %" PRIu64 ": wrong token", task->id);
-	if (!engine_channels__has(en, hello->channel))
+	if (!engine_channels__has_id(en, hello->channel))
 		return err_set(err, EPROTO, "task %" PRIu64 ": there is no channel %u", task->id, hello->channel);
 	return 0;
 }
@@ -405,7 +406,7 @@ int engine_destination_accept(struct engine *en, struct rpc_conn *conn, const Ga
 	if (rc == 0)
 		rpc_conn_trust(conn);
 	if (rc == 0 && hello->channel)
-		rc = engine_channels__take(en, conn, hello->channel, err);
+		rc = engine_channels__accept(en, conn, hello->channel, err);
 	if (rc == 0 && hello->channel && en->relinking)
 		engine_post_copy__on_channel(en);
 	else if (rc == 0 && hello->channel)
@@ -421,8 +422,8 @@ int engine_destination_accept(struct engine *en, struct rpc_conn *conn, const Ga
 	en->conn_open = true;
 	rpc_conn_set_callbacks(conn, &engine__rpc_callbacks, en);
 	welcome.qemu_version = en->qemu_version;
-	welcome.level = level_supported();
-	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_WELCOME, &welcome);
+	welcome.level = feature_level_supported();
+	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_WELCOME, &welcome);
 	return 0;
 }
 
@@ -435,7 +436,7 @@ int engine_destination_new(uv_loop_t *loop, const struct engine_options *o, stru
 	if (o->follow) {
 		(*ret)->qemu = qemu;
 		(*ret)->post_copy = true;
-		engine_post_copy__follow(*ret);
+		engine_post_copy__monitor(*ret);
 	} else {
 		engine_disks__init(*ret);
 	}

@@ -10,8 +10,8 @@
  * Between clusters the UEFI variables go along like a disk. They are in QEMU's stream, too, but QEMU writes them to
  * their file only when the guest continues, and a domain must be able to restart from COMMIT on.
  *
- * A failure before the end closes the channels, which pauses the jobs. The guest keeps its disks, and rescue.c ends the
- * jobs (docs/internals/agent.md, "Mirror jobs"). */
+ * A failure before the end closes the channels, which pauses the jobs. The guest keeps its disks, and source_recovery.c
+ * ends the jobs (docs/internals/agent.md, "Mirror jobs"). */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -28,24 +28,24 @@
 
 #define SOCKET_NAME "gantry-disks-"
 #define DISK "disk-" /* hypervisor/qemu/qemu_args.c */
-#define LOOK_MS 500
+#define POLL_MS 500
 
 /* Both sides have the same list in the same order. */
-static bool goes_along(const struct engine *en, size_t i)
+static bool is_disk_migrated(const struct engine *en, size_t i)
 {
 	const Gantry__Disk *was = en->goal->spec->disks[i], *is = en->goal->task->arrives_as->disks[i];
 
 	if (en->goal->task->remote)
-		return derived_is_written(was);
+		return derived_is_disk_writable(was);
 	return strcmp(was->pool, is->pool) != 0 || strcmp(was->volume, is->volume) != 0;
 }
 
-static bool has_variables(const struct engine *en)
+static bool has_uefi_vars(const struct engine *en)
 {
 	return en->goal->task->remote && firmware_has_store(en->goal->spec);
 }
 
-static bool is_variables(const char *vdev)
+static bool is_uefi_vars(const char *vdev)
 {
 	return strcmp(vdev, QEMU_UEFI_NODE) == 0;
 }
@@ -56,9 +56,9 @@ static const char *next_disk(const struct engine *en, size_t *i)
 	const Gantry__DomainSpec *spec = en->goal->task->arrives_as;
 
 	while (spec && *i < spec->n_disks)
-		if (goes_along(en, (*i)++))
+		if (is_disk_migrated(en, (*i)++))
 			return spec->disks[*i - 1]->vdev;
-	return spec && has_variables(en) && (*i)++ == spec->n_disks ? QEMU_UEFI_NODE : NULL;
+	return spec && has_uefi_vars(en) && (*i)++ == spec->n_disks ? QEMU_UEFI_NODE : NULL;
 }
 
 void engine_disks__init(struct engine *en)
@@ -69,13 +69,13 @@ void engine_disks__init(struct engine *en)
 		en->n_disks++;
 }
 
-static void on_answer(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_qmp_reply(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	if (rc < 0)
 		engine__fail(en, "a disk cannot be copied: %s", err->text);
 }
 
-static json_t *named(const char *key, const char *prefix, const char *vdev)
+static json_t *disk_name_arg(const char *key, const char *prefix, const char *vdev)
 {
 	json_t *args = json_object();
 
@@ -84,33 +84,33 @@ static json_t *named(const char *key, const char *prefix, const char *vdev)
 }
 
 /* Names the block node that the guest uses. */
-static json_t *named_node(const char *key, const char *vdev)
+static json_t *disk_node_arg(const char *key, const char *vdev)
 {
-	return named(key, is_variables(vdev) ? "" : DISK, vdev);
+	return disk_name_arg(key, is_uefi_vars(vdev) ? "" : DISK, vdev);
 }
 
 /* ---- destination ---- */
 
-void engine_disks__export(struct engine *en, engine_answer fn)
+void engine_disks__export(struct engine *en, engine_reply_cb fn)
 {
 	struct sockaddr_un address;
 	struct err err = {0};
 	const char *vdev;
 
-	if (en->n_disks && engine_plug__address(en, SOCKET_NAME, &address, &err) < 0) {
+	if (en->n_disks && engine_stream__address(en, SOCKET_NAME, &address, &err) < 0) {
 		engine__fail(en, "%s", err.text);
 		return;
 	}
 	if (en->n_disks)
 		engine__qmp(en, "nbd-server-start",
 			    json_pack("{s:{s:s, s:{s:s}}}", "addr", "type", "unix", "data", "path", address.sun_path),
-			    on_answer);
+			    on_qmp_reply);
 	for (size_t i = 0; (vdev = next_disk(en, &i));) {
-		json_t *args = named_node("node-name", vdev);
+		json_t *args = disk_node_arg("node-name", vdev);
 
 		json_object_update_new(args, json_pack("{s:s, s:s, s:s, s:b}", "id", vdev, "type", "nbd", "name", vdev,
 						       "writable", 1));
-		engine__qmp(en, "block-export-add", args, on_answer);
+		engine__qmp(en, "block-export-add", args, on_qmp_reply);
 	}
 	/* QEMU answers in the order of the requests. */
 	engine__qmp(en, "query-status", NULL, fn);
@@ -119,13 +119,13 @@ void engine_disks__export(struct engine *en, engine_answer fn)
 int engine_disks__connect(struct engine *en, struct err *err)
 {
 	struct sockaddr_un address;
-	int rc = en->n_disks ? engine_plug__address(en, SOCKET_NAME, &address, err) : 0;
+	int rc = en->n_disks ? engine_stream__address(en, SOCKET_NAME, &address, err) : 0;
 
 	for (unsigned i = 0; rc == 0 && i < en->n_disks; i++) {
 		int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 		if (fd >= 0 && connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0) {
-			rc = engine_plug__open(&en->channels[LIMIT_MIGRATION_CHANNELS + i], fd, err);
+			rc = engine_stream__open(&en->channels[LIMIT_MIGRATION_CHANNELS + i], fd, err);
 			continue;
 		}
 		rc = err_set(err, errno, "QEMU does not export its disks: %s", strerror(errno));
@@ -146,7 +146,7 @@ void engine_disks__on_copied(struct engine *en)
 	if (!en->n_disks || en->disks_alike)
 		return;
 	en->disks_alike = true;
-	if (engine_plug__connect(en, &err) < 0)
+	if (engine_stream__connect(en, &err) < 0)
 		engine__fail(en, "%s", err.text);
 }
 
@@ -156,71 +156,72 @@ void engine_disks__on_copied(struct engine *en)
 static void on_connected(uv_poll_t *poll, int status, int events)
 {
 	struct engine *en = poll->data;
-	int fd = engine_plug__accept(en, en->n_disks);
+	int fd = engine_stream__accept(en, en->n_disks);
 	struct err err = {0};
 
 	if (fd < 0)
 		return;
-	if (engine_plug__open(&en->channels[LIMIT_MIGRATION_CHANNELS + en->n_plugged++], fd, &err) < 0)
+	if (engine_stream__open(&en->channels[LIMIT_MIGRATION_CHANNELS + en->n_plugged++], fd, &err) < 0)
 		engine__fail(en, "%s", err.text);
 }
 
 /* The variables are too small for a share of the bandwidth. */
-static json_int_t speed(const struct engine *en, const char *vdev)
+static json_int_t mirror_speed(const struct engine *en, const char *vdev)
 {
-	unsigned shares = en->n_disks - has_variables(en);
+	unsigned shares = en->n_disks - has_uefi_vars(en);
 
-	return is_variables(vdev) || !shares ? 0 : (json_int_t)(en->goal->bandwidth_bytes_per_s / shares);
+	return is_uefi_vars(vdev) || !shares ? 0 : (json_int_t)(en->goal->bandwidth_bytes_per_s / shares);
 }
 
-static void begin_one(struct engine *en, const char *vdev, const char *path)
+static void start_disk_mirror(struct engine *en, const char *vdev, const char *path)
 {
-	json_t *node = named("node-name", ENGINE_DISK_JOB, vdev), *job = named("job-id", ENGINE_DISK_JOB, vdev);
+	json_t *node = disk_name_arg("node-name", ENGINE_DISK_JOB, vdev),
+	       *job = disk_name_arg("job-id", ENGINE_DISK_JOB, vdev);
 
 	/* Removes the job of a previous engine that ended before it. */
-	engine__qmp(en, "blockdev-del", named("node-name", ENGINE_DISK_JOB, vdev), NULL);
+	engine__qmp(en, "blockdev-del", disk_name_arg("node-name", ENGINE_DISK_JOB, vdev), NULL);
 	/* unmap: blocks that the guest has never written take no space there either. */
 	json_object_update_new(node, json_pack("{s:s, s:s, s:s, s:{s:s, s:s}}", "driver", "nbd", "discard", "unmap",
 					       "export", vdev, "server", "type", "unix", "path", path));
-	engine__qmp(en, "blockdev-add", node, on_answer);
-	json_object_update_new(job, named_node("device", vdev));
-	json_object_update_new(job, named("target", ENGINE_DISK_JOB, vdev));
+	engine__qmp(en, "blockdev-add", node, on_qmp_reply);
+	json_object_update_new(job, disk_node_arg("device", vdev));
+	json_object_update_new(job, disk_name_arg("target", ENGINE_DISK_JOB, vdev));
 	/* The filter's name tells which disk an error belongs to (domain_io.c). */
 	json_object_set_new(job, "filter-node-name", json_sprintf(DISK "%s-copied", vdev));
 	/* All of QEMU waits for a write to the flash chip, so that must not wait for the network. */
 	json_object_update_new(job, json_pack("{s:s, s:s, s:I}", "sync", "full", "copy-mode",
-					      is_variables(vdev) ? "background" : "write-blocking", "speed",
-					      speed(en, vdev)));
+					      is_uefi_vars(vdev) ? "background" : "write-blocking", "speed",
+					      mirror_speed(en, vdev)));
 	json_object_update_new(job, json_pack("{s:s, s:s, s:b}", "on-source-error", "stop", "on-target-error", "stop",
 					      "auto-dismiss", 0));
-	engine__qmp(en, "blockdev-mirror", job, on_answer);
+	engine__qmp(en, "blockdev-mirror", job, on_qmp_reply);
 }
 
-static void begin_all(struct engine *en, int rc, json_t *status, const struct err *status_err)
+static void start_disk_mirrors(struct engine *en, int rc, json_t *status, const struct err *status_err)
 {
 	struct err err = {0};
 	const char *vdev;
 
-	on_answer(en, rc, status, status_err);
+	on_qmp_reply(en, rc, status, status_err);
 	if (en->state != ENGINE_MIRRORING)
 		return;
 	en->was_paused = !json_is_true(json_object_get(status, "running"));
 	en->qemu_touched = true;
-	if (engine_plug__listen(en, SOCKET_NAME, on_connected, &err) < 0) {
+	if (engine_stream__listen(en, SOCKET_NAME, on_connected, &err) < 0) {
 		engine__fail(en, "%s", err.text);
 		return;
 	}
 	for (size_t i = 0; en->state == ENGINE_MIRRORING && (vdev = next_disk(en, &i));)
-		begin_one(en, vdev, en->listen_path);
+		start_disk_mirror(en, vdev, en->listen_path);
 	engine__report(en);
 }
 
 void engine_disks__begin(struct engine *en)
 {
-	engine__qmp(en, "query-status", NULL, begin_all);
+	engine__qmp(en, "query-status", NULL, start_disk_mirrors);
 }
 
-static struct block_job *job_of(const struct engine *en, const char *vdev)
+static struct block_job *find_mirror_job(const struct engine *en, const char *vdev)
 {
 	_cleanup_free_ char *id = str_printf(ENGINE_DISK_JOB "%s", vdev);
 
@@ -238,7 +239,7 @@ void engine_disks__end(struct engine *en)
 
 	en->disks_end = true;
 	for (size_t i = 0; (vdev = next_disk(en, &i));) {
-		struct block_job *job = job_of(en, vdev);
+		struct block_job *job = find_mirror_job(en, vdev);
 
 		if (!job || block_job_finish(qemu_process_block_jobs(en->qemu), job) < 0)
 			disk_failed(en, vdev, "its job cannot be finished");
@@ -250,9 +251,9 @@ void engine_disks__set_speed(struct engine *en)
 	const char *vdev;
 
 	for (size_t i = 0; (vdev = next_disk(en, &i));) {
-		json_t *args = named("device", ENGINE_DISK_JOB, vdev);
+		json_t *args = disk_name_arg("device", ENGINE_DISK_JOB, vdev);
 
-		json_object_set_new(args, "speed", json_integer(speed(en, vdev)));
+		json_object_set_new(args, "speed", json_integer(mirror_speed(en, vdev)));
 		engine__qmp(en, "block-job-set-speed", args, NULL);
 	}
 }
@@ -264,16 +265,17 @@ void engine_disks__tick(struct engine *en)
 
 	if (en->state != ENGINE_MIRRORING)
 		return;
-	block_jobs_poll(qemu_process_block_jobs(en->qemu), uv_now(en->loop), LOOK_MS);
+	block_jobs_poll(qemu_process_block_jobs(en->qemu), uv_now(en->loop), POLL_MS);
 	for (size_t i = 0; (vdev = next_disk(en, &i));) {
-		const struct block_job *job = job_of(en, vdev);
+		const struct block_job *job = find_mirror_job(en, vdev);
 
 		all += job ? job->total_bytes : 0;
 		done += job ? job->done_bytes : 0;
 	}
 	en->progress.total_bytes = all;
 	en->progress.remaining_bytes = all - done;
-	engine__note(en, "its disks are copied first: %" PRIu64 " of %" PRIu64 " MiB", done >> 20, all >> 20);
+	engine__set_progress_note(en, "its disks are copied first: %" PRIu64 " of %" PRIu64 " MiB", done >> 20,
+				  all >> 20);
 }
 
 /* Returns why the job cannot complete, or NULL. */
@@ -287,13 +289,13 @@ static const char *job_error(const struct engine *en, const struct block_job *jo
 }
 
 /* Returns whether all jobs are in this state. Fails the migration if one has failed. */
-static bool all_jobs_are(struct engine *en, enum block_job_state state)
+static bool all_jobs_in_state(struct engine *en, enum block_job_state state)
 {
 	const char *vdev;
 	bool all = true;
 
 	for (size_t i = 0; (vdev = next_disk(en, &i));) {
-		const struct block_job *job = job_of(en, vdev);
+		const struct block_job *job = find_mirror_job(en, vdev);
 
 		if (job && job_error(en, job)) {
 			disk_failed(en, vdev, job_error(en, job));
@@ -310,18 +312,18 @@ bool engine_disks__advance(struct engine *en)
 	const char *vdev;
 
 	if (!en->n_disks || en->state < ENGINE_MIRRORING || en->state > ENGINE_COPYING ||
-	    !all_jobs_are(en, en->disks_end ? BLOCK_JOB_CONCLUDED : BLOCK_JOB_READY))
+	    !all_jobs_in_state(en, en->disks_end ? BLOCK_JOB_CONCLUDED : BLOCK_JOB_READY))
 		return false;
 	if (en->state == ENGINE_MIRRORING) {
-		engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_DISKS_COPIED, &copied);
-		engine_plug__close(en);
+		engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_DISKS_COPIED, &copied);
+		engine_stream__close(en);
 		return true;
 	}
 	if (!en->disks_end)
 		return false;
 	for (size_t i = 0; (vdev = next_disk(en, &i));) {
-		block_job_dismiss(qemu_process_block_jobs(en->qemu), job_of(en, vdev));
-		engine__qmp(en, "blockdev-del", named("node-name", ENGINE_DISK_JOB, vdev), NULL);
+		block_job_dismiss(qemu_process_block_jobs(en->qemu), find_mirror_job(en, vdev));
+		engine__qmp(en, "blockdev-del", disk_name_arg("node-name", ENGINE_DISK_JOB, vdev), NULL);
 	}
 	return en->state == ENGINE_COPYING;
 }

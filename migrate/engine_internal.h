@@ -9,7 +9,7 @@
 #include "migrate/data_channel.h"
 #include "migrate/engine.h"
 #include "migrate/pace.h"
-#include "migrate/rescue.h"
+#include "migrate/source_recovery.h"
 #include "migrate/stream.h"
 #include "proto/migration.pb-c.h"
 
@@ -39,12 +39,12 @@ enum engine_state {
 enum engine_way { WAY_PRE_COPY, WAY_POST_COPY, WAY_MULTIFD };
 
 struct engine;
-typedef void (*engine_answer)(struct engine *en, int rc, json_t *ret, const struct err *err);
+typedef void (*engine_reply_cb)(struct engine *en, int rc, json_t *ret, const struct err *err);
 /* A QMP command without an answer yet. It outlives its engine: QEMU may answer after engine_free(). */
 struct engine_call {
 	struct engine_call *next, **at;
 	struct engine *en; /* NULL: the engine was freed */
-	engine_answer fn;
+	engine_reply_cb fn;
 };
 
 /* A data channel, 1 to n; those of disks come after LIMIT_MIGRATION_CHANNELS. `secure`: a data channel carries it.
@@ -105,22 +105,22 @@ struct engine {
 	bool qemu_touched;   /* source: QEMU's migration or its jobs were started, so that an abort has to undo it */
 	bool leases_gone;    /* source: from the hand-over on only a decision may resume the guest */
 	bool qemu_completed; /* QEMU of the source has sent everything; in post-copy QEMU of either side is done */
-	bool asking_progress;
+	bool querying_progress;
 	bool destination_waits; /* destination: QEMU has read everything, and is paused */
 	bool committed;
 	bool full, slow_start; /* see engine_options */
-	uint64_t started_ms, state_since_ms, moved_ms, moved_bytes, asked_ms, reported_ms;
+	uint64_t started_ms, state_since_ms, moved_ms, moved_bytes, requested_ms, reported_ms;
 	struct convergence convergence;
 	uint64_t limit_ms;    /* the current value of QEMU's downtime-limit */
 	uint64_t bitmap_bits; /* source: of the bitmaps that migrate too */
 	enum engine_way way;
-	bool post_copy_asked;	/* source */
-	bool post_copy;		/* the guest was paused before all memory was copied: QEMU reports it on both sides */
-	bool linked, relinking; /* FOLLOWING: the channels are in use; otherwise new ones are being opened */
+	bool post_copy_requested; /* source */
+	bool post_copy;		  /* the guest was paused before all memory was copied: QEMU reports it on both sides */
+	bool linked, relinking;	  /* FOLLOWING: the channels are in use; otherwise new ones are being opened */
 	uint64_t relink_ms;
 	unsigned relinks;    /* source: number of attempts */
 	uint64_t copying_ms; /* source: since when */
-	unsigned figures_asked;
+	unsigned figures_requested;
 	uint64_t completed_ms;				 /* destination, post-copy */
 	struct pace pace;				 /* source */
 	uint64_t taken_since_ms, taken_then, taken_rate; /* destination: how fast QEMU reads, in bytes per ms */
@@ -129,7 +129,7 @@ struct engine {
 	char *note;					 /* of the progress */
 	uint64_t stopped_ns; /* source: when the guest was paused; destination: when it must have been */
 	uint64_t complete_ns, activating_ns; /* destination */
-	uv_timer_t tick, later, look;
+	uv_timer_t tick, later, poll_timer;
 	int open_handles;
 	struct err error; /* error of a data channel; reported unless the peer's own reason arrives within
 			       PEER_WORD_MS */
@@ -144,26 +144,26 @@ struct engine {
 /* ---- engine.c ---- */
 struct engine *engine__new(const struct engine_side *side, uv_loop_t *loop, const struct engine_options *o,
 			   const struct engine_callbacks *cb, void *data);
-void engine__move(struct engine *en, enum engine_state state);
+void engine__set_state(struct engine *en, enum engine_state state);
 /* Reports the migration as failed with this reason, and tells the peer; has no effect in states in which nothing can
  * fail any more. */
 void engine__fail(struct engine *en, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Sets what is done about slow progress, for people. */
-void engine__note(struct engine *en, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+void engine__set_progress_note(struct engine *en, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 void engine__report(struct engine *en);
 /* args: stolen. fn (NULL: the answer is ignored) is called unless the engine is freed first. If QEMU cannot be asked,
  * the engine fails. */
-void engine__qmp(struct engine *en, const char *command, json_t *args, engine_answer fn);
+void engine__qmp(struct engine *en, const char *command, json_t *args, engine_reply_cb fn);
 /* Sends the command out of band, which works while QEMU is blocked: only few commands are allowed there. */
-void engine__qmp_oob(struct engine *en, const char *command, json_t *args, engine_answer fn);
-void engine__qmp_fd(struct engine *en, const char *fdname, int fd, engine_answer fn);
-json_t *engine__capabilities(enum engine_way way);
+void engine__qmp_oob(struct engine *en, const char *command, json_t *args, engine_reply_cb fn);
+void engine__qmp_fd(struct engine *en, const char *fdname, int fd, engine_reply_cb fn);
+json_t *engine__qemu_capabilities(enum engine_way way);
 static inline bool engine__can_post_copy(const struct engine *en)
 {
 	return en->way == WAY_POST_COPY;
 }
-void engine__send(struct engine *en, Gantry__MigrationMessage__BodyCase which, void *body);
-void engine__settle_later(struct engine *en, int rc, const struct err *err);
+void engine__send_to_peer(struct engine *en, Gantry__MigrationMessage__BodyCase which, void *body);
+void engine__schedule_finish(struct engine *en, int rc, const struct err *err);
 void engine__close_peer(struct engine *en);
 bool engine__is_incoming(const struct engine *en);
 /* The first frame of a channel: 0, or the number of a data channel. */
@@ -171,9 +171,9 @@ void engine__send_hello(struct engine *en, struct rpc_conn *conn, uint32_t chann
 /* Opens the control channel. Fails like rpc_connect_tls(). */
 int engine__connect(struct engine *en, struct err *err);
 /* A channel or the connection to the peer is lost: new ones are opened. */
-void engine__unlink(struct engine *en, const char *why);
+void engine__drop_connections(struct engine *en, const char *why);
 /* The log has decided: enters SETTLING and closes all connections. */
-void engine__decided(struct engine *en, bool commit);
+void engine__record_decision(struct engine *en, bool commit);
 extern const struct rpc_callbacks engine__rpc_callbacks;
 
 /* ---- engine.c: the data channels ---- */
@@ -183,16 +183,16 @@ int engine_channels__connect(struct engine *en, struct err *err);
 void engine_channels__tick(struct engine *en);
 /* Destination: adds a connection whose hello was checked. Taken over on 0. -EALREADY: the channel is not expected any
  * more. Also fails like rpc_conn_detach(). */
-int engine_channels__take(struct engine *en, struct rpc_conn *conn, uint32_t number, struct err *err);
+int engine_channels__accept(struct engine *en, struct rpc_conn *conn, uint32_t number, struct err *err);
 bool engine_channels__are_open(const struct engine *en);
-bool engine_channels__has(const struct engine *en, uint32_t number);
-uint32_t engine_channels__number(const struct engine_channel *c);
-enum engine_way engine_channels__best_way(const struct engine *en);
+bool engine_channels__has_id(const struct engine *en, uint32_t number);
+uint32_t engine_channels__id(const struct engine_channel *c);
+enum engine_way engine_channels__best_mode(const struct engine *en);
 /* Opens as many as en->way needs, and closes the others. */
-void engine_channels__use(struct engine *en);
+void engine_channels__close_unused(struct engine *en);
 /* Returns how much of the guest's data has passed and, as `moved`, the total of both directions. */
 uint64_t engine_channels__bytes(const struct engine *en);
-uint64_t engine_channels__moved(const struct engine *en);
+uint64_t engine_channels__total_bytes(const struct engine *en);
 /* Source: the sum of their busy times. */
 uint64_t engine_channels__busy_ns(const struct engine *en);
 /* Returns how fast the other host accepts data, in bytes per second over the whole time; 0: QEMU sends by itself. */
@@ -202,7 +202,7 @@ uint64_t engine_channels__buffered(const struct engine *en);
 /* ZSTD: some of the data on open channels were compressed. Otherwise OFF. */
 Gantry__Compression engine_channels__compression(const struct engine *en);
 /* Returns bytes, chunks and their digest. digest: STREAM_DIGEST_BYTES. Valid only after all channels have ended. */
-void engine_channels__sum(const struct engine *en, Gantry__MigrationEnd *ret, uint8_t *digest);
+void engine_channels__digest(const struct engine *en, Gantry__MigrationEnd *ret, uint8_t *digest);
 /* Closes everything that this process has of them. The source's QEMU does not notice
  * (docs/internals/decisions/migration-keep-socket.md). */
 void engine_channels__close(struct engine *en);
@@ -211,8 +211,9 @@ void engine_channels__close(struct engine *en);
 /* Finds the disks that migrate with the guest; there are none once the guest runs on the destination. */
 void engine_disks__init(struct engine *en);
 /* Destination: QEMU exports them, so that they can be written. fn gets the last answer. */
-void engine_disks__export(struct engine *en, engine_answer fn);
-/* Destination: connects the disks' channels to QEMU, after the exports are open. Fails like engine_plug__connect(). */
+void engine_disks__export(struct engine *en, engine_reply_cb fn);
+/* Destination: connects the disks' channels to QEMU, after the exports are open. Fails like engine_stream__connect().
+ */
 int engine_disks__connect(struct engine *en, struct err *err);
 /* Destination: the source has copied the disks, so the channels of the memory are connected to QEMU. */
 void engine_disks__on_copied(struct engine *en);
@@ -229,30 +230,30 @@ bool engine_disks__advance(struct engine *en);
 /* ---- engine.c: QEMU's ends of the data channels ---- */
 /* Returns the path of the socket between QEMU and the agent: name and the task's number. -ENAMETOOLONG: it is too long
  * for a socket. */
-int engine_plug__address(const struct engine *en, const char *name, struct sockaddr_un *ret, struct err *err);
-/* Source: QEMU connects there; one socket at a time. Fails like engine_plug__address(), or with the errno of bind(2) or
- * listen(2). */
-int engine_plug__listen(struct engine *en, const char *name, uv_poll_cb on_connected, struct err *err);
+int engine_stream__address(const struct engine *en, const char *name, struct sockaddr_un *ret, struct err *err);
+/* Source: QEMU connects there; one socket at a time. Fails like engine_stream__address(), or with the errno of bind(2)
+ * or listen(2). */
+int engine_stream__listen(struct engine *en, const char *name, uv_poll_cb on_connected, struct err *err);
 /* Accepts such a connection, up to the expected number; -1: there is none, or one too many. */
-int engine_plug__accept(const struct engine *en, unsigned wanted);
+int engine_stream__accept(const struct engine *en, unsigned wanted);
 /* Starts a data channel on this socket to QEMU. Fails like data_channel_open(). */
-int engine_plug__open(struct engine_channel *c, int qemu_fd, struct err *err);
+int engine_stream__open(struct engine_channel *c, int qemu_fd, struct err *err);
 /* Prepares QEMU's side before it is told to migrate, or to wait for a migration: fn gets the answer. */
-void engine_plug__prepare(struct engine *en, engine_answer fn);
-json_t *engine_plug__uri(const struct engine *en);
-/* Destination: connects the data channels to the waiting QEMU. Fails like engine_plug__address() or
+void engine_stream__prepare(struct engine *en, engine_reply_cb fn);
+json_t *engine_stream__uri(const struct engine *en);
+/* Destination: connects the data channels to the waiting QEMU. Fails like engine_stream__address() or
  * data_channel_open(), or with the errno of connect(2). */
-int engine_plug__connect(struct engine *en, struct err *err);
+int engine_stream__connect(struct engine *en, struct err *err);
 /* Limits how far the sender may be ahead of the receiver: much, except in post-copy, where the page that the guest
  * waits for would queue behind all of it. */
-void engine_plug__set_ahead(struct engine *en);
-void engine_plug__close(struct engine *en);
+void engine_stream__set_buffers(struct engine *en);
+void engine_stream__close(struct engine *en);
 
 /* ---- engine_converge.c: the source's ---- */
 /* The initial migration parameters of QEMU. Owner: caller. */
 json_t *engine_converge__begin(struct engine *en);
 /* Asks QEMU for its progress, and acts on it; the tick does so from time to time. */
-void engine_converge__look(struct engine *en);
+void engine_converge__poll(struct engine *en);
 /* A round has begun: asks a moment later, unless the guest is paused before that. `migrate-continue` would queue behind
  * the question. */
 void engine_converge__on_round(struct engine *en);
@@ -260,27 +261,27 @@ void engine_converge__on_stop(struct engine *en);
 void engine_converge__tick(struct engine *en);
 /* Returns how fast the other host accepts data, in bytes per second; 0: not known, because hardly any were sent, or
  * QEMU sent them by itself. */
-uint64_t engine_converge__way_rate(const struct engine *en);
+uint64_t engine_converge__link_rate(const struct engine *en);
 /* Adds the figures that are known only now; they are sent to the destination too. */
-void engine_converge__last_figures(struct engine *en);
+void engine_converge__query_final_stats(struct engine *en);
 /* QEMU has completed a migration in post-copy. */
 void engine_converge__completed(struct engine *en);
 
-/* ---- engine_catch_up.c: lets the destination's QEMU keep up with the source ---- */
+/* ---- engine_flow_control.c: lets the destination's QEMU keep up with the source ---- */
 /* Destination: the copying begins. */
-void engine_catch_up__begin(struct engine *en);
+void engine_flow_control__begin(struct engine *en);
 /* Destination: the guest is paused, so from now on QEMU gets each byte at once. */
-void engine_catch_up__on_stopped(struct engine *en);
+void engine_flow_control__on_stopped(struct engine *en);
 /* Source. */
-void engine_catch_up__on_ahead(struct engine *en, const Gantry__MigrationAhead *ahead);
+void engine_flow_control__on_window(struct engine *en, const Gantry__MigrationAhead *ahead);
 /* Source: from now on everything is sent as fast as possible. */
-void engine_catch_up__end(struct engine *en);
+void engine_flow_control__end(struct engine *en);
 
 /* ---- engine_post_copy.c ---- */
 /* QEMU has paused the guest before all memory was copied. */
-void engine_post_copy__begins(struct engine *en);
+void engine_post_copy__on_start(struct engine *en);
 /* Committed: from now on only the rest of the memory matters. */
-void engine_post_copy__follow(struct engine *en);
+void engine_post_copy__monitor(struct engine *en);
 void engine_post_copy__tick(struct engine *en);
 /* Source. */
 void engine_post_copy__on_message(struct engine *en, const Gantry__MigrationMessage *m);

@@ -12,29 +12,29 @@
 #include "migrate/engine_internal.h"
 #include "lib/pb/pb.h"
 
-#define ASK_MS 250
+#define QUERY_MS 250
 #define FIGURES_MS 500
 #define RELINK_DEADLINE_MS 10000
 
-static void settle(struct engine *en)
+static void finalize_migration(struct engine *en)
 {
 	en->committed = true;
-	engine__move(en, ENGINE_SETTLING);
-	engine__settle_later(en, 0, NULL);
+	engine__set_state(en, ENGINE_SETTLING);
+	engine__schedule_finish(en, 0, NULL);
 }
 
 /* Only the destination's QEMU knows when nothing is missing any more: it has requested each page. The source's figures
  * are in transit then, and are waited for a moment. */
-static void complete(struct engine *en)
+static void complete_post_copy(struct engine *en)
 {
-	Gantry__MigrationComplete word = GANTRY__MIGRATION_COMPLETE__INIT;
+	Gantry__MigrationComplete notice = GANTRY__MIGRATION_COMPLETE__INIT;
 
 	en->report->complete = true;
 	en->progress.remaining_bytes = 0;
 	en->figures.total_ms = uv_now(en->loop) - en->started_ms;
-	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_COMPLETE, &word);
+	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_COMPLETE, &notice);
 	engine__report(en);
-	settle(en);
+	finalize_migration(en);
 }
 
 void engine_post_copy__completed(struct engine *en)
@@ -44,26 +44,26 @@ void engine_post_copy__completed(struct engine *en)
 	en->qemu_completed = true;
 	if (en->state == ENGINE_FOLLOWING &&
 	    (en->figures.active_ms || !en->linked || uv_now(en->loop) - en->completed_ms >= FIGURES_MS))
-		complete(en);
+		complete_post_copy(en);
 }
 
 /* Events may have been missed: an agent that was restarted, or whose QEMU was blocked, asks. */
-static void on_asked(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_migration_status(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	const char *status = json_string_value(json_object_get(ret, "status"));
 
-	en->asking_progress = false;
+	en->querying_progress = false;
 	if (rc == 0 && status && !strcmp(status, "completed"))
 		engine_post_copy__completed(en);
 }
 
 /* ---- broken and replaced connections ---- */
 
-static void relinked(struct engine *en)
+static void on_reconnected(struct engine *en)
 {
 	en->relinking = false;
 	en->linked = true;
-	engine__note(en, "the connection to host '%s' is back", en->goal->peer_host);
+	engine__set_progress_note(en, "the connection to host '%s' is back", en->goal->peer_host);
 	engine__report(en);
 }
 
@@ -75,27 +75,27 @@ static void on_resumed(struct engine *en, int rc, json_t *ret, const struct err 
 	if (en->state != ENGINE_FOLLOWING || !en->relinking)
 		return;
 	if (rc < 0) {
-		engine__unlink(en, err->text);
+		engine__drop_connections(en, err->text);
 		return;
 	}
 	if (engine__is_incoming(en)) {
-		if (engine_plug__connect(en, &lost) < 0) {
-			engine__unlink(en, lost.text);
+		if (engine_stream__connect(en, &lost) < 0) {
+			engine__drop_connections(en, lost.text);
 			return;
 		}
-		engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVED, &reserved);
+		engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVED, &reserved);
 	}
-	relinked(en);
+	on_reconnected(en);
 }
 
-static void on_plugged(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_recovery_stream_ready(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	if (en->state != ENGINE_FOLLOWING || !en->relinking)
 		return;
 	if (rc < 0)
-		engine__unlink(en, err->text);
+		engine__drop_connections(en, err->text);
 	else
-		engine__qmp(en, "migrate", json_pack("{s:o, s:b}", "uri", engine_plug__uri(en), "resume", 1),
+		engine__qmp(en, "migrate", json_pack("{s:o, s:b}", "uri", engine_stream__uri(en), "resume", 1),
 			    on_resumed);
 }
 
@@ -106,9 +106,9 @@ void engine_post_copy__on_channel(struct engine *en)
 	/* The guest's processor may wait for a page while it holds QEMU's lock: only the out-of-band session answers
 	 * then. */
 	if (engine__is_incoming(en))
-		engine__qmp_oob(en, "migrate-recover", json_pack("{s:o}", "uri", engine_plug__uri(en)), on_resumed);
+		engine__qmp_oob(en, "migrate-recover", json_pack("{s:o}", "uri", engine_stream__uri(en)), on_resumed);
 	else
-		engine_plug__prepare(en, on_plugged);
+		engine_stream__prepare(en, on_recovery_stream_ready);
 }
 
 int engine_post_copy__accept(struct engine *en, struct rpc_conn *conn, struct err *err)
@@ -118,18 +118,18 @@ int engine_post_copy__accept(struct engine *en, struct rpc_conn *conn, struct er
 	if (en->state != ENGINE_FOLLOWING || !en->qemu)
 		return err_set(err, EAGAIN, "task %" PRIu64 ": not yet committed here", en->goal->task->id);
 	/* The source notices first that a connection is dead. */
-	engine__unlink(en, "the source has opened a new connection");
+	engine__drop_connections(en, "the source has opened a new connection");
 	en->conn = conn;
 	en->conn_open = en->relinking = true;
 	en->relink_ms = uv_now(en->loop) + RELINK_DEADLINE_MS;
 	rpc_conn_set_callbacks(conn, &engine__rpc_callbacks, en);
 	welcome.qemu_version = en->qemu_version;
-	welcome.level = level_supported();
-	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_WELCOME, &welcome);
+	welcome.level = feature_level_supported();
+	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_WELCOME, &welcome);
 	return 0;
 }
 
-static void relink(struct engine *en)
+static void reconnect_peer(struct engine *en)
 {
 	struct err err = {0};
 
@@ -137,27 +137,27 @@ static void relink(struct engine *en)
 	en->relinks++;
 	en->relink_ms = uv_now(en->loop) + RELINK_DEADLINE_MS;
 	if (engine__connect(en, &err) < 0)
-		engine__unlink(en, err.text);
+		engine__drop_connections(en, err.text);
 }
 
 void engine_post_copy__tick(struct engine *en)
 {
 	if (en->state != ENGINE_FOLLOWING)
 		return;
-	if (engine__is_incoming(en) && en->qemu && qemu_process_qmp(en->qemu) && !en->asking_progress &&
-	    uv_now(en->loop) - en->asked_ms >= ASK_MS) {
-		en->asked_ms = uv_now(en->loop);
-		en->asking_progress = true;
-		engine__qmp(en, "query-migrate", NULL, on_asked);
+	if (engine__is_incoming(en) && en->qemu && qemu_process_qmp(en->qemu) && !en->querying_progress &&
+	    uv_now(en->loop) - en->requested_ms >= QUERY_MS) {
+		en->requested_ms = uv_now(en->loop);
+		en->querying_progress = true;
+		engine__qmp(en, "query-migrate", NULL, on_migration_status);
 	}
 	if (en->state != ENGINE_FOLLOWING)
 		return;
 	if (en->linked || en->qemu_completed || uv_now(en->loop) < en->relink_ms)
 		return;
 	if (en->relinking)
-		engine__unlink(en, "it did not answer in time");
+		engine__drop_connections(en, "it did not answer in time");
 	else if (!engine__is_incoming(en) && en->qemu)
-		relink(en);
+		reconnect_peer(en);
 }
 
 /* ---- messages ---- */
@@ -168,32 +168,32 @@ void engine_post_copy__on_message(struct engine *en, const Gantry__MigrationMess
 
 	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_WELCOME && en->relinking) {
 		if (engine_channels__connect(en, &err) < 0)
-			engine__unlink(en, err.text);
+			engine__drop_connections(en, err.text);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVED && en->relinking &&
 		   engine_channels__are_open(en)) {
 		engine_post_copy__on_channel(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_COMPLETE) {
-		settle(en);
+		finalize_migration(en);
 	}
 }
 
 /* ---- the beginning ---- */
 
-void engine_post_copy__begins(struct engine *en)
+void engine_post_copy__on_start(struct engine *en)
 {
 	en->post_copy = true;
 	en->progress.post_copy = true;
-	engine_plug__set_ahead(en);
+	engine_stream__set_buffers(en);
 	en->figures.post_copy = true;
 }
 
-void engine_post_copy__follow(struct engine *en)
+void engine_post_copy__monitor(struct engine *en)
 {
-	engine__move(en, ENGINE_FOLLOWING);
+	engine__set_state(en, ENGINE_FOLLOWING);
 	en->linked = true;
 	/* Lost while waiting for the decision, or never opened because the agent was restarted. */
 	if (!en->conn_open || en->error.text[0] || !engine_channels__are_open(en))
-		engine__unlink(en, en->error.text[0] ? en->error.text : "it was closed");
+		engine__drop_connections(en, en->error.text[0] ? en->error.text : "it was closed");
 	engine__report(en);
 	if (en->qemu_completed && engine__is_incoming(en))
 		engine_post_copy__completed(en);
@@ -201,8 +201,8 @@ void engine_post_copy__follow(struct engine *en)
 		engine_converge__completed(en);
 }
 
-void engine_serve(struct engine *en)
+void engine_serve_post_copy(struct engine *en)
 {
 	if (en->state == ENGINE_COMPLETE && en->post_copy)
-		engine_post_copy__follow(en);
+		engine_post_copy__monitor(en);
 }

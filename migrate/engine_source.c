@@ -15,7 +15,7 @@
 
 /* ---- QEMU's stream ---- */
 
-static void send_end(struct engine *en)
+static void send_end_of_stream(struct engine *en)
 {
 	Gantry__MigrationEnd end = GANTRY__MIGRATION_END__INIT;
 	Gantry__MigrationSourceFigures figures = GANTRY__MIGRATION_SOURCE_FIGURES__INIT;
@@ -24,24 +24,24 @@ static void send_end(struct engine *en)
 	figures.transferred_bytes = engine_channels__bytes(en);
 	figures.active_ms = uv_now(en->loop) - en->copying_ms;
 	figures.rounds = en->figures.rounds;
-	figures.way_bytes_per_s = engine_converge__way_rate(en);
+	figures.way_bytes_per_s = engine_converge__link_rate(en);
 	figures.prediction = en->figures.prediction;
 	end.figures = &figures;
-	engine_channels__sum(en, &end, digest);
+	engine_channels__digest(en, &end, digest);
 	if (en->test_damage_end)
 		digest[0] ^= 1;
 	end.paused_us = en->stopped_ns ? (uv_hrtime() - en->stopped_ns) / 1000 : 0;
-	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_END, &end);
+	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_END, &end);
 	en->progress.remaining_bytes = 0;
-	engine_converge__last_figures(en);
+	engine_converge__query_final_stats(en);
 }
 
-static void on_ended(struct engine *en)
+static void on_stream_ended(struct engine *en)
 {
 	if (en->state != ENGINE_SWITCHING || en->post_copy || !en->qemu_completed || en->n_ended < en->n_channels)
 		return;
-	send_end(en);
-	engine__move(en, ENGINE_VERIFYING);
+	send_end_of_stream(en);
+	engine__set_state(en, ENGINE_VERIFYING);
 	engine__report(en);
 }
 
@@ -50,9 +50,9 @@ static void on_ended(struct engine *en)
 /* PAUSE: only for a migration that is not live. */
 enum { STEP_STATUS, STEP_PAUSE, STEP_BITMAPS, STEP_CAPABILITIES, STEP_PARAMETERS, STEP_PLUG, STEP_MIGRATE };
 
-static void next_step(struct engine *en);
+static void run_next_setup_step(struct engine *en);
 
-static void on_step(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_setup_step_reply(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	if (en->state != ENGINE_PREPARING)
 		return;
@@ -65,40 +65,40 @@ static void on_step(struct engine *en, int rc, json_t *ret, const struct err *er
 		en->step += !en->goal->task->options->offline;
 	}
 	if (en->step == STEP_BITMAPS)
-		en->bitmap_bits = qemu_backup_bits(ret);
+		en->bitmap_bits = qemu_backup_total_bitmap_bits(ret);
 	if (en->step++ == STEP_MIGRATE) {
-		engine__move(en, ENGINE_COPYING);
+		engine__set_state(en, ENGINE_COPYING);
 		en->copying_ms = uv_now(en->loop);
 		engine__report(en);
 		return;
 	}
-	next_step(en);
+	run_next_setup_step(en);
 }
 
-static void next_step(struct engine *en)
+static void run_next_setup_step(struct engine *en)
 {
 	switch (en->step) {
 	case STEP_STATUS:
-		engine__qmp(en, "query-status", NULL, on_step);
+		engine__qmp(en, "query-status", NULL, on_setup_step_reply);
 		break;
 	case STEP_PAUSE:
-		engine__qmp(en, "stop", NULL, on_step);
+		engine__qmp(en, "stop", NULL, on_setup_step_reply);
 		break;
 	case STEP_BITMAPS:
-		engine__qmp(en, "query-named-block-nodes", json_pack("{s:b}", "flat", 1), on_step);
+		engine__qmp(en, "query-named-block-nodes", json_pack("{s:b}", "flat", 1), on_setup_step_reply);
 		break;
 	case STEP_CAPABILITIES:
-		engine__qmp(en, "migrate-set-capabilities", engine__capabilities(en->way), on_step);
+		engine__qmp(en, "migrate-set-capabilities", engine__qemu_capabilities(en->way), on_setup_step_reply);
 		break;
 	case STEP_PARAMETERS:
-		engine__qmp(en, "migrate-set-parameters", engine_converge__begin(en), on_step);
+		engine__qmp(en, "migrate-set-parameters", engine_converge__begin(en), on_setup_step_reply);
 		break;
 	case STEP_PLUG:
 		en->qemu_touched = true;
-		engine_plug__prepare(en, on_step);
+		engine_stream__prepare(en, on_setup_step_reply);
 		break;
 	case STEP_MIGRATE:
-		engine__qmp(en, "migrate", json_pack("{s:o}", "uri", engine_plug__uri(en)), on_step);
+		engine__qmp(en, "migrate", json_pack("{s:o}", "uri", engine_stream__uri(en)), on_setup_step_reply);
 		break;
 	}
 }
@@ -106,7 +106,7 @@ static void next_step(struct engine *en)
 /* ---- the peer ---- */
 
 /* A device that cannot be migrated: known before the destination has copied anything, and reported with QEMU's text. */
-static void on_blockers(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_migration_blockers(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	const char *reason =
 		rc == 0 ? json_string_value(json_array_get(json_object_get(ret, "blocked-reasons"), 0)) : NULL;
@@ -119,10 +119,10 @@ static void on_open(struct engine *en)
 {
 	engine__send_hello(en, en->conn, 0);
 	if (en->state == ENGINE_GREETING)
-		engine__qmp(en, "query-migrate", NULL, on_blockers);
+		engine__qmp(en, "query-migrate", NULL, on_migration_blockers);
 }
 
-static void on_pci(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_query_pci(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	Gantry__MigrationReserve *reserve;
 	Gantry__DomainSpec spec = *en->goal->spec;
@@ -134,21 +134,21 @@ static void on_pci(struct engine *en, int rc, json_t *ret, const struct err *err
 	reserve->spec = pb_clone(&spec);
 	reserve->full = en->full;
 	pci_bars_read(rc == 0 ? ret : NULL, reserve);
-	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVE, reserve);
+	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVE, reserve);
 	gantry__migration_reserve__free_unpacked(reserve, NULL);
 }
 
-static void reserve(struct engine *en)
+static void reserve_destination(struct engine *en)
 {
 	struct err err = {0};
 
-	engine__move(en, ENGINE_RESERVING);
+	engine__set_state(en, ENGINE_RESERVING);
 	if (engine_channels__connect(en, &err) < 0) {
 		engine__fail(en, "%s", err.text);
 		return;
 	}
 	engine__report(en);
-	engine__qmp(en, "query-pci", NULL, on_pci);
+	engine__qmp(en, "query-pci", NULL, on_query_pci);
 }
 
 static void on_message(struct engine *en, const Gantry__MigrationMessage *m)
@@ -157,25 +157,25 @@ static void on_message(struct engine *en, const Gantry__MigrationMessage *m)
 	uint8_t digest[STREAM_DIGEST_BYTES];
 
 	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_AHEAD) { /* the last one may arrive in any state */
-		engine_catch_up__on_ahead(en, m->ahead);
+		engine_flow_control__on_window(en, m->ahead);
 	} else if (en->state == ENGINE_FOLLOWING) {
 		engine_post_copy__on_message(en, m);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_WELCOME && en->state == ENGINE_GREETING) {
-		reserve(en);
+		reserve_destination(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVED && en->state == ENGINE_RESERVING) {
 		/* Post-copy needs support by the destination's kernel. */
 		if (engine__can_post_copy(en) && !m->reserved->post_copy)
 			en->way = WAY_PRE_COPY;
-		engine_channels__use(en);
+		engine_channels__close_unused(en);
 		if (en->n_disks) {
-			engine__move(en, ENGINE_MIRRORING);
+			engine__set_state(en, ENGINE_MIRRORING);
 			engine_disks__begin(en);
 		} else {
-			engine__move(en, ENGINE_PREPARING);
-			next_step(en);
+			engine__set_state(en, ENGINE_PREPARING);
+			run_next_setup_step(en);
 		}
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_COMPLETE && en->state == ENGINE_VERIFYING) {
-		engine_channels__sum(en, &sent, digest);
+		engine_channels__digest(en, &sent, digest);
 		if (m->complete->digest.len != sizeof(digest) ||
 		    memcmp(m->complete->digest.data, digest, sizeof(digest)) != 0) {
 			engine__fail(en, "host '%s' confirmed another image than the one that was sent",
@@ -183,7 +183,7 @@ static void on_message(struct engine *en, const Gantry__MigrationMessage *m)
 			return;
 		}
 		en->figures.total_ms = uv_now(en->loop) - en->started_ms;
-		engine__move(en, ENGINE_COMPLETE);
+		engine__set_state(en, ENGINE_COMPLETE);
 		engine__report(en);
 	} else {
 		engine__fail(en, "host '%s' sent message %d in the wrong state", en->goal->peer_host,
@@ -195,56 +195,56 @@ static void on_message(struct engine *en, const Gantry__MigrationMessage *m)
 
 /* Asks how much was sent, because the destination may run before the last figures are here. Not earlier: QEMU reads its
  * commands byte by byte, and would continue later. */
-static void on_continued(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_migrate_continue_reply(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	if (rc < 0)
 		engine__fail(en, "%s", err->text);
 	else if (en->state < ENGINE_FAILED)
-		engine_converge__look(en);
+		engine_converge__poll(en);
 }
 
 /* QEMU sends the rest while the leases are handed over: neither waits for the other, and the copy is complete when both
  * are done. */
-static void hand_over(struct engine *en)
+static void begin_switchover(struct engine *en)
 {
 	if (!en->stopped_ns) /* the guest may have been paused before the migration */
 		en->stopped_ns = uv_hrtime();
 	en->leases_gone = true;
-	engine__move(en, ENGINE_HANDING_OVER);
-	engine__qmp(en, "migrate-continue", json_pack("{s:s}", "state", "pre-switchover"), on_continued);
+	engine__set_state(en, ENGINE_HANDING_OVER);
+	engine__qmp(en, "migrate-continue", json_pack("{s:s}", "state", "pre-switchover"), on_migrate_continue_reply);
 	en->cb.on_hand_over(en->data, en);
 	engine__report(en);
 }
 
-static void check_disks(struct engine *en)
+static void check_disk_mirrors(struct engine *en)
 {
 	if (!engine_disks__advance(en))
 		return;
 	if (en->disks_end) {
-		hand_over(en);
+		begin_switchover(en);
 		return;
 	}
-	engine__move(en, ENGINE_PREPARING);
-	next_step(en);
+	engine__set_state(en, ENGINE_PREPARING);
+	run_next_setup_step(en);
 }
 
 /* Post-copy: the device state is being sent, and the destination can run as soon as the log says so. */
-static void post_copy_begins(struct engine *en)
+static void on_post_copy_started(struct engine *en)
 {
-	engine_post_copy__begins(en);
+	engine_post_copy__on_start(en);
 	if (en->state != ENGINE_SWITCHING)
 		return;
-	engine__move(en, ENGINE_COMPLETE);
+	engine__set_state(en, ENGINE_COMPLETE);
 	engine__report(en);
 }
 
-void engine_send_connections(struct engine *en, const Gantry__MigrationConnections *list)
+void engine_send_conntrack(struct engine *en, const Gantry__MigrationConnections *list)
 {
 	if (en->state == ENGINE_HANDING_OVER)
-		engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_CONNECTIONS, (void *)list);
+		engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_CONNECTIONS, (void *)list);
 }
 
-void engine_leases_handed(struct engine *en, int rc, const struct err *err)
+void engine_on_leases_handed_over(struct engine *en, int rc, const struct err *err)
 {
 	Gantry__MigrationStopped stopped = GANTRY__MIGRATION_STOPPED__INIT;
 
@@ -257,30 +257,30 @@ void engine_leases_handed(struct engine *en, int rc, const struct err *err)
 	stopped.stopped_at_ms = clock_wall_ms();
 	stopped.rounds = en->figures.rounds;
 	stopped.paused_us = (uint32_t)((uv_hrtime() - en->stopped_ns) / 1000);
-	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_STOPPED, &stopped);
-	engine__move(en, ENGINE_SWITCHING);
+	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_STOPPED, &stopped);
+	engine__set_state(en, ENGINE_SWITCHING);
 	engine__report(en);
 	if (en->post_copy)
-		post_copy_begins(en);
+		on_post_copy_started(en);
 	else
-		on_ended(en);
+		on_stream_ended(en);
 }
 
 /* ---- events and progress ---- */
 
-static void on_failure_known(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_failure_details(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	const char *desc = rc < 0 ? err->text : json_string_value(json_object_get(ret, "error-desc"));
 
 	engine__fail(en, "QEMU's migration failed on host '%s': %s", en->host, desc ? desc : "no reason given");
 }
 
-static void on_event(struct engine *en, const char *event, json_t *event_data)
+static void on_qemu_event(struct engine *en, const char *event, json_t *event_data)
 {
 	const char *status = json_string_value(json_object_get(event_data, "status")) ?: "";
 	bool alive = en->state >= ENGINE_COPYING && en->state < ENGINE_COMPLETE;
 
-	check_disks(en);
+	check_disk_mirrors(en);
 	if (!strcmp(event, "STOP") && en->state <= ENGINE_HANDING_OVER) {
 		en->stopped_ns = uv_hrtime();
 		engine_converge__on_stop(en);
@@ -294,59 +294,60 @@ static void on_event(struct engine *en, const char *event, json_t *event_data)
 		return;
 	if (!strcmp(status, "pre-switchover") && en->state <= ENGINE_COPYING) {
 		if (en->state == ENGINE_PREPARING) /* the answer to `migrate` is still missing */
-			engine__move(en, ENGINE_COPYING);
+			engine__set_state(en, ENGINE_COPYING);
 		if (en->n_disks)
 			engine_disks__end(en);
 		else
-			hand_over(en);
+			begin_switchover(en);
 	} else if (!strcmp(status, "completed")) {
 		if (en->post_copy) {
 			engine_converge__completed(en);
 			return;
 		}
 		en->qemu_completed = true;
-		on_ended(en);
+		on_stream_ended(en);
 	} else if (!strcmp(status, "postcopy-active") &&
 		   (en->state == ENGINE_HANDING_OVER || en->state == ENGINE_SWITCHING)) {
-		post_copy_begins(en);
+		on_post_copy_started(en);
 	} else if (!strcmp(status, "postcopy-paused") && en->state == ENGINE_FOLLOWING) {
-		engine__unlink(en, "QEMU has lost its stream");
+		engine__drop_connections(en, "QEMU has lost its stream");
 	} else if ((!strcmp(status, "failed") || !strcmp(status, "cancelled")) && alive) {
-		engine__qmp(en, "query-migrate", NULL, on_failure_known);
+		engine__qmp(en, "query-migrate", NULL, on_failure_details);
 	}
 }
 
 /* ---- the end ---- */
 
-static void on_rescued(void *data, int rc, const struct err *err)
+static void on_source_recovered(void *data, int rc, const struct err *err)
 {
 	struct engine *en = data;
 
 	en->rescue = NULL;
-	engine__settle_later(en, rc, err);
+	engine__schedule_finish(en, rc, err);
 }
 
-static void decide(struct engine *en, bool commit)
+static void apply_commit_or_abort(struct engine *en, bool commit)
 {
 	struct err err = {0};
 
 	/* COMMIT: QEMU has a copy of our end, so that closing ours changes nothing for it until the agent kills it. */
-	engine__decided(en, commit);
+	engine__record_decision(en, commit);
 	if (!en->committed && en->qemu && en->qemu_touched) {
-		en->rescue = rescue_start(en->loop, en->qemu, en->was_paused, en->post_copy, on_rescued, en);
+		en->rescue = source_recovery_start(en->loop, en->qemu, en->was_paused, en->post_copy,
+						   on_source_recovered, en);
 		return;
 	}
 	if (!en->committed && !en->qemu)
 		err_set(&err, ESRCH, "QEMU of the source has ended");
-	engine__settle_later(en, err.text[0] ? -ESRCH : 0, &err);
+	engine__schedule_finish(en, err.text[0] ? -ESRCH : 0, &err);
 }
 
-int engine_rescue_source(uv_loop_t *loop, struct qemu_process *qemu,
-			 void (*cb)(void *data, int rc, const struct err *err), void *data, struct err *err)
+int engine_recover_source(uv_loop_t *loop, struct qemu_process *qemu,
+			  void (*cb)(void *data, int rc, const struct err *err), void *data, struct err *err)
 {
 	if (!qemu_process_alive(qemu))
 		return err_set(err, ESRCH, "QEMU of the source has ended");
-	rescue_start(loop, qemu, false, false, cb, data);
+	source_recovery_start(loop, qemu, false, false, cb, data);
 	return 0;
 }
 
@@ -355,17 +356,17 @@ static void on_tick(struct engine *en)
 	engine_post_copy__tick(en);
 	engine_channels__tick(en);
 	engine_disks__tick(en);
-	check_disks(en);
+	check_disk_mirrors(en);
 	engine_converge__tick(en);
 }
 
 static const struct engine_side source = {
 	.on_open = on_open,
 	.on_message = on_message,
-	.on_event = on_event,
+	.on_event = on_qemu_event,
 	.on_tick = on_tick,
-	.on_ended = on_ended,
-	.decide = decide,
+	.on_ended = on_stream_ended,
+	.decide = apply_commit_or_abort,
 };
 
 int engine_source_start(uv_loop_t *loop, const struct engine_options *o, struct qemu_process *qemu,
@@ -380,7 +381,7 @@ int engine_source_start(uv_loop_t *loop, const struct engine_options *o, struct 
 	en->qemu = qemu;
 	if (o->follow) {
 		en->post_copy = en->leases_gone = true;
-		engine_post_copy__follow(en);
+		engine_post_copy__monitor(en);
 		*ret = en;
 		return 0;
 	}

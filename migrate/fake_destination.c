@@ -18,7 +18,7 @@
 #define READS_MAX 256 /* per call */
 /* Limits for what QEMU has not read yet: a bit for each page of the largest domain. Its requests and its list are not
  * trusted, because the guest may have taken QEMU over. */
-#define ANSWERS_MAX_BYTES (LIMIT_DOMAIN_MEMORY_BYTES / PAGE_BYTES / 8)
+#define REPLIES_MAX_BYTES (LIMIT_DOMAIN_MEMORY_BYTES / PAGE_BYTES / 8)
 
 enum { STREAM_COMMAND = 0x08 };
 enum { COMMAND_RESUME = 9, COMMAND_SEND_BITMAP = 10 };
@@ -57,7 +57,7 @@ struct fake_destination *fake_destination_free(struct fake_destination *s)
 
 /* Parses a line: the name, the size of its pages as "4 KiB", its offset, the used bytes, and more. 0: no block of this
  * name. */
-static uint64_t block_bytes(const struct fake_destination *s, const char *name)
+static uint64_t parse_ramblock_size(const struct fake_destination *s, const char *name)
 {
 	size_t len = strlen(name);
 
@@ -74,7 +74,7 @@ static uint64_t block_bytes(const struct fake_destination *s, const char *name)
 	return 0;
 }
 
-static void reply(struct fake_destination *s, uint16_t type, const void *data, uint16_t len)
+static void send_return_path_message(struct fake_destination *s, uint16_t type, const void *data, uint16_t len)
 {
 	uint16_t head[] = {htobe16(type), htobe16(len)};
 
@@ -83,7 +83,7 @@ static void reply(struct fake_destination *s, uint16_t type, const void *data, u
 }
 
 /* One bit per page, rounded up to 64: all pages have arrived. */
-static int reply_bitmap(struct fake_destination *s, const uint8_t *named, uint16_t len, struct err *err)
+static int send_received_bitmap(struct fake_destination *s, const uint8_t *named, uint16_t len, struct err *err)
 {
 	char name[UINT8_MAX + 1] = "";
 	uint64_t bytes, size, end = htobe64(BITMAP_END);
@@ -91,13 +91,13 @@ static int reply_bitmap(struct fake_destination *s, const uint8_t *named, uint16
 	if (len < 1 || len != 1 + named[0])
 		return err_set(err, EPROTO, "QEMU asks for the pages of a block without a name");
 	memcpy(name, named + 1, named[0]);
-	bytes = (block_bytes(s, name) / PAGE_BYTES + 63) / 64 * 8;
+	bytes = (parse_ramblock_size(s, name) / PAGE_BYTES + 63) / 64 * 8;
 	if (!bytes)
 		return err_set(err, EPROTO, "QEMU asks for the pages of '%s', which it does not list", name);
-	if (bytes > ANSWERS_MAX_BYTES || s->out.len > ANSWERS_MAX_BYTES - bytes)
+	if (bytes > REPLIES_MAX_BYTES || s->out.len > REPLIES_MAX_BYTES - bytes)
 		return err_set(err, EPROTO, "QEMU asks for more pages than any domain has, the last ones of '%s'",
 			       name);
-	reply(s, REPLY_BITMAP, named, len);
+	send_return_path_message(s, REPLY_BITMAP, named, len);
 	size = htobe64(bytes);
 	buf_append(&s->out, &size, sizeof(size));
 	memset(buf_reserve(&s->out, bytes), 0xff, bytes);
@@ -106,7 +106,7 @@ static int reply_bitmap(struct fake_destination *s, const uint8_t *named, uint16
 	return 0;
 }
 
-static int take_commands(struct fake_destination *s, struct err *err)
+static int handle_stream_commands(struct fake_destination *s, struct err *err)
 {
 	const uint32_t resumed = htobe32(RESUMED_VALUE), well = 0;
 	int rc = 0;
@@ -122,10 +122,10 @@ static int take_commands(struct fake_destination *s, struct err *err)
 			break;
 		s->resumed = command == COMMAND_RESUME;
 		if (s->resumed) {
-			reply(s, REPLY_RESUMED, &resumed, sizeof(resumed));
-			reply(s, REPLY_OVER, &well, sizeof(well));
+			send_return_path_message(s, REPLY_RESUMED, &resumed, sizeof(resumed));
+			send_return_path_message(s, REPLY_OVER, &well, sizeof(well));
 		} else {
-			rc = reply_bitmap(s, data + HEAD_BYTES, len, err);
+			rc = send_received_bitmap(s, data + HEAD_BYTES, len, err);
 		}
 		buf_consume(&s->in, (size_t)HEAD_BYTES + len);
 	}
@@ -142,7 +142,7 @@ int fake_destination_serve(struct fake_destination *s, struct err *err)
 		if (s->resumed)
 			continue;
 		buf_append(&s->in, piece, (size_t)n);
-		rc = take_commands(s, err);
+		rc = handle_stream_commands(s, err);
 	}
 	while (s->out.len && (n = send(s->fd, s->out.data, s->out.len, MSG_DONTWAIT | MSG_NOSIGNAL)) > 0)
 		buf_consume(&s->out, (size_t)n);

@@ -162,7 +162,7 @@ int image_writer_new(const Gantry__ImageHeader *header, bool compress, image_wri
 
 /* Returns true if w->packed is worth it. After chunks that gained nothing compression pauses for a while: most guests
  * have long runs of both kinds. */
-static bool pack(struct image_writer *w, const void *bytes, struct record *r)
+static bool try_compress_chunk(struct image_writer *w, const void *bytes, struct record *r)
 {
 	size_t most = r->length - r->length / GAIN_PART, n;
 
@@ -186,14 +186,14 @@ static bool pack(struct image_writer *w, const void *bytes, struct record *r)
 	return true;
 }
 
-int image_writer_chunk(struct image_writer *w, const void *bytes, size_t len, struct err *err)
+int image_writer_add_chunk(struct image_writer *w, const void *bytes, size_t len, struct err *err)
 {
 	struct record r = {
 		.kind = KIND_DATA, .number = w->chunks + 1, .length = (uint32_t)len, .stored = (uint32_t)len};
 	int rc;
 
 	assert(len > 0 && len <= LIMIT_IMAGE_RECORD_BYTES);
-	rc = write_record(w, &r, pack(w, bytes, &r) ? w->packed : bytes, err);
+	rc = write_record(w, &r, try_compress_chunk(w, bytes, &r) ? w->packed : bytes, err);
 	if (rc < 0)
 		return rc;
 	w->chunks++;
@@ -243,7 +243,7 @@ struct image_reader {
 	uint64_t chunks, bytes;
 };
 
-static int damaged(const struct image_reader *r, struct err *err, const char *what)
+static int set_corrupt_error(const struct image_reader *r, struct err *err, const char *what)
 {
 	if (!r->header)
 		return err_set(err, EBADMSG, "the image is damaged at byte %" PRIu64 ", in its header: %s", r->at,
@@ -276,17 +276,17 @@ static int check_record(const struct image_reader *r, const struct record *rec, 
 	char text[96];
 
 	if (!r->header && rec->kind != KIND_HEAD)
-		return damaged(r, err, "another record is in its place");
+		return set_corrupt_error(r, err, "another record is in its place");
 	if (r->header && rec->kind != KIND_DATA && rec->kind != KIND_END)
-		return damaged(r, err, "a record of an unknown kind");
+		return set_corrupt_error(r, err, "a record of an unknown kind");
 	if (rec->number != (r->header ? r->chunks + 1 : 0)) {
 		snprintf(text, sizeof(text), "chunk %" PRIu64 " is in its place", rec->number);
-		return damaged(r, err, text);
+		return set_corrupt_error(r, err, text);
 	}
 	if (rec->length == 0 || rec->length > LIMIT_IMAGE_RECORD_BYTES || rec->stored == 0 ||
 	    rec->stored > rec->length || rec->coding > CODING_ZSTD ||
 	    (rec->coding == CODING_NONE && rec->stored != rec->length) || (rec->coding && rec->kind != KIND_DATA))
-		return damaged(r, err, "its lengths are invalid");
+		return set_corrupt_error(r, err, "its lengths are invalid");
 	return 0;
 }
 
@@ -301,11 +301,11 @@ static int read_record(struct image_reader *r, struct record *ret, uint8_t head[
 	if (n < 0)
 		return (int)n;
 	if (n == 0)
-		return damaged(r, err, "the file ends here, without the record that ends an image");
+		return set_corrupt_error(r, err, "the file ends here, without the record that ends an image");
 	if (n < HEAD_BYTES)
-		return damaged(r, err, "the file ends in the middle of it");
+		return set_corrupt_error(r, err, "the file ends in the middle of it");
 	if (!record_unpack(head, ret))
-		return damaged(r, err, "the checksum of its head is wrong");
+		return set_corrupt_error(r, err, "the checksum of its head is wrong");
 	rc = check_record(r, ret, err);
 	if (rc < 0)
 		return rc;
@@ -314,13 +314,13 @@ static int read_record(struct image_reader *r, struct record *ret, uint8_t head[
 	if (n < 0)
 		return (int)n;
 	if ((size_t)n < ret->stored)
-		return damaged(r, err, "the file ends in the middle of it");
+		return set_corrupt_error(r, err, "the file ends in the middle of it");
 	if (stream_crc32c(r->stored.data, ret->stored) != ret->crc32c)
-		return damaged(r, err, "its checksum (crc32c) is wrong");
+		return set_corrupt_error(r, err, "its checksum (crc32c) is wrong");
 	return 0;
 }
 
-static int read_start(struct image_reader *r, struct err *err)
+static int read_file_magic(struct image_reader *r, struct err *err)
 {
 	uint8_t start[START_BYTES];
 	ssize_t n = read_up_to(r, start, sizeof(start), err);
@@ -343,7 +343,7 @@ static int read_header(struct image_reader *r, struct err *err)
 {
 	uint8_t head[HEAD_BYTES];
 	struct record rec;
-	int rc = read_start(r, err);
+	int rc = read_file_magic(r, err);
 
 	if (rc == 0)
 		rc = read_record(r, &rec, head, err);
@@ -378,7 +378,7 @@ const Gantry__ImageHeader *image_reader_header(const struct image_reader *r)
 	return r->header;
 }
 
-static int read_end(struct image_reader *r, const struct record *rec, struct err *err)
+static int read_trailer(struct image_reader *r, const struct record *rec, struct err *err)
 {
 	Gantry__ImageEnd *end = gantry__image_end__unpack(NULL, rec->length, r->stored.data);
 	uint8_t digest[DIGEST_BYTES], more;
@@ -391,15 +391,15 @@ static int read_end(struct image_reader *r, const struct record *rec, struct err
 	if (end)
 		gantry__image_end__free_unpacked(end, NULL);
 	if (!same)
-		return damaged(r, err, "the data before the end differ from what was written (digest)");
+		return set_corrupt_error(r, err, "the data before the end differ from what was written (digest)");
 	r->at = r->offset;
 	n = read_up_to(r, &more, 1, err);
 	if (n < 0)
 		return (int)n;
-	return n ? damaged(r, err, "there are data after the end") : 0;
+	return n ? set_corrupt_error(r, err, "there are data after the end") : 0;
 }
 
-static int unpack(struct image_reader *r, const struct record *rec, struct err *err)
+static int decompress_chunk(struct image_reader *r, const struct record *rec, struct err *err)
 {
 	if (!r->zstd)
 		r->zstd = ZSTD_createDCtx();
@@ -408,7 +408,7 @@ static int unpack(struct image_reader *r, const struct record *rec, struct err *
 	r->unpacked.len = 0;
 	if (ZSTD_decompressDCtx(r->zstd, buf_reserve(&r->unpacked, rec->length), rec->length, r->stored.data,
 				rec->stored) != rec->length)
-		return damaged(r, err, "it cannot be decompressed");
+		return set_corrupt_error(r, err, "it cannot be decompressed");
 	return 0;
 }
 
@@ -421,8 +421,8 @@ int image_reader_next(struct image_reader *r, const uint8_t **ret, size_t *ret_l
 	if (rc < 0)
 		return rc;
 	if (rec.kind == KIND_END)
-		return read_end(r, &rec, err);
-	rc = rec.coding == CODING_ZSTD ? unpack(r, &rec, err) : 0;
+		return read_trailer(r, &rec, err);
+	rc = rec.coding == CODING_ZSTD ? decompress_chunk(r, &rec, err) : 0;
 	if (rc < 0)
 		return rc;
 	*ret = rec.coding == CODING_ZSTD ? r->unpacked.data : r->stored.data;
@@ -433,7 +433,7 @@ int image_reader_next(struct image_reader *r, const uint8_t **ret, size_t *ret_l
 	return 1;
 }
 
-uint64_t image_reader_chunks(const struct image_reader *r)
+uint64_t image_reader_chunk_count(const struct image_reader *r)
 {
 	return r->chunks;
 }

@@ -35,7 +35,7 @@ struct image_writer;
 int image_writer_new(const Gantry__ImageHeader *header, bool compress, image_write_fn write, void *data,
 		     struct image_writer **ret, struct err *err);
 /* Writes a chunk. 0 < len <= LIMIT_IMAGE_RECORD_BYTES. Fails with the errors of write(). */
-int image_writer_chunk(struct image_writer *w, const void *bytes, size_t len, struct err *err);
+int image_writer_add_chunk(struct image_writer *w, const void *bytes, size_t len, struct err *err);
 /* Writes the end. Without it the file is no valid image. Fails with the errors of write(). */
 int image_writer_end(struct image_writer *w, struct err *err);
 void image_writer_free(struct image_writer *w);
@@ -49,6 +49,6 @@ const Gantry__ImageHeader *image_reader_header(const struct image_reader *r);
  * is damaged; otherwise the errors of read(). After an error it must not be called again. */
 int image_reader_next(struct image_reader *r, const uint8_t **ret, size_t *ret_len, struct err *err);
 /* What was read so far: chunks, and bytes of the guest's stream. */
-uint64_t image_reader_chunks(const struct image_reader *r);
+uint64_t image_reader_chunk_count(const struct image_reader *r);
 uint64_t image_reader_bytes(const struct image_reader *r);
 void image_reader_free(struct image_reader *r);

@@ -6,12 +6,12 @@
 #define MEMORY_LEAST_MS 250
 #define MEMORY_WINDOW_MS 1000
 
-static uint64_t done(const struct pace_sample *s)
+static uint64_t processed_bytes(const struct pace_sample *s)
 {
 	return s->data_bytes + s->zero_bytes;
 }
 
-static void note_data(struct pace *p, const struct pace_sample *s)
+static void update_data_rate(struct pace *p, const struct pace_sample *s)
 {
 	const struct pace_sample *since = &p->data_since;
 	uint64_t zeros = s->zero_bytes - since->zero_bytes, bytes = s->sent_bytes - since->sent_bytes,
@@ -33,14 +33,14 @@ static void note_data(struct pace *p, const struct pace_sample *s)
 
 /* By the clock, because QEMU's search for pages to send counts too. QEMU may prepare for seconds before its first page:
  * that does not count. */
-static void note_memory(struct pace *p, const struct pace_sample *s)
+static void update_memory_rate(struct pace *p, const struct pace_sample *s)
 {
 	struct pace_sample *since = p->memory_since;
-	uint64_t ms = s->elapsed_ms - since[0].elapsed_ms, bytes = done(s) - done(&since[0]);
+	uint64_t ms = s->elapsed_ms - since[0].elapsed_ms, bytes = processed_bytes(s) - processed_bytes(&since[0]);
 
-	if (!done(s) || p->first_round_over)
+	if (!processed_bytes(s) || p->first_round_over)
 		return;
-	if (!done(&since[0])) {
+	if (!processed_bytes(&since[0])) {
 		since[0] = since[1] = *s;
 		return;
 	}
@@ -53,8 +53,8 @@ static void note_memory(struct pace *p, const struct pace_sample *s)
 	}
 }
 
-void pace_note(struct pace *p, const struct pace_sample *s)
+void pace_add_sample(struct pace *p, const struct pace_sample *s)
 {
-	note_data(p, s);
-	note_memory(p, s);
+	update_data_rate(p, s);
+	update_memory_rate(p, s);
 }

@@ -20,17 +20,17 @@
 
 _Static_assert(PCI_BARS_MAX * 8 < LIMIT_QMP_PENDING, "a BAR needs at most four registers, of two commands each");
 
-static json_int_t number(json_t *object, const char *key)
+static json_int_t get_json_integer(json_t *object, const char *key)
 {
 	return json_integer_value(json_object_get(object, key));
 }
 
-static json_t *bridge_of(json_t *device, const char *key)
+static json_t *get_pci_bridge(json_t *device, const char *key)
 {
 	return json_object_get(json_object_get(device, "pci_bridge"), key);
 }
 
-static void read_device(json_t *device, Gantry__MigrationReserve *reserve)
+static void read_device_bars(json_t *device, Gantry__MigrationReserve *reserve)
 {
 	json_t *region;
 	size_t i;
@@ -38,15 +38,16 @@ static void read_device(json_t *device, Gantry__MigrationReserve *reserve)
 	json_array_foreach (json_object_get(device, "regions"), i, region) {
 		Gantry__MigrationBar *bar;
 
-		if (number(region, "address") <= 0 || reserve->n_bars == PCI_BARS_MAX)
+		if (get_json_integer(region, "address") <= 0 || reserve->n_bars == PCI_BARS_MAX)
 			continue;
 		bar = PB_NEW(Gantry__MigrationBar, gantry__migration_bar__init);
-		bar->function = (uint32_t)(number(device, "bus") << 8 | number(device, "slot") << 3 |
-					   number(device, "function"));
-		bar->number = (uint32_t)number(region, "bar");
-		bar->address = (uint64_t)number(region, "address");
+		bar->function =
+			(uint32_t)(get_json_integer(device, "bus") << 8 | get_json_integer(device, "slot") << 3 |
+				   get_json_integer(device, "function"));
+		bar->number = (uint32_t)get_json_integer(region, "bar");
+		bar->address = (uint64_t)get_json_integer(region, "address");
 		bar->io = strcmp(json_string_value(json_object_get(region, "type")) ?: "", "io") == 0;
-		bar->secondary_bus = (uint32_t)number(bridge_of(device, "bus"), "secondary");
+		bar->secondary_bus = (uint32_t)get_json_integer(get_pci_bridge(device, "bus"), "secondary");
 		PB_APPEND(reserve, bars, bar);
 	}
 }
@@ -57,9 +58,9 @@ void pci_bars_read(json_t *buses, Gantry__MigrationReserve *reserve)
 	size_t i, k;
 
 	json_array_foreach (json_object_get(json_array_get(buses, 0), "devices"), i, device) {
-		read_device(device, reserve);
-		json_array_foreach (bridge_of(device, "devices"), k, behind)
-			read_device(behind, reserve);
+		read_device_bars(device, reserve);
+		json_array_foreach (get_pci_bridge(device, "devices"), k, behind)
+			read_device_bars(behind, reserve);
 	}
 }
 
@@ -70,7 +71,7 @@ static void write_register(json_t *commands, uint32_t function, uint32_t offset,
 	json_array_append_new(commands, json_sprintf("o/w %#x %#x", PORT_DATA, value));
 }
 
-static bool is_valid(const Gantry__MigrationBar *bar)
+static bool is_valid_bar(const Gantry__MigrationBar *bar)
 {
 	bool wide = bar->address > UINT32_MAX; /* takes the next register too */
 	bool covers_ports = bar->address <= PORT_DATA && bar->address + PORTS_MOST > PORT_ADDRESS;
@@ -79,14 +80,14 @@ static bool is_valid(const Gantry__MigrationBar *bar)
 	       bar->number < (wide ? BARS - 1 : BARS) && (!bar->io || (bar->address <= UINT16_MAX && !covers_ports));
 }
 
-json_t *pci_bars_commands(const Gantry__MigrationReserve *reserve)
+json_t *pci_bars_map_commands(const Gantry__MigrationReserve *reserve)
 {
 	size_t n = reserve->n_bars < PCI_BARS_MAX ? reserve->n_bars : PCI_BARS_MAX;
 	json_t *commands = json_array();
 	uint32_t decodes = 0;
 
 	for (size_t i = 0; i < n; i++)
-		if (!is_valid(reserve->bars[i]))
+		if (!is_valid_bar(reserve->bars[i]))
 			return commands;
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__MigrationBar *bar = reserve->bars[i];

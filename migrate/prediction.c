@@ -4,7 +4,7 @@
 #include "migrate/prediction.h"
 #include "lib/pb/pb.h"
 
-#define LOOK_MS 500.0
+#define POLL_MS 500.0
 #define STEPS_MAX 20000 /* limits a migration to hours; none that converges needs more */
 #define THROTTLE_FIRST 0.1
 #define THROTTLE_STEP 0.1 /* every two rounds (convergence.h) */
@@ -18,18 +18,19 @@ struct play {
 	double left, slowed;
 	uint32_t round;
 	bool ended;
-	struct convergence_answer answer;
+	struct convergence_decision reply;
 };
 
 /* Returns the memory written since QEMU last scanned the guest. */
-static double written(const struct play *p)
+static double dirtied_bytes(const struct play *p)
 {
 	if (p->in->offline)
 		return 0;
-	return fmin(dirty_curve_at(&p->in->curve, p->round_ms * (1 - p->slowed) / 1000), (double)p->in->copy_bytes);
+	return fmin(dirty_curve_bytes_at(&p->in->curve, p->round_ms * (1 - p->slowed) / 1000),
+		    (double)p->in->copy_bytes);
 }
 
-static void look(struct play *p, struct convergence *c)
+static void simulate_convergence_check(struct play *p, struct convergence *c)
 {
 	const struct convergence_sample s = {
 		.elapsed_ms = (uint64_t)p->now_ms,
@@ -40,28 +41,28 @@ static void look(struct play *p, struct convergence *c)
 		.qemu_rate = p->in->bytes_per_s,
 	};
 
-	convergence_step(c, &s, &p->answer);
-	if (p->answer.action == CONVERGENCE_THROTTLE)
+	convergence_step(c, &s, &p->reply);
+	if (p->reply.action == CONVERGENCE_THROTTLE)
 		p->slowed = THROTTLE_FIRST;
 }
 
-static double rate_now(const struct play *p)
+static double current_transfer_rate(const struct play *p)
 {
 	return p->round == 1 ? p->first_rate : p->rate;
 }
 
 /* Continues to the end of the round or to the next check, whichever comes first. */
-static void go_on(struct play *p)
+static void advance_simulation(struct play *p)
 {
-	double rate = rate_now(p), limit = p->rate * (double)p->answer.limit_ms,
-	       takes = fmin(fmax(p->left - limit, 0) / rate, LOOK_MS);
+	double rate = current_transfer_rate(p), limit = p->rate * (double)p->reply.limit_ms,
+	       takes = fmin(fmax(p->left - limit, 0) / rate, POLL_MS);
 
 	p->now_ms += takes;
 	p->round_ms += takes;
 	p->left -= takes * rate;
 	if (p->left > limit + 1)
 		return;
-	p->left += written(p);
+	p->left += dirtied_bytes(p);
 	p->round_ms = 0;
 	p->round++;
 	if (p->slowed > 0 && p->round % 2 == 0)
@@ -69,22 +70,22 @@ static void go_on(struct play *p)
 	p->ended = p->left <= limit + 1;
 }
 
-static void conclude(const struct play *p, const struct convergence *c, Gantry__MigrationPrediction *ret)
+static void finish_prediction(const struct play *p, const struct convergence *c, Gantry__MigrationPrediction *ret)
 {
-	bool post_copy = p->answer.action == CONVERGENCE_POST_COPY;
-	double rest_ms = p->left / rate_now(p) + (post_copy ? written(p) / p->rate : 0);
+	bool post_copy = p->reply.action == CONVERGENCE_POST_COPY;
+	double rest_ms = p->left / current_transfer_rate(p) + (post_copy ? dirtied_bytes(p) / p->rate : 0);
 
 	ret->rounds = p->round;
 	ret->completes = p->ended || post_copy;
 	ret->post_copy = post_copy;
-	ret->converges = p->ended && p->answer.action != CONVERGENCE_PAUSE && p->slowed <= 0;
+	ret->converges = p->ended && p->reply.action != CONVERGENCE_PAUSE && p->slowed <= 0;
 	ret->downtime_ms = ret->completes ? (uint64_t)((post_copy ? 0 : rest_ms) + (double)c->limits.fixed_ms) : 0;
 	ret->total_ms = (uint64_t)(p->now_ms + (ret->completes ? rest_ms + (double)c->limits.fixed_ms : 0));
 	if (p->in->offline)
 		ret->downtime_ms = ret->total_ms;
 }
 
-Gantry__MigrationPrediction *prediction_make(const struct prediction_input *in)
+Gantry__MigrationPrediction *prediction_simulate_migration(const struct prediction_input *in)
 {
 	struct play p = {.in = in,
 			 .rate = (double)in->bytes_per_s / 1000,
@@ -100,18 +101,18 @@ Gantry__MigrationPrediction *prediction_make(const struct prediction_input *in)
 			  (in->empty_bytes_per_s ? (double)in->empty_bytes * 1000 / (double)in->empty_bytes_per_s : 0));
 	ret = PB_NEW(Gantry__MigrationPrediction, gantry__migration_prediction__init);
 	ret->bandwidth_bytes_per_s = in->bytes_per_s;
-	ret->dirty_rate_bytes_per_s = (uint64_t)dirty_curve_rate(&in->curve);
+	ret->dirty_rate_bytes_per_s = (uint64_t)dirty_curve_initial_rate(&in->curve);
 	ret->working_set_bytes = (uint64_t)in->curve.working_set_bytes;
 	convergence_init(&c, &in->limits);
 	for (int i = 0; i < STEPS_MAX && !p.ended; i++) {
-		look(&p, &c);
+		simulate_convergence_check(&p, &c);
 		/* Keeps the last text about what is done instead of waiting. */
-		if (*p.answer.text)
-			pb_set_string(&ret->text, p.answer.text);
-		if (p.answer.action == CONVERGENCE_POST_COPY || p.answer.action == CONVERGENCE_GIVE_UP)
+		if (*p.reply.text)
+			pb_set_string(&ret->text, p.reply.text);
+		if (p.reply.action == CONVERGENCE_POST_COPY || p.reply.action == CONVERGENCE_GIVE_UP)
 			break;
-		go_on(&p);
+		advance_simulation(&p);
 	}
-	conclude(&p, &c, ret);
+	finish_prediction(&p, &c, ret);
 	return ret;
 }

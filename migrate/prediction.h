@@ -21,4 +21,4 @@ struct prediction_input {
 
 /* Predicts the duration and downtime of a migration. Returns NULL if the bandwidth or the size of the memory is not
  * known. Owner: caller. */
-Gantry__MigrationPrediction *prediction_make(const struct prediction_input *in);
+Gantry__MigrationPrediction *prediction_simulate_migration(const struct prediction_input *in);

@@ -18,18 +18,18 @@
 #define WINDOW_MAX_BYTES (32 << 20)
 
 /* root may exceed the system's maximum; otherwise the kernel reduces the size, which only costs speed. */
-static void set_buffer(int fd, int forced, int option, int bytes)
+static void set_socket_buffer(int fd, int forced, int option, int bytes)
 {
 	if (setsockopt(fd, SOL_SOCKET, forced, &bytes, sizeof(bytes)) < 0)
 		(void)setsockopt(fd, SOL_SOCKET, option, &bytes, sizeof(bytes));
 }
 
-void qemu_channel_set_ahead(int fd, bool much)
+void qemu_channel_set_send_buffer(int fd, bool much)
 {
-	set_buffer(fd, SO_SNDBUFFORCE, SO_SNDBUF, much ? LIMIT_MIGRATION_SOCKET_BYTES : LITTLE_BYTES);
+	set_socket_buffer(fd, SO_SNDBUFFORCE, SO_SNDBUF, much ? LIMIT_MIGRATION_SOCKET_BYTES : LITTLE_BYTES);
 }
 
-static struct tcp_info tcp_info_of(int fd)
+static struct tcp_info get_tcp_info(int fd)
 {
 	struct tcp_info info = {0};
 	socklen_t len = sizeof(info);
@@ -38,29 +38,29 @@ static struct tcp_info tcp_info_of(int fd)
 	return info;
 }
 
-static int window_of(int fd, int least)
+static int tcp_window_bytes(int fd, int least)
 {
-	uint64_t bytes = (uint64_t)tcp_info_of(fd).tcpi_min_rtt * WINDOW_BYTES_PER_US;
+	uint64_t bytes = (uint64_t)get_tcp_info(fd).tcpi_min_rtt * WINDOW_BYTES_PER_US;
 
 	return bytes > WINDOW_MAX_BYTES ? WINDOW_MAX_BYTES : bytes > (uint64_t)least ? (int)bytes : least;
 }
 
 void qemu_channel_set_window(int fd)
 {
-	int bytes = window_of(fd, LIMIT_MIGRATION_SOCKET_BYTES);
+	int bytes = tcp_window_bytes(fd, LIMIT_MIGRATION_SOCKET_BYTES);
 
-	set_buffer(fd, SO_SNDBUFFORCE, SO_SNDBUF, bytes);
-	set_buffer(fd, SO_RCVBUFFORCE, SO_RCVBUF, bytes);
+	set_socket_buffer(fd, SO_SNDBUFFORCE, SO_SNDBUF, bytes);
+	set_socket_buffer(fd, SO_RCVBUFFORCE, SO_RCVBUF, bytes);
 }
 
-void qemu_channel_widen(int fd)
+void qemu_channel_grow_recv_buffer(int fd)
 {
-	set_buffer(fd, SO_RCVBUFFORCE, SO_RCVBUF, window_of(fd, 2 * BATCH_BYTES));
+	set_socket_buffer(fd, SO_RCVBUFFORCE, SO_RCVBUF, tcp_window_bytes(fd, 2 * BATCH_BYTES));
 }
 
-uint64_t qemu_channel_batch(int fd, bool wanted, uint64_t *received)
+uint64_t qemu_channel_set_batching(int fd, bool wanted, uint64_t *received)
 {
-	uint64_t arrived = tcp_info_of(fd).tcpi_bytes_received - *received;
+	uint64_t arrived = get_tcp_info(fd).tcpi_bytes_received - *received;
 	int bytes = wanted && arrived >= BATCH_BYTES ? BATCH_BYTES : 1;
 
 	*received += arrived;
@@ -68,7 +68,7 @@ uint64_t qemu_channel_batch(int fd, bool wanted, uint64_t *received)
 	return arrived;
 }
 
-int qemu_channel_pair(const char *name, int ret_fds[2], struct err *err)
+int qemu_channel_socketpair(const char *name, int ret_fds[2], struct err *err)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	size_t len;
@@ -76,8 +76,8 @@ int qemu_channel_pair(const char *name, int ret_fds[2], struct err *err)
 
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) < 0)
 		return err_set(err, errno, "socket pair for QEMU's migration stream: %s", strerror(errno));
-	qemu_channel_set_ahead(fds[0], true);
-	qemu_channel_set_ahead(fds[1], true);
+	qemu_channel_set_send_buffer(fds[0], true);
+	qemu_channel_set_send_buffer(fds[1], true);
 	if (name) {
 		snprintf(address.sun_path + 1, sizeof(address.sun_path) - 1, "%s%s", QEMU_CHANNEL_NAME, name);
 		len = offsetof(struct sockaddr_un, sun_path) + 1 + strlen(address.sun_path + 1);

@@ -18,7 +18,7 @@ uint32_t stream_crc32c(const void *data, size_t len)
 	return ~crc32_iscsi((unsigned char *)data, (int)len, ~0u);
 }
 
-size_t stream_chunk_head(const struct stream_chunk *chunk, uint8_t out[STREAM_HEAD_MAX])
+size_t stream_chunk_write_header(const struct stream_chunk *chunk, uint8_t out[STREAM_HEAD_MAX])
 {
 	Gantry__DataHeader h = GANTRY__DATA_HEADER__INIT;
 	size_t len;
@@ -38,9 +38,9 @@ size_t stream_chunk_head(const struct stream_chunk *chunk, uint8_t out[STREAM_HE
 	return 2 + len;
 }
 
-static bool lengths_are_right(const struct stream_chunk *chunk, uint32_t said)
+static bool are_lengths_valid(const struct stream_chunk *chunk, uint32_t declared)
 {
-	if (said != chunk->len || chunk->len > LIMIT_MIGRATION_CHUNK_BYTES ||
+	if (declared != chunk->len || chunk->len > LIMIT_MIGRATION_CHUNK_BYTES ||
 	    chunk->plain_len > LIMIT_MIGRATION_CHUNK_BYTES)
 		return false;
 	return chunk->end ? !chunk->len : chunk->len > 0 && (!chunk->plain_len || chunk->plain_len > chunk->len);
@@ -68,7 +68,7 @@ int stream_chunk_parse(const uint8_t *payload, size_t len, struct stream_chunk *
 	gantry__data_header__free_unpacked(h, NULL);
 	chunk.data = payload + 2 + head;
 	chunk.len = (uint32_t)(len - 2 - head);
-	if (!lengths_are_right(&chunk, length))
+	if (!are_lengths_valid(&chunk, length))
 		return err_set(err, EPROTO, "migration stream: chunk %" PRIu64 " has %u bytes, its header says %u",
 			       chunk.sequence, chunk.len, length);
 	*ret = chunk;
@@ -83,7 +83,7 @@ int stream_chunk_check(const struct stream_chunk *chunk, const uint8_t *plain, s
 	return 0;
 }
 
-void stream_sum_init(struct stream_sum *s)
+void stream_digest_init(struct stream_sum *s)
 {
 	EVP_MD_CTX *md = EVP_MD_CTX_new();
 
@@ -98,7 +98,7 @@ static void put_be(uint8_t *out, uint64_t value, int bytes)
 		out[i] = (uint8_t)value;
 }
 
-int stream_sum_add(struct stream_sum *s, const struct stream_chunk *chunk, struct err *err)
+int stream_digest_add(struct stream_sum *s, const struct stream_chunk *chunk, struct err *err)
 {
 	uint32_t plain = chunk->plain_len ? chunk->plain_len : chunk->len;
 	uint8_t record[RECORD_BYTES];
@@ -117,7 +117,7 @@ int stream_sum_add(struct stream_sum *s, const struct stream_chunk *chunk, struc
 	return 0;
 }
 
-void stream_sum_digest(const struct stream_sum *s, uint8_t ret[STREAM_DIGEST_BYTES])
+void stream_digest_get(const struct stream_sum *s, uint8_t ret[STREAM_DIGEST_BYTES])
 {
 	EVP_MD_CTX *copy = EVP_MD_CTX_new();
 	unsigned int len = 0;
@@ -128,7 +128,7 @@ void stream_sum_digest(const struct stream_sum *s, uint8_t ret[STREAM_DIGEST_BYT
 	EVP_MD_CTX_free(copy);
 }
 
-void stream_sum_free(struct stream_sum *s)
+void stream_digest_free(struct stream_sum *s)
 {
 	EVP_MD_CTX_free(s->md);
 	*s = (struct stream_sum){0};

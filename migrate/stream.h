@@ -26,7 +26,7 @@ struct stream_chunk {
 
 uint32_t stream_crc32c(const void *data, size_t len);
 /* Writes what precedes the bytes; returns its length. len <= LIMIT_MIGRATION_CHUNK_BYTES. */
-size_t stream_chunk_head(const struct stream_chunk *chunk, uint8_t out[STREAM_HEAD_MAX]);
+size_t stream_chunk_write_header(const struct stream_chunk *chunk, uint8_t out[STREAM_HEAD_MAX]);
 /* Parses a chunk into *ret, whose data point into it. -EPROTO: not a chunk. The checksum is not verified: the bytes may
  * be compressed. */
 int stream_chunk_parse(const uint8_t *payload, size_t len, struct stream_chunk *ret, struct err *err);
@@ -38,9 +38,9 @@ struct stream_sum {
 	uint64_t bytes, chunks;
 	void *md;
 };
-void stream_sum_init(struct stream_sum *s);
+void stream_digest_init(struct stream_sum *s);
 /* Adds a chunk to the sum. -EPROTO if the chunk is not the next one. */
-int stream_sum_add(struct stream_sum *s, const struct stream_chunk *chunk, struct err *err);
+int stream_digest_add(struct stream_sum *s, const struct stream_chunk *chunk, struct err *err);
 /* Returns the digest so far; more chunks may follow. */
-void stream_sum_digest(const struct stream_sum *s, uint8_t ret[STREAM_DIGEST_BYTES]);
-void stream_sum_free(struct stream_sum *s);
+void stream_digest_get(const struct stream_sum *s, uint8_t ret[STREAM_DIGEST_BYTES]);
+void stream_digest_free(struct stream_sum *s);

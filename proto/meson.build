@@ -5,7 +5,7 @@ foreach name : ['access', 'agent', 'audit', 'backup', 'clog', 'command', 'common
     'host', 'image', 'migration', 'model', 'network', 'notify', 'policy', 'replica', 'repository', 'storage', 'task',
     'usage', 'worker']
   proto_schemas += files(name + '.proto')
-  # Generated names keep the folder: #include "proto/model.pb-c.h".
+  # Generated names keep the directory: #include "proto/model.pb-c.h".
   proto_generated += custom_target(name + '-pb',
     input : name + '.proto',
     output : [name + '.pb-c.c', name + '.pb-c.h'],

@@ -17,7 +17,7 @@
 
 struct pool_fs;
 
-/* Small files beside the volumes, which may be in folders: leases, UEFI variables, saved images. */
+/* Small files beside the volumes, which may be in directories: leases, UEFI variables, saved images. */
 struct pool_fs_ops {
 	void (*close)(struct pool_fs *fs);
 	/* Appends at most max bytes from the start of the file to ret. */
@@ -27,7 +27,7 @@ struct pool_fs_ops {
 	int (*remove)(struct pool_fs *fs, const char *name, struct err *err);
 	int (*size)(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err);
 	/* Calls add() for each name except "." and "..", and stops when add() fails. */
-	int (*list)(struct pool_fs *fs, const char *folder, int (*add)(void *data, const char *name), void *data,
+	int (*list)(struct pool_fs *fs, const char *directory, int (*add)(void *data, const char *name), void *data,
 		    struct err *err);
 	int (*mkdir)(struct pool_fs *fs, const char *name, struct err *err);
 	int (*rmdir)(struct pool_fs *fs, const char *name, struct err *err);
@@ -59,10 +59,10 @@ enum volume_use {
 };
 
 struct volume_ops {
-	/* Reserves room for an image of so many bytes, which qemu-img writes next. A guest must not be able to read
+	/* Reserves space for an image of so many bytes, which qemu-img writes next. A guest must not be able to read
 	 * what was there before. task: who creates it; 0: nobody will ask. -EEXIST, -ENOSPC */
 	int (*create)(struct pool_fs *fs, const char *name, uint64_t bytes, uint64_t task, struct err *err);
-	/* Creates a raw volume with the content of `base`, which nobody writes. Only what differs takes room. NULL: a
+	/* Creates a raw volume with the content of `base`, which nobody writes. Only what differs takes space. NULL: a
 	 * qcow2 image has `base` as its backing volume. -EEXIST */
 	int (*clone)(struct pool_fs *fs, const char *base, const char *name, struct err *err);
 	/* Makes a finished image durable and gives it its name. Never replaces anything: of two callers one gets
@@ -73,14 +73,14 @@ struct volume_ops {
 	int (*forget_maker)(struct pool_fs *fs, const char *name, uint64_t task, struct err *err);
 	int (*remove)(struct pool_fs *fs, const char *name, struct err *err); /* -ENOENT */
 	int (*size)(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err);
-	/* Makes room for a guest's disk to grow from `from` to *to bytes. Returns 1 if that has resized the image as
+	/* Makes space for a guest's disk to grow from `from` to *to bytes. Returns 1 if that has resized the image as
 	 * well, and sets *to to its size, which may be larger; 0 if qemu-img has to do it. -ENOSPC */
 	int (*resize)(struct pool_fs *fs, const char *name, uint64_t from, uint64_t *to, struct err *err);
 	/* Gives the volume at least so many bytes, also while it is in use. -ENOSPC. NULL: volumes grow by themselves
 	 * as they are written. */
 	int (*grow)(struct pool_fs *fs, const char *name, uint64_t bytes, struct err *err);
-	/* Makes the volume available on this host, so that its address can be opened. -ENOSPC: the pool has no room for
-	 * a lease. */
+	/* Makes the volume available on this host, so that its address can be opened. -ENOSPC: the pool has no space
+	 * for a lease. */
 	int (*activate)(struct pool_fs *fs, const char *name, enum volume_use use, struct err *err);
 	int (*deactivate)(struct pool_fs *fs, const char *name, struct err *err);
 	/* Appends at most max bytes from the start of an active volume to ret. */
@@ -164,4 +164,4 @@ struct pool_fs {
 /* Checks the name of a file. -EINVAL: the name would lead out of the pool. */
 int pool_fs__check_name(const struct pool_fs *fs, const char *name, struct err *err);
 /* Puts the names of pool and file before the reason. Returns rc, but -EIO for -ESTALE. */
-int pool_fs__name_error(const struct pool_fs *fs, const char *name, int rc, struct err *err);
+int pool_fs__prefix_error(const struct pool_fs *fs, const char *name, int rc, struct err *err);

@@ -12,7 +12,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "storage/image_sandbox.h"
 
-#define LOOK_TIMEOUT_MS 60000
+#define PROBE_TIMEOUT_MS 60000
 #define CHECK_TIMEOUT_MS 600000
 /* `qemu-img check`: space is leaked, but no data is lost; the format has no check. */
 #define CHECK_LEAKS 3
@@ -21,7 +21,7 @@
 #define QCOW2_DATA_FILE 4
 #define VMDK_CAPACITY_AT 12 /* 0: the disk consists of the files in its list */
 
-struct look {
+struct image_probe {
 	uv_loop_t *loop;
 	char *path, *format;
 	bool raw_meant;
@@ -31,7 +31,7 @@ struct look {
 	struct err err;
 };
 
-static void finish(struct look *l, int rc)
+static void finish_probe(struct image_probe *l, int rc)
 {
 	l->cb(l->data, rc, l->format, l->size_bytes, rc < 0 ? &l->err : NULL);
 	free(l->path);
@@ -39,19 +39,19 @@ static void finish(struct look *l, int rc)
 	free(l);
 }
 
-static int data_elsewhere(struct err *err)
+static int reject_external_data(struct err *err)
 {
 	return err_set(err, ENOTSUP, "its data is in another file: convert it first ('qemu-img convert -O qcow2 ...')");
 }
 
-static int several_files(struct err *err)
+static int reject_multi_file_image(struct err *err)
 {
 	return err_set(err, ENOTSUP,
 		       "it is a vmdk of several files: convert it first ('qemu-img convert -O qcow2 ...')");
 }
 
 /* Recognizes a list of files as qemu-img does: by the first line that is not a comment. */
-static bool is_vmdk_list(const char *text)
+static bool is_vmdk_descriptor(const char *text)
 {
 	while (*text == '#' || *text == ' ' || *text == '\r' || *text == '\n')
 		text += *text == '#' ? strcspn(text, "\n") : 1;
@@ -66,13 +66,13 @@ int image_file_check_head(const void *head, size_t len, const char *format, stru
 	memcpy(bytes, head, len < IMAGE_HEAD_BYTES ? len : IMAGE_HEAD_BYTES);
 	if ((any || strcmp(format, "qcow2") == 0) && memcmp(bytes, "QFI\xfb\0\0\0", 7) == 0 && bytes[7] >= 3 &&
 	    bytes[QCOW2_FEATURES_AT + 7] & QCOW2_DATA_FILE)
-		return data_elsewhere(err);
+		return reject_external_data(err);
 	if (!any && !vmdk)
 		return 0;
 	if (memcmp(bytes, "KDMV", 4) == 0)
-		return memcmp(bytes + VMDK_CAPACITY_AT, "\0\0\0\0\0\0\0", 8) == 0 ? several_files(err) : 0;
+		return memcmp(bytes + VMDK_CAPACITY_AT, "\0\0\0\0\0\0\0", 8) == 0 ? reject_multi_file_image(err) : 0;
 	/* A file that is said to be a vmdk and does not begin like one is read as a list. */
-	return is_vmdk_list(bytes) || (vmdk && memcmp(bytes, "COWD", 4) != 0) ? several_files(err) : 0;
+	return is_vmdk_descriptor(bytes) || (vmdk && memcmp(bytes, "COWD", 4) != 0) ? reject_multi_file_image(err) : 0;
 }
 
 int image_file_check_path(const char *path, const char *format, struct err *err)
@@ -84,7 +84,7 @@ int image_file_check_path(const char *path, const char *format, struct err *err)
 	return n < 0 ? 0 : image_file_check_head(head, (size_t)n, format, err);
 }
 
-int image_file_check_whole(json_t *info, struct err *err)
+int image_file_check_standalone(json_t *info, struct err *err)
 {
 	const char *backing = json_string_value(json_object_get(info, "backing-filename"));
 	json_t *details = json_object_get(json_object_get(info, "format-specific"), "data");
@@ -95,7 +95,7 @@ int image_file_check_whole(json_t *info, struct err *err)
 			       "on the file)",
 			       backing);
 	if (json_object_get(details, "data-file"))
-		return data_elsewhere(err);
+		return reject_external_data(err);
 	if (json_is_true(json_object_get(details, "corrupt")))
 		return err_set(err, EBADMSG, "it is marked as corrupt: see 'qemu-img check'");
 	return 0;
@@ -111,12 +111,12 @@ static int check_extents(json_t *info, struct err *err)
 	json_array_foreach (extents, i, extent) {
 		const char *name = json_string_value(json_object_get(extent, "filename"));
 		if (!name || strcmp(name, SANDBOX_IMAGE) != 0)
-			return several_files(err);
+			return reject_multi_file_image(err);
 	}
 	return 0;
 }
 
-static int judge(struct look *l, json_t *info)
+static int validate_image_info(struct image_probe *l, json_t *info)
 {
 	const char *format = json_string_value(json_object_get(info, "format"));
 	json_int_t size = json_integer_value(json_object_get(info, "virtual-size"));
@@ -129,11 +129,11 @@ static int judge(struct look *l, json_t *info)
 			&l->err, EINVAL,
 			"its format cannot be detected: use --format raw for a plain copy of a disk, --format vpc "
 			"for a VHD of fixed size");
-	if (!image_file_format_ok(format))
+	if (!image_file_format_is_valid(format))
 		return err_set(&l->err, ENOTSUP, "unsupported format %s: use " IMAGE_FILE_FORMATS, format);
 	if (json_is_true(json_object_get(info, "encrypted")))
 		return err_set(&l->err, ENOTSUP, "it is encrypted: decrypt it first ('qemu-img convert')");
-	rc = image_file_check_whole(info, &l->err);
+	rc = image_file_check_standalone(info, &l->err);
 	if (rc == 0)
 		rc = check_extents(info, &l->err);
 	l->format = str_dup(format);
@@ -141,51 +141,52 @@ static int judge(struct look *l, json_t *info)
 	return rc;
 }
 
-static void on_check(void *data, const struct subprocess_result *result)
+static void on_qemu_img_check(void *data, const struct subprocess_result *result)
 {
-	struct look *l = data;
+	struct image_probe *l = data;
 	bool fine = result->rc == 0 && (result->exit_status == CHECK_LEAKS || result->exit_status == CHECK_CANNOT);
-	int rc = fine ? 0 : subprocess_check(result, "qemu-img check", &l->err);
+	int rc = fine ? 0 : subprocess_check_exit(result, "qemu-img check", &l->err);
 
-	finish(l, rc < 0 ? err_prefix(&l->err, rc, "it is damaged or incomplete") : 0);
+	finish_probe(l, rc < 0 ? err_prefix(&l->err, rc, "it is damaged or incomplete") : 0);
 }
 
-static void on_info(void *data, const struct subprocess_result *result)
+static void on_qemu_img_info(void *data, const struct subprocess_result *result)
 {
-	struct look *l = data;
-	int rc = subprocess_check(result, "qemu-img", &l->err);
+	struct image_probe *l = data;
+	int rc = subprocess_check_exit(result, "qemu-img", &l->err);
 	json_t *info = rc == 0 ? json_loads(result->out, 0, NULL) : NULL;
 
 	if (rc == 0)
-		rc = judge(l, info);
+		rc = validate_image_info(l, info);
 	json_decref(info);
 	const char *argv[] = {"qemu-img", "check", "-q", "-f", l->format, SANDBOX_IMAGE, NULL};
 	if (rc == 0)
 		rc = image_sandbox_run(l->loop,
 				       &(struct subprocess_options){.argv = argv, .timeout_ms = CHECK_TIMEOUT_MS},
-				       l->path, NULL, on_check, l, NULL, &l->err);
+				       l->path, NULL, on_qemu_img_check, l, NULL, &l->err);
 	if (rc < 0)
-		finish(l, rc);
+		finish_probe(l, rc);
 }
 
-int image_file_look(uv_loop_t *loop, const Gantry__ImageFile *file, image_file_cb cb, void *data, struct err *err)
+int image_file_probe(uv_loop_t *loop, const Gantry__ImageFile *file, image_file_cb cb, void *data, struct err *err)
 {
 	const char *found[] = {"qemu-img", "info", "--output=json", SANDBOX_IMAGE, NULL};
-	const char *said[] = {"qemu-img", "info", "--output=json", "-f", file->format, SANDBOX_IMAGE, NULL};
-	struct look *l;
+	const char *with_format[] = {"qemu-img", "info", "--output=json", "-f", file->format, SANDBOX_IMAGE, NULL};
+	struct image_probe *l;
 	int rc;
 
-	if (!image_file_path_ok(file->path) || (*file->format && !image_file_format_ok(file->format)))
+	if (!image_file_path_is_valid(file->path) || (*file->format && !image_file_format_is_valid(file->format)))
 		return err_set(err, EINVAL, "not an image of a known format that a program of this host has open");
 	l = mem_alloc(sizeof(*l));
-	*l = (struct look){.loop = loop,
-			   .path = str_dup(file->path),
-			   .raw_meant = strcmp(file->format, "raw") == 0,
-			   .cb = cb,
-			   .data = data};
-	rc = image_sandbox_run(
-		loop, &(struct subprocess_options){.argv = *file->format ? said : found, .timeout_ms = LOOK_TIMEOUT_MS},
-		l->path, NULL, on_info, l, NULL, err);
+	*l = (struct image_probe){.loop = loop,
+				  .path = str_dup(file->path),
+				  .raw_meant = strcmp(file->format, "raw") == 0,
+				  .cb = cb,
+				  .data = data};
+	rc = image_sandbox_run(loop,
+			       &(struct subprocess_options){.argv = *file->format ? with_format : found,
+							    .timeout_ms = PROBE_TIMEOUT_MS},
+			       l->path, NULL, on_qemu_img_info, l, NULL, err);
 	if (rc < 0) {
 		free(l->path);
 		free(l);

@@ -10,7 +10,7 @@
 /* Checks the output of `qemu-img info`. Refuses an image that needs another file (-ENOTSUP), which could be any file of
  * this host, and which nothing would protect from being changed or deleted; and an image that is marked as corrupt
  * (-EBADMSG). */
-int image_file_check_whole(json_t *info, struct err *err);
+int image_file_check_standalone(json_t *info, struct err *err);
 
 #define IMAGE_HEAD_BYTES 512
 /* Checks the first bytes of an image (up to IMAGE_HEAD_BYTES) before qemu-img opens it: even `qemu-img info` opens the
@@ -27,5 +27,5 @@ typedef void (*image_file_cb)(void *data, int rc, const char *format, uint64_t s
  * a known format is raw only if file->format says so. Either fails at once (-EINVAL: file is invalid; the errors of
  * subprocess_run()) or calls back once. cb gets -EINVAL: the format cannot be detected; -ENOTSUP: it is unsupported or
  * encrypted, or needs other files; -EBADMSG: the image is corrupt or has no disk; or the errors of
- * subprocess_check(). */
-int image_file_look(uv_loop_t *loop, const Gantry__ImageFile *file, image_file_cb cb, void *data, struct err *err);
+ * subprocess_check_exit(). */
+int image_file_probe(uv_loop_t *loop, const Gantry__ImageFile *file, image_file_cb cb, void *data, struct err *err);

@@ -14,7 +14,7 @@
 #include "lib/base/mutant.h"
 #include "storage/lease_record.h"
 
-#define PATH_CHARS (sizeof(LEASE_FOLDER) + 1 + LIMIT_NAME_CHARS + 1 + LEASE_FILE_CHARS + 1)
+#define PATH_CHARS (sizeof(LEASE_DIRECTORY) + 1 + LIMIT_NAME_CHARS + 1 + LEASE_FILE_CHARS + 1)
 #define CLAIM_TRIES 4
 #define TIDY_ABOVE 8 /* records; fewer are removed by the first renewal, to keep the downtime of a migration short */
 
@@ -23,29 +23,29 @@ struct records {
 	size_t n;
 };
 
-static void folder_of(const char *volume, char ret[PATH_CHARS])
+static void lease_directory(const char *volume, char ret[PATH_CHARS])
 {
-	snprintf(ret, PATH_CHARS, "%s/%.*s", LEASE_FOLDER, LIMIT_NAME_CHARS, volume);
+	snprintf(ret, PATH_CHARS, "%s/%.*s", LEASE_DIRECTORY, LIMIT_NAME_CHARS, volume);
 }
 
-static void path_of(const char *volume, const struct lease_record *r, char ret[PATH_CHARS])
+static void lease_record_path(const char *volume, const struct lease_record *r, char ret[PATH_CHARS])
 {
 	char name[LEASE_FILE_CHARS + 1];
 
-	lease_record_name(r, name);
-	snprintf(ret, PATH_CHARS, "%s/%.*s/%s", LEASE_FOLDER, LIMIT_NAME_CHARS, volume, name);
+	lease_record_file_name(r, name);
+	snprintf(ret, PATH_CHARS, "%s/%.*s/%s", LEASE_DIRECTORY, LIMIT_NAME_CHARS, volume, name);
 }
 
-static int check_volume(const char *volume, struct err *err)
+static int check_volume_name(const char *volume, struct err *err)
 {
 	if (*volume && *volume != '.' && strlen(volume) <= LIMIT_NAME_CHARS && !strchr(volume, '/'))
 		return 0;
 	return err_set(err, EINVAL, "'%.80s' is not a valid volume name", volume);
 }
 
-static int check_id(const struct lease_id *id, struct err *err)
+static int check_lease_id(const struct lease_id *id, struct err *err)
 {
-	int rc = check_volume(id->volume, err);
+	int rc = check_volume_name(id->volume, err);
 
 	if (rc == 0)
 		rc = lease_record_check_host(id->host, err);
@@ -58,7 +58,7 @@ static int check_id(const struct lease_id *id, struct err *err)
 
 /* ---- reading ---- */
 
-static int by_age(const void *a, const void *b)
+static int compare_by_age(const void *a, const void *b)
 {
 	const struct lease_record *x = a, *y = b;
 
@@ -74,15 +74,15 @@ static int read_record(struct pool_fs *fs, const char *volume, struct lease_reco
 	struct buf content = {0};
 	int rc;
 
-	path_of(volume, r, path);
-	rc = pool_fs_peek(fs, path, LEASE_RECORD_BYTES, &content, err);
+	lease_record_path(volume, r, path);
+	rc = pool_fs_read_head(fs, path, LEASE_RECORD_BYTES, &content, err);
 	if (rc == 0)
 		lease_record_parse(content.data, content.len, r);
 	buf_free(&content);
 	return rc;
 }
 
-static bool is_same(const struct lease_record *a, const struct lease_record *b)
+static bool is_same_record(const struct lease_record *a, const struct lease_record *b)
 {
 	return a->owner.generation == b->owner.generation && a->incarnation == b->incarnation &&
 	       strcmp(a->owner.host, b->owner.host) == 0 && strcmp(a->uuid, b->uuid) == 0;
@@ -90,28 +90,28 @@ static bool is_same(const struct lease_record *a, const struct lease_record *b)
 
 /* Reads all records of a volume, which may have none. known: a record that was just written, and need not be read; or
  * NULL. */
-static int read_all(struct pool_fs *fs, const char *volume, const struct lease_record *known, struct records *ret,
-		    struct err *err)
+static int read_lease_records(struct pool_fs *fs, const char *volume, const struct lease_record *known,
+			      struct records *ret, struct err *err)
 {
-	char folder[PATH_CHARS], **names = NULL;
+	char directory[PATH_CHARS], **names = NULL;
 	struct records all = {0};
 	size_t n = 0;
 	int rc;
 
-	folder_of(volume, folder);
-	rc = pool_fs_list(fs, folder, &names, &n, err);
+	lease_directory(volume, directory);
+	rc = pool_fs_list(fs, directory, &names, &n, err);
 	if (rc == -ENOENT)
 		rc = 0;
 	else if (rc == 0 && n > LIMIT_LEASE_RECORDS)
 		rc = err_set(err, E2BIG,
 			     "volume '%s' has %zu lease records, at most %d are read; remove those in %s of the pool "
 			     "that belong to no running domain",
-			     volume, n, LIMIT_LEASE_RECORDS, folder);
+			     volume, n, LIMIT_LEASE_RECORDS, directory);
 	all.r = mem_alloc((n + 1) * sizeof(*all.r));
 	for (size_t i = 0; i < n && rc == 0; i++) {
 		if (!lease_record_parse_name(names[i], &all.r[all.n]))
 			continue;
-		if (known && is_same(known, &all.r[all.n]))
+		if (known && is_same_record(known, &all.r[all.n]))
 			all.r[all.n] = *known;
 		else
 			rc = read_record(fs, volume, &all.r[all.n], err);
@@ -125,7 +125,7 @@ static int read_all(struct pool_fs *fs, const char *volume, const struct lease_r
 		free(all.r);
 		return rc;
 	}
-	qsort(all.r, all.n, sizeof(*all.r), by_age);
+	qsort(all.r, all.n, sizeof(*all.r), compare_by_age);
 	*ret = all;
 	return 0;
 }
@@ -137,14 +137,14 @@ static bool same_domain(const struct lease_record *r, const char *uuid)
 	return strcmp(r->uuid, uuid) == 0;
 }
 
-static bool is_mine(const struct lease_record *r, const struct lease_id *id)
+static bool is_own_record(const struct lease_record *r, const struct lease_id *id)
 {
 	return r->owner.generation == id->generation && strcmp(r->owner.host, id->host) == 0 &&
 	       same_domain(r, id->domain_uuid);
 }
 
 /* The record was held once: all older records of its domain were settled then. */
-static bool was_held(const struct lease_record *r)
+static bool was_lease_held(const struct lease_record *r)
 {
 	return r->readable && (r->state == LEASE_HELD || r->state == LEASE_HANDED || r->state == LEASE_RELEASED);
 }
@@ -163,21 +163,21 @@ static bool is_superseded(const struct records *all, size_t at)
 	for (size_t i = 0; i < at; i++) {
 		const struct lease_record *newer = &all->r[i];
 
-		if (was_held(newer) && same_domain(newer, r->uuid) &&
+		if (was_lease_held(newer) && same_domain(newer, r->uuid) &&
 		    (newer->owner.generation > r->owner.generation || strcmp(newer->owner.host, r->owner.host) == 0))
 			return true;
 	}
 	return false;
 }
 
-static bool is_live(const struct records *all, size_t at)
+static bool is_lease_live(const struct records *all, size_t at)
 {
 	const struct lease_record *r = &all->r[at];
 
 	return !(r->readable && (r->state == LEASE_RELEASED || r->state == LEASE_WITHDRAWN)) && !is_superseded(all, at);
 }
 
-static bool covers(const struct lease_owner *broken, const struct lease_owner *o)
+static bool break_covers_owner(const struct lease_owner *broken, const struct lease_owner *o)
 {
 	return broken->host[0] && (o->generation < broken->generation ||
 				   (o->generation == broken->generation && strcmp(o->host, broken->host) == 0));
@@ -185,7 +185,7 @@ static bool covers(const struct lease_owner *broken, const struct lease_owner *o
 
 /* Which holder may be broken: as the cluster says now, or as it said for an earlier acquisition of our domain. A
  * confirmation stays true. */
-static struct lease_owner broken_of(const struct records *all, const struct lease_record *mine)
+static struct lease_owner find_breakable_holder(const struct records *all, const struct lease_record *mine)
 {
 	struct lease_owner best = mine->breaks;
 
@@ -211,38 +211,40 @@ static const char *age_text(const struct lease_record *r, char ret[48])
 	return ret;
 }
 
-static const char *verb(const struct lease_record *r)
+static const char *lease_state_verb(const struct lease_record *r)
 {
 	if (!r->readable || r->state == LEASE_CLAIM)
 		return "claimed";
 	return r->state == LEASE_HANDED ? "handed over" : "held";
 }
 
-static int busy(const char *volume, const struct lease_record *r, struct err *err)
+static int set_lease_busy_error(const char *volume, const struct lease_record *r, struct err *err)
 {
 	char age[48];
 
 	return err_set(err, EBUSY,
 		       "volume '%s' is %s by %s for domain '%s' (generation %" PRIu64
 		       ", %s); stop that domain first, or, if its host is off for good and no domain uses the volume, "
-		       "remove " LEASE_FOLDER "/%s from the pool",
-		       volume, verb(r), r->owner.host, r->readable && r->domain_name[0] ? r->domain_name : r->uuid,
-		       r->owner.generation, age_text(r, age), volume);
+		       "remove " LEASE_DIRECTORY "/%s from the pool",
+		       volume, lease_state_verb(r), r->owner.host,
+		       r->readable && r->domain_name[0] ? r->domain_name : r->uuid, r->owner.generation,
+		       age_text(r, age), volume);
 }
 
-static int stale(const struct lease_id *id, const struct lease_record *r, struct err *err)
+static int set_lease_stale_error(const struct lease_id *id, const struct lease_record *r, struct err *err)
 {
 	return err_set(err, ESTALE, "volume '%s': generation %" PRIu64 " on %s is over: %s has generation %" PRIu64,
 		       id->volume, id->generation, id->host, r->owner.host, r->owner.generation);
 }
 
 /* Whether `mine` can be held beside this record of another generation, host or domain. */
-static bool may_pass(const struct lease_record *r, const struct lease_record *mine, const struct lease_owner *broken)
+static bool can_leases_coexist(const struct lease_record *r, const struct lease_record *mine,
+			       const struct lease_owner *broken)
 {
 	bool ours = same_domain(r, mine->uuid);
 
 	if (ours && r->owner.generation < mine->owner.generation &&
-	    (covers(broken, &r->owner) || MUTANT(lease_without_confirmation)))
+	    (break_covers_owner(broken, &r->owner) || MUTANT(lease_without_confirmation)))
 		return true;
 	if (!r->readable)
 		return false;
@@ -252,11 +254,11 @@ static bool may_pass(const struct lease_record *r, const struct lease_record *mi
 	 * which would have to take it back first. */
 	return r->state == LEASE_HANDED && ours &&
 	       ((strcmp(r->next.host, mine->owner.host) == 0 && r->next.generation == mine->owner.generation) ||
-		covers(broken, &r->next));
+		break_covers_owner(broken, &r->next));
 }
 
 /* Finds a newer generation that has superseded us, or that the cluster allows to. */
-static const struct lease_record *find_newer(const struct records *all, const struct lease_id *id)
+static const struct lease_record *find_newer_generation(const struct records *all, const struct lease_id *id)
 {
 	struct lease_owner us = {.generation = id->generation};
 
@@ -265,57 +267,58 @@ static const struct lease_record *find_newer(const struct records *all, const st
 		const struct lease_record *r = &all->r[i];
 
 		if (same_domain(r, id->domain_uuid) && r->owner.generation > id->generation &&
-		    (was_held(r) || (r->readable && covers(&r->breaks, &us))))
+		    (was_lease_held(r) || (r->readable && break_covers_owner(&r->breaks, &us))))
 			return r;
 	}
 	return NULL;
 }
 
-static int judge(const struct records *all, const struct lease_id *id, const struct lease_record *mine, struct err *err)
+static int check_lease_conflicts(const struct records *all, const struct lease_id *id, const struct lease_record *mine,
+				 struct err *err)
 {
-	struct lease_owner broken = broken_of(all, mine);
-	const struct lease_record *newer = find_newer(all, id);
+	struct lease_owner broken = find_breakable_holder(all, mine);
+	const struct lease_record *newer = find_newer_generation(all, id);
 
 	/* A withdrawn claim counts here: a host that was declared dead does not return with the same generation. */
 	if (newer)
-		return stale(id, newer, err);
+		return set_lease_stale_error(id, newer, err);
 	for (size_t i = 0; i < all->n; i++) {
 		const struct lease_record *r = &all->r[i];
 
-		if (is_mine(r, id) || is_withdrawn(r))
+		if (is_own_record(r, id) || is_withdrawn(r))
 			continue;
 		/* Generations count per domain: those of another domain are not compared. */
 		if (same_domain(r, id->domain_uuid) && r->owner.generation > id->generation)
-			return stale(id, r, err);
-		if (!is_superseded(all, i) && !may_pass(r, mine, &broken))
-			return busy(id->volume, r, err);
+			return set_lease_stale_error(id, r, err);
+		if (!is_superseded(all, i) && !can_leases_coexist(r, mine, &broken))
+			return set_lease_busy_error(id->volume, r, err);
 	}
 	return 0;
 }
 
 /* ---- writing ---- */
 
-static int overwrite(struct pool_fs *fs, const char *volume, struct lease_record *r, enum lease_state state,
-		     struct err *err)
+static int overwrite_record(struct pool_fs *fs, const char *volume, struct lease_record *r, enum lease_state state,
+			    struct err *err)
 {
 	char path[PATH_CHARS], content[LEASE_RECORD_BYTES];
 
 	r->state = state;
 	r->time_ms = clock_wall_us() / 1000;
-	path_of(volume, r, path);
+	lease_record_path(volume, r, path);
 	lease_record_format(r, content);
 	return pool_fs_overwrite(fs, path, content, sizeof(content), err);
 }
 
-static int make_folder(struct pool_fs *fs, const char *volume, struct err *err)
+static int make_directory(struct pool_fs *fs, const char *volume, struct err *err)
 {
-	char folder[PATH_CHARS];
-	int rc = pool_fs_mkdir(fs, LEASE_FOLDER, err);
+	char directory[PATH_CHARS];
+	int rc = pool_fs_mkdir(fs, LEASE_DIRECTORY, err);
 
 	if (rc < 0 && rc != -EEXIST)
 		return rc;
-	folder_of(volume, folder);
-	rc = pool_fs_mkdir(fs, folder, err);
+	lease_directory(volume, directory);
+	rc = pool_fs_mkdir(fs, directory, err);
 	return rc == -EEXIST ? 0 : rc;
 }
 
@@ -328,10 +331,10 @@ static int create_claim(struct pool_fs *fs, const char *volume, struct lease_rec
 	r->time_ms = clock_wall_us() / 1000;
 	lease_record_format(r, content);
 	for (int i = 0; i < CLAIM_TRIES; i++) {
-		path_of(volume, r, path);
+		lease_record_path(volume, r, path);
 		rc = pool_fs_create(fs, path, content, sizeof(content), err);
 		if (rc == -ENOENT)
-			rc = make_folder(fs, volume, err);
+			rc = make_directory(fs, volume, err);
 		else if (rc == -EEXIST)
 			r->incarnation++;
 		else
@@ -343,9 +346,9 @@ static int create_claim(struct pool_fs *fs, const char *volume, struct lease_rec
 }
 
 /* Withdraws a claim that has failed. If that fails too it remains a claim, which only makes others more careful. */
-static void withdraw(struct pool_fs *fs, const char *volume, struct lease_record *r)
+static void withdraw_claim(struct pool_fs *fs, const char *volume, struct lease_record *r)
 {
-	overwrite(fs, volume, r, LEASE_WITHDRAWN, NULL);
+	overwrite_record(fs, volume, r, LEASE_WITHDRAWN, NULL);
 }
 
 /* Success if the record is gone: another host was entitled to remove it. */
@@ -354,13 +357,14 @@ static int remove_record(struct pool_fs *fs, const char *volume, const struct le
 	char path[PATH_CHARS];
 	int rc;
 
-	path_of(volume, r, path);
+	lease_record_path(volume, r, path);
 	rc = pool_fs_remove(fs, path, err);
 	return rc == -ENOENT ? 0 : rc;
 }
 
 /* Removes the records that no longer count once `mine` is held. Failures do not matter: such records are ignored. */
-static void tidy(struct pool_fs *fs, const char *volume, const struct records *all, const struct lease_record *mine)
+static void remove_superseded_records(struct pool_fs *fs, const char *volume, const struct records *all,
+				      const struct lease_record *mine)
 {
 	/* The oldest first: what supersedes goes after what it supersedes. */
 	for (size_t i = all->n; i-- > 0;) {
@@ -370,13 +374,13 @@ static void tidy(struct pool_fs *fs, const char *volume, const struct records *a
 							 (r->owner.generation == mine->owner.generation &&
 							  (strcmp(r->owner.host, mine->owner.host) != 0 ||
 							   r->incarnation >= mine->incarnation))
-					       : is_live(all, i))
+					       : is_lease_live(all, i))
 			continue;
 		remove_record(fs, volume, r, NULL);
 	}
 }
 
-/* Removes own abandoned claims of this generation, so that retries do not fill the folder. */
+/* Removes own abandoned claims of this generation, so that retries do not fill the directory. */
 static void remove_own_claims(struct pool_fs *fs, const struct lease_id *id, const struct records *all,
 			      uint64_t incarnation)
 {
@@ -384,7 +388,7 @@ static void remove_own_claims(struct pool_fs *fs, const struct lease_id *id, con
 		const struct lease_record *r = &all->r[i];
 
 		/* A torn record may be the one that says that we hold the lease. */
-		if (is_mine(r, id) && r->incarnation < incarnation && r->readable && !was_held(r))
+		if (is_own_record(r, id) && r->incarnation < incarnation && r->readable && !was_lease_held(r))
 			remove_record(fs, id->volume, r, NULL);
 	}
 }
@@ -405,28 +409,28 @@ static void claim_init(const struct lease_id *id, const struct lease_break *brk,
 	snprintf(ret->confirmation, sizeof(ret->confirmation), "%s", brk->confirmation ? brk->confirmation : "");
 }
 
-static uint64_t newest_own(const struct records *all, const struct lease_id *id)
+static uint64_t newest_own_record(const struct records *all, const struct lease_id *id)
 {
 	for (size_t i = 0; i < all->n; i++)
-		if (is_mine(&all->r[i], id))
+		if (is_own_record(&all->r[i], id))
 			return all->r[i].incarnation;
 	return 0;
 }
 
 /* Creates a claim that is our newest incarnation, even if this host's clock went back, and reads all records. */
-static int say_then_look(struct pool_fs *fs, const struct lease_id *id, struct lease_record *mine, struct records *ret,
-			 struct err *err)
+static int claim_then_read_records(struct pool_fs *fs, const struct lease_id *id, struct lease_record *mine,
+				   struct records *ret, struct err *err)
 {
 	int rc;
 
 	for (int i = 0; i < CLAIM_TRIES; i++) {
 		rc = create_claim(fs, id->volume, mine, err);
 		if (rc == 0)
-			rc = read_all(fs, id->volume, mine, ret, err);
-		if (rc < 0 || newest_own(ret, id) <= mine->incarnation)
+			rc = read_lease_records(fs, id->volume, mine, ret, err);
+		if (rc < 0 || newest_own_record(ret, id) <= mine->incarnation)
 			return rc;
-		withdraw(fs, id->volume, mine);
-		mine->incarnation = newest_own(ret, id) + 1;
+		withdraw_claim(fs, id->volume, mine);
+		mine->incarnation = newest_own_record(ret, id) + 1;
 		free(ret->r);
 		*ret = (struct records){0};
 	}
@@ -437,7 +441,7 @@ int lease_acquire(struct pool_fs *fs, const struct lease_id *id, const struct le
 {
 	struct records all = {0};
 	struct lease_record mine;
-	int rc = check_id(id, err);
+	int rc = check_lease_id(id, err);
 
 	if (rc == 0 && brk)
 		rc = lease_record_check_host(brk->host, err);
@@ -446,19 +450,19 @@ int lease_acquire(struct pool_fs *fs, const struct lease_id *id, const struct le
 	/* Creates a new record even for a lease that we have, so that a late write of our own past hits the old record.
 	 */
 	claim_init(id, brk, &mine);
-	rc = say_then_look(fs, id, &mine, &all, err);
+	rc = claim_then_read_records(fs, id, &mine, &all, err);
 	if (rc == 0) {
 		remove_own_claims(fs, id, &all, mine.incarnation);
-		rc = judge(&all, id, &mine, err);
+		rc = check_lease_conflicts(&all, id, &mine, err);
 	}
 	if (rc == 0)
-		rc = overwrite(fs, id->volume, &mine, LEASE_HELD, err);
+		rc = overwrite_record(fs, id->volume, &mine, LEASE_HELD, err);
 	/* If the server does not answer, withdrawing would take as long again: lease_release() or the next acquisition
 	 * does it. */
 	if (rc < 0 && rc != -ETIMEDOUT)
-		withdraw(fs, id->volume, &mine);
+		withdraw_claim(fs, id->volume, &mine);
 	if (rc == 0 && all.n > TIDY_ABOVE)
-		tidy(fs, id->volume, &all, &mine);
+		remove_superseded_records(fs, id->volume, &all, &mine);
 	free(all.r);
 	return rc;
 }
@@ -467,20 +471,21 @@ int lease_acquire(struct pool_fs *fs, const struct lease_id *id, const struct le
 
 /* Finds our newest record that is or was held. Leaves a torn record alone (it counts as a claim, so nobody passes it):
  * it may belong to a claim that never got through, whose late write would undo ours. */
-static int find_own(const struct records *all, const struct lease_id *id, struct lease_record *ret, struct err *err)
+static int find_own_held_record(const struct records *all, const struct lease_id *id, struct lease_record *ret,
+				struct err *err)
 {
-	const struct lease_record *newer = find_newer(all, id);
+	const struct lease_record *newer = find_newer_generation(all, id);
 	bool torn = false;
 
 	if (newer)
-		return stale(id, newer, err);
+		return set_lease_stale_error(id, newer, err);
 	for (size_t i = 0; i < all->n; i++) {
 		const struct lease_record *r = &all->r[i];
 
-		if (!is_mine(r, id))
+		if (!is_own_record(r, id))
 			continue;
 		torn |= !r->readable;
-		if (was_held(r)) {
+		if (was_lease_held(r)) {
 			*ret = *r;
 			return 0;
 		}
@@ -496,26 +501,26 @@ int lease_renew(struct pool_fs *fs, const struct lease_id *id, struct err *err)
 {
 	struct records all = {0};
 	struct lease_record mine;
-	int rc = check_id(id, err);
+	int rc = check_lease_id(id, err);
 
 	if (rc == 0)
-		rc = read_all(fs, id->volume, NULL, &all, err);
+		rc = read_lease_records(fs, id->volume, NULL, &all, err);
 	if (rc < 0)
 		return rc;
-	rc = find_own(&all, id, &mine, err);
+	rc = find_own_held_record(&all, id, &mine, err);
 	if (rc == 0 && mine.state != LEASE_HELD)
 		rc = err_set(err, ESTALE, "volume '%s': the lease of %s (generation %" PRIu64 ") was %s", id->volume,
-			     id->host, id->generation, lease_state_word(mine.state));
+			     id->host, id->generation, lease_state_to_string(mine.state));
 	if (rc == 0) {
 		mine.renewals++;
-		rc = overwrite(fs, id->volume, &mine, LEASE_HELD, err);
+		rc = overwrite_record(fs, id->volume, &mine, LEASE_HELD, err);
 		if (rc == -ENOENT)
 			rc = err_set(err, ESTALE,
 				     "volume '%s': the lease of %s (generation %" PRIu64 ") was just removed",
 				     id->volume, id->host, id->generation);
 	}
 	if (rc == 0)
-		tidy(fs, id->volume, &all, &mine);
+		remove_superseded_records(fs, id->volume, &all, &mine);
 	free(all.r);
 	return rc;
 }
@@ -525,41 +530,42 @@ int lease_hand_over(struct pool_fs *fs, const struct lease_id *id, const char *n
 {
 	struct records all = {0};
 	struct lease_record mine;
-	int rc = check_id(id, err);
+	int rc = check_lease_id(id, err);
 
 	if (rc == 0)
 		rc = lease_record_check_host(next_host, err);
 	if (rc == 0)
-		rc = read_all(fs, id->volume, NULL, &all, err);
+		rc = read_lease_records(fs, id->volume, NULL, &all, err);
 	if (rc < 0)
 		return rc;
-	rc = find_own(&all, id, &mine, err);
+	rc = find_own_held_record(&all, id, &mine, err);
 	free(all.r);
 	if (rc < 0)
 		return rc;
 	if (mine.state != LEASE_HELD && mine.state != LEASE_HANDED)
 		return err_set(err, ESTALE, "volume '%s': the lease was %s before it could be handed over", id->volume,
-			       lease_state_word(mine.state));
+			       lease_state_to_string(mine.state));
 	snprintf(mine.next.host, sizeof(mine.next.host), "%s", next_host);
 	mine.next.generation = next_generation;
-	return overwrite(fs, id->volume, &mine, LEASE_HANDED, err);
+	return overwrite_record(fs, id->volume, &mine, LEASE_HANDED, err);
 }
 
 int lease_release(struct pool_fs *fs, const struct lease_id *id, struct err *err)
 {
 	struct records all = {0};
-	int rc = check_id(id, err);
+	int rc = check_lease_id(id, err);
 
 	if (rc == 0)
-		rc = read_all(fs, id->volume, NULL, &all, err);
+		rc = read_lease_records(fs, id->volume, NULL, &all, err);
 	/* The oldest first: if this is interrupted, the remaining records still say that we hold the lease. */
 	for (size_t i = all.n; rc == 0 && i-- > 0;) {
 		struct lease_record *r = &all.r[i];
 
-		if (!is_mine(r, id) || (r->readable && (r->state == LEASE_RELEASED || r->state == LEASE_WITHDRAWN)))
+		if (!is_own_record(r, id) ||
+		    (r->readable && (r->state == LEASE_RELEASED || r->state == LEASE_WITHDRAWN)))
 			continue;
 		/* "Released" would mean that all earlier records are settled, which is not true for a claim. */
-		rc = overwrite(fs, id->volume, r, was_held(r) ? LEASE_RELEASED : LEASE_WITHDRAWN, err);
+		rc = overwrite_record(fs, id->volume, r, was_lease_held(r) ? LEASE_RELEASED : LEASE_WITHDRAWN, err);
 		if (rc == -ENOENT)
 			rc = 0; /* a later holder has removed it */
 	}
@@ -574,18 +580,18 @@ int lease_describe(struct pool_fs *fs, const char *volume, struct buf *ret, stru
 	struct records all = {0};
 	char age[48];
 	size_t i = 0;
-	int rc = check_volume(volume, err);
+	int rc = check_volume_name(volume, err);
 
 	if (rc == 0)
-		rc = read_all(fs, volume, NULL, &all, err);
+		rc = read_lease_records(fs, volume, NULL, &all, err);
 	if (rc < 0)
 		return rc;
-	while (i < all.n && !is_live(&all, i))
+	while (i < all.n && !is_lease_live(&all, i))
 		i++;
 	if (i == all.n)
 		buf_printf(ret, "free");
 	else
-		buf_printf(ret, "%s by %s for domain %s (generation %" PRIu64 "), %s", verb(&all.r[i]),
+		buf_printf(ret, "%s by %s for domain %s (generation %" PRIu64 "), %s", lease_state_verb(&all.r[i]),
 			   all.r[i].owner.host,
 			   all.r[i].readable && all.r[i].domain_name[0] ? all.r[i].domain_name : all.r[i].uuid,
 			   all.r[i].owner.generation, age_text(&all.r[i], age));
@@ -593,22 +599,23 @@ int lease_describe(struct pool_fs *fs, const char *volume, struct buf *ret, stru
 	return 0;
 }
 
-static int read_free(struct pool_fs *fs, const char *volume, const char *dead, struct records *ret, struct err *err)
+static int read_records_if_unleased(struct pool_fs *fs, const char *volume, const char *dead, struct records *ret,
+				    struct err *err)
 {
-	int rc = check_volume(volume, err);
+	int rc = check_volume_name(volume, err);
 
 	if (rc == 0)
-		rc = read_all(fs, volume, NULL, ret, err);
+		rc = read_lease_records(fs, volume, NULL, ret, err);
 	for (size_t i = 0; rc == 0 && i < ret->n; i++)
-		if (is_live(ret, i) && (!dead || strcmp(ret->r[i].owner.host, dead) != 0))
-			rc = busy(volume, &ret->r[i], err);
+		if (is_lease_live(ret, i) && (!dead || strcmp(ret->r[i].owner.host, dead) != 0))
+			rc = set_lease_busy_error(volume, &ret->r[i], err);
 	return rc;
 }
 
 int lease_check_free(struct pool_fs *fs, const char *volume, struct err *err)
 {
 	struct records all = {0};
-	int rc = read_free(fs, volume, NULL, &all, err);
+	int rc = read_records_if_unleased(fs, volume, NULL, &all, err);
 
 	free(all.r);
 	return rc;
@@ -618,7 +625,7 @@ int lease_remove_all(struct pool_fs *fs, const char *volume, const char *dead, s
 {
 	struct records all = {0};
 	char path[PATH_CHARS];
-	int rc = read_free(fs, volume, dead, &all, err);
+	int rc = read_records_if_unleased(fs, volume, dead, &all, err);
 
 	/* The oldest first: what supersedes goes after what it supersedes. */
 	for (size_t i = all.n; rc == 0 && i-- > 0;)
@@ -626,20 +633,20 @@ int lease_remove_all(struct pool_fs *fs, const char *volume, const char *dead, s
 	free(all.r);
 	if (rc < 0)
 		return rc;
-	folder_of(volume, path);
+	lease_directory(volume, path);
 	rc = pool_fs_rmdir(fs, path, err);
 	if (rc == -ENOTEMPTY)
 		return err_set(err, EBUSY, "volume '%s': another host has just taken its lease", volume);
 	return rc == -ENOENT ? 0 : rc;
 }
 
-int lease_void(struct pool_fs *fs, const char *volume, const char *uuid, uint64_t generation, struct err *err)
+int lease_purge_domain(struct pool_fs *fs, const char *volume, const char *uuid, uint64_t generation, struct err *err)
 {
 	struct records all = {0};
-	int rc = check_volume(volume, err);
+	int rc = check_volume_name(volume, err);
 
 	if (rc == 0)
-		rc = read_all(fs, volume, NULL, &all, err);
+		rc = read_lease_records(fs, volume, NULL, &all, err);
 	for (size_t i = all.n; rc == 0 && i-- > 0;)
 		if (same_domain(&all.r[i], uuid) && all.r[i].owner.generation <= generation)
 			rc = remove_record(fs, volume, &all.r[i], err);

@@ -18,7 +18,7 @@
 #include "storage/pool_fs.h"
 
 #define LEASE_RENEW_MS 2000
-#define LEASE_FOLDER ".gantry" /* in the pool, with a folder for each volume */
+#define LEASE_DIRECTORY ".gantry" /* in the pool, with a directory for each volume */
 
 struct lease_id {
 	const char *volume; /* name within the pool */
@@ -55,7 +55,7 @@ int lease_describe(struct pool_fs *fs, const char *volume, struct buf *ret, stru
 int lease_check_free(struct pool_fs *fs, const char *volume, struct err *err);
 /* Removes all records of a deleted domain up to this generation. The cluster has made sure that none of its hosts
  * writes. */
-int lease_void(struct pool_fs *fs, const char *volume, const char *uuid, uint64_t generation, struct err *err);
+int lease_purge_domain(struct pool_fs *fs, const char *volume, const char *uuid, uint64_t generation, struct err *err);
 /* Removes all records of a volume that is to be deleted. -EBUSY if one is live, unless its holder is the host `dead`
  * (NULL: none). */
 int lease_remove_all(struct pool_fs *fs, const char *volume, const char *dead, struct err *err);

@@ -13,14 +13,14 @@
 #define MAGIC "gantry-lease 1 "
 #define HEAD_CHARS (sizeof(MAGIC) - 1 + 8 + 1) /* magic, checksum, newline */
 
-static const char *const state_words[] = {
+static const char *const state_names[] = {
 	[LEASE_CLAIM] = "claim",       [LEASE_HELD] = "held",		[LEASE_HANDED] = "handed",
 	[LEASE_RELEASED] = "released", [LEASE_WITHDRAWN] = "withdrawn",
 };
 
-const char *lease_state_word(enum lease_state state)
+const char *lease_state_to_string(enum lease_state state)
 {
-	return state_words[state];
+	return state_names[state];
 }
 
 /* CRC-32C with its usual inversions, which ISA-L leaves to the caller. */
@@ -29,7 +29,7 @@ static uint32_t checksum(const char *data, size_t len)
 	return ~crc32_iscsi((unsigned char *)data, (int)len, ~0u);
 }
 
-static bool is_word(const char *s, size_t len, size_t max, const char *others)
+static bool is_valid_token(const char *s, size_t len, size_t max, const char *others)
 {
 	if (len == 0 || len > max)
 		return false;
@@ -42,7 +42,7 @@ static bool is_word(const char *s, size_t len, size_t max, const char *others)
 
 int lease_record_check_host(const char *host, struct err *err)
 {
-	if (is_word(host, strlen(host), LIMIT_LEASE_HOST_CHARS, "._-") && host[0] != '.')
+	if (is_valid_token(host, strlen(host), LIMIT_LEASE_HOST_CHARS, "._-") && host[0] != '.')
 		return 0;
 	return err_set(err, EINVAL, "host name '%.80s' cannot be in a lease: 1 to %d letters, digits and ._-", host,
 		       LIMIT_LEASE_HOST_CHARS);
@@ -50,13 +50,13 @@ int lease_record_check_host(const char *host, struct err *err)
 
 int lease_record_check_uuid(const char *uuid, struct err *err)
 {
-	if (is_word(uuid, strlen(uuid), LEASE_UUID_CHARS, "-"))
+	if (is_valid_token(uuid, strlen(uuid), LEASE_UUID_CHARS, "-"))
 		return 0;
 	return err_set(err, EINVAL, "'%.80s' is not the uuid of a domain", uuid);
 }
 
 /* Reads a decimal number without leading zeros that is followed by `end`, and moves *p behind that. */
-static bool take_number(const char **p, char end, uint64_t *ret)
+static bool parse_decimal(const char **p, char end, uint64_t *ret)
 {
 	char *stop;
 
@@ -78,10 +78,10 @@ bool lease_record_parse_name(const char *file, struct lease_record *ret)
 	if (strncmp(p, "lease.", 6) != 0)
 		return false;
 	p += 6;
-	if (!take_number(&p, '.', &r.owner.generation) || !take_number(&p, '.', &r.incarnation))
+	if (!parse_decimal(&p, '.', &r.owner.generation) || !parse_decimal(&p, '.', &r.incarnation))
 		return false;
 	dot = strchr(p, '.');
-	if (!dot || !is_word(p, (size_t)(dot - p), LEASE_UUID_CHARS, "-"))
+	if (!dot || !is_valid_token(p, (size_t)(dot - p), LEASE_UUID_CHARS, "-"))
 		return false;
 	memcpy(r.uuid, p, (size_t)(dot - p));
 	if (lease_record_check_host(dot + 1, NULL) < 0)
@@ -91,7 +91,7 @@ bool lease_record_parse_name(const char *file, struct lease_record *ret)
 	return true;
 }
 
-void lease_record_name(const struct lease_record *r, char ret[LEASE_FILE_CHARS + 1])
+void lease_record_file_name(const struct lease_record *r, char ret[LEASE_FILE_CHARS + 1])
 {
 	snprintf(ret, LEASE_FILE_CHARS + 1, "lease.%" PRIu64 ".%" PRIu64 ".%s.%s", r->owner.generation, r->incarnation,
 		 r->uuid, r->owner.host);
@@ -118,7 +118,7 @@ void lease_record_format(const struct lease_record *r, char ret[LEASE_RECORD_BYT
 	FILE *f = fmemopen(block + HEAD_CHARS, sizeof(block) - HEAD_CHARS, "w");
 	char head[HEAD_CHARS + 1];
 
-	fprintf(f, "state=%s\n", state_words[r->state]);
+	fprintf(f, "state=%s\n", state_names[r->state]);
 	print_owner(f, "next", &r->next);
 	print_owner(f, "breaks", &r->breaks);
 	if (r->confirmation[0])
@@ -137,7 +137,7 @@ static bool parse_owner(const char *value, struct lease_owner *ret)
 {
 	struct lease_owner o = {0};
 
-	if (!take_number(&value, ' ', &o.generation) || lease_record_check_host(value, NULL) < 0)
+	if (!parse_decimal(&value, ' ', &o.generation) || lease_record_check_host(value, NULL) < 0)
 		return false;
 	strcpy(o.host, value);
 	*ret = o;
@@ -146,8 +146,8 @@ static bool parse_owner(const char *value, struct lease_owner *ret)
 
 static bool parse_state(const char *value, enum lease_state *ret)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(state_words); i++) {
-		if (strcmp(value, state_words[i]) == 0) {
+	for (size_t i = 0; i < ARRAY_SIZE(state_names); i++) {
+		if (strcmp(value, state_names[i]) == 0) {
 			*ret = (enum lease_state)i;
 			return true;
 		}
@@ -165,9 +165,9 @@ static bool parse_line(const char *key, const char *value, struct lease_record *
 	if (strcmp(key, "breaks") == 0)
 		return parse_owner(value, &r->breaks);
 	if (strcmp(key, "time") == 0)
-		return take_number(&value, '\0', &r->time_ms);
+		return parse_decimal(&value, '\0', &r->time_ms);
 	if (strcmp(key, "renewals") == 0)
-		return take_number(&value, '\0', &r->renewals);
+		return parse_decimal(&value, '\0', &r->renewals);
 	if (strcmp(key, "fence") == 0)
 		snprintf(r->confirmation, sizeof(r->confirmation), "%s", value);
 	if (strcmp(key, "domain") == 0)

@@ -36,7 +36,7 @@ int pool_fs__check_name(const struct pool_fs *fs, const char *name, struct err *
 	}
 }
 
-int pool_fs__name_error(const struct pool_fs *fs, const char *name, int rc, struct err *err)
+int pool_fs__prefix_error(const struct pool_fs *fs, const char *name, int rc, struct err *err)
 {
 	/* A stale file handle must never look like a lost lease, for which domains are killed. */
 	if (rc == -ESTALE)
@@ -48,10 +48,10 @@ int pool_fs__name_error(const struct pool_fs *fs, const char *name, int rc, stru
 #define ON_FILE(operation, ...)                                                                                        \
 	({                                                                                                             \
 		int rc_ = pool_fs__check_name(fs, name, err);                                                          \
-		rc_ < 0 ? rc_ : pool_fs__name_error(fs, name, fs->ops->operation(fs, name, __VA_ARGS__), err);         \
+		rc_ < 0 ? rc_ : pool_fs__prefix_error(fs, name, fs->ops->operation(fs, name, __VA_ARGS__), err);       \
 	})
 
-int pool_fs_peek(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
+int pool_fs_read_head(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
 {
 	return ON_FILE(read, max, ret, err);
 }
@@ -59,7 +59,7 @@ int pool_fs_peek(struct pool_fs *fs, const char *name, size_t max, struct buf *r
 int pool_fs_read(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
 {
 	size_t before = ret->len;
-	int rc = pool_fs_peek(fs, name, max + 1, ret, err);
+	int rc = pool_fs_read_head(fs, name, max + 1, ret, err);
 
 	if (rc == 0 && ret->len - before > max) {
 		ret->len = before;
@@ -102,7 +102,7 @@ static int listing_add(void *data, const char *name)
 {
 	struct listing *l = data;
 
-	if (l->n == LIMIT_POOL_FOLDER_ENTRIES)
+	if (l->n == LIMIT_POOL_DIRECTORY_ENTRIES)
 		return -E2BIG;
 	if (l->n == l->cap) {
 		l->cap = l->cap ? 2 * l->cap : 16;
@@ -112,19 +112,19 @@ static int listing_add(void *data, const char *name)
 	return 0;
 }
 
-int pool_fs_list(struct pool_fs *fs, const char *folder, char ***ret, size_t *ret_n, struct err *err)
+int pool_fs_list(struct pool_fs *fs, const char *directory, char ***ret, size_t *ret_n, struct err *err)
 {
 	struct listing l = {0};
-	int rc = pool_fs__check_name(fs, folder, err);
+	int rc = pool_fs__check_name(fs, directory, err);
 
 	if (rc < 0)
 		return rc;
-	rc = fs->ops->list(fs, folder, listing_add, &l, err);
+	rc = fs->ops->list(fs, directory, listing_add, &l, err);
 	if (rc == -E2BIG)
-		err_set(err, E2BIG, "more than %d names in it", LIMIT_POOL_FOLDER_ENTRIES);
+		err_set(err, E2BIG, "more than %d names in it", LIMIT_POOL_DIRECTORY_ENTRIES);
 	if (rc < 0) {
 		pool_fs_free_list(l.names, l.n);
-		return pool_fs__name_error(fs, folder, rc, err);
+		return pool_fs__prefix_error(fs, directory, rc, err);
 	}
 	*ret = l.names;
 	*ret_n = l.n;
@@ -159,7 +159,7 @@ int pool_fs_rename(struct pool_fs *fs, const char *from, const char *to, struct 
 
 	if (rc == 0)
 		rc = pool_fs__check_name(fs, to, err);
-	return rc < 0 ? rc : pool_fs__name_error(fs, from, fs->ops->rename(fs, from, to, err), err);
+	return rc < 0 ? rc : pool_fs__prefix_error(fs, from, fs->ops->rename(fs, from, to, err), err);
 }
 
 int pool_fs_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
@@ -174,7 +174,7 @@ int pool_fs_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, s
 	return 0;
 }
 
-int pool_fs_make(struct pool_fs *fs, char *const *devices, size_t n, struct err *err)
+int pool_fs_create_pool(struct pool_fs *fs, char *const *devices, size_t n, struct err *err)
 {
 	int rc = fs->driver->volumes->make_pool ? fs->driver->volumes->make_pool(fs, devices, n, err)
 						: err_set(err, EINVAL, "a pool of files needs no --create");
@@ -182,12 +182,12 @@ int pool_fs_make(struct pool_fs *fs, char *const *devices, size_t n, struct err 
 	return rc < 0 ? err_prefix(err, rc, "pool '%s'", fs->pool_name) : 0;
 }
 
-int pool_fs_leave(struct pool_fs *fs, struct err *err)
+int pool_fs_deactivate(struct pool_fs *fs, struct err *err)
 {
 	return fs->driver->volumes->leave_pool ? fs->driver->volumes->leave_pool(fs, err) : 0;
 }
 
-bool pool_fs_takes_any_port(struct pool_fs *fs)
+bool pool_fs_allows_insecure_port(struct pool_fs *fs)
 {
 	return !fs->ops->takes_any_port || fs->ops->takes_any_port(fs);
 }

@@ -23,7 +23,7 @@ static int stream_begin(struct pool_fs *fs, const char *name, bool create, struc
 		return rc;
 	rc = fs->ops->stream_open(fs, name, create, err);
 	if (rc < 0)
-		return pool_fs__name_error(fs, name, rc, err);
+		return pool_fs__prefix_error(fs, name, rc, err);
 	s = mem_alloc(sizeof(*s));
 	s->fs = fs;
 	s->name = str_dup(name);
@@ -46,7 +46,7 @@ int pool_stream_sync(struct pool_stream *s, struct err *err)
 	int rc = s->fs->ops->stream_sync(s->fs, err);
 
 	s->synced = s->offset;
-	return pool_fs__name_error(s->fs, s->name, rc, err);
+	return pool_fs__prefix_error(s->fs, s->name, rc, err);
 }
 
 int pool_stream_write(struct pool_stream *s, const void *data, size_t len, struct err *err)
@@ -54,7 +54,7 @@ int pool_stream_write(struct pool_stream *s, const void *data, size_t len, struc
 	int rc = s->fs->ops->stream_write(s->fs, s->offset, data, len, err);
 
 	if (rc < 0)
-		return pool_fs__name_error(s->fs, s->name, rc, err);
+		return pool_fs__prefix_error(s->fs, s->name, rc, err);
 	s->offset += len;
 	return s->offset - s->synced >= SYNC_EVERY_BYTES ? pool_stream_sync(s, err) : 0;
 }
@@ -65,7 +65,7 @@ ssize_t pool_stream_read(struct pool_stream *s, void *into, size_t max, struct e
 	int rc = s->fs->ops->stream_read(s->fs, s->offset, into, max, &got, err);
 
 	if (rc < 0)
-		return pool_fs__name_error(s->fs, s->name, rc, err);
+		return pool_fs__prefix_error(s->fs, s->name, rc, err);
 	s->offset += got;
 	return (ssize_t)got;
 }

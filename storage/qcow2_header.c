@@ -28,7 +28,7 @@ struct header {
 	uint32_t counter_order;
 };
 
-bool qcow2_sizes(const void *head, size_t len, uint64_t *ret_size_bytes, uint64_t *ret_snapshots)
+bool qcow2_parse_sizes(const void *head, size_t len, uint64_t *ret_size_bytes, uint64_t *ret_snapshots)
 {
 	struct header h = {0};
 
@@ -55,7 +55,7 @@ static void *read_cluster(int fd, uint64_t at, size_t bytes)
 	return NULL;
 }
 
-char *qcow2_backing(const char *path)
+char *qcow2_read_backing_file(const char *path)
 {
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
 	_cleanup_free_ const struct header *head = fd < 0 ? NULL : read_cluster(fd, 0, BLOCK_BYTES);
@@ -70,7 +70,7 @@ char *qcow2_backing(const char *path)
 	return name ? str_printf("%.*s", (int)length, name + at % BLOCK_BYTES) : NULL;
 }
 
-bool qcow2_end(int fd, uint64_t *ret_bytes)
+bool qcow2_find_end_offset(int fd, uint64_t *ret_bytes)
 {
 	_cleanup_free_ const struct header *head = read_cluster(fd, 0, BLOCK_BYTES);
 	_cleanup_free_ const uint64_t *table = NULL;

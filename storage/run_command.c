@@ -34,7 +34,7 @@ static void loop_free(struct loop *loop)
 	left_alone = loop;
 }
 
-static void end_left_alone(void)
+static void reap_abandoned_commands(void)
 {
 	struct loop *before;
 
@@ -58,7 +58,7 @@ int command_run(const struct subprocess_options *options, subprocess_cb cb, void
 	struct loop *loop = mem_alloc(sizeof(*loop));
 	int rc = uv_loop_init(&loop->uv);
 
-	end_left_alone();
+	reap_abandoned_commands();
 	if (rc < 0) {
 		free(loop);
 		return err_set(err, -rc, "%s cannot be run: %s", options->argv[0], uv_strerror(rc));
@@ -72,28 +72,28 @@ int command_run(const struct subprocess_options *options, subprocess_cb cb, void
 	return rc;
 }
 
-struct answer {
+struct command_output {
 	int rc, exit_status;
 	const char *program;
 	char line[COMMAND_LINE];
 	struct err *err;
 };
 
-static void on_line(void *data, const struct subprocess_result *result)
+static void capture_first_line(void *data, const struct subprocess_result *result)
 {
-	struct answer *a = data;
+	struct command_output *a = data;
 
-	a->rc = subprocess_check(result, a->program, a->err);
+	a->rc = subprocess_check_exit(result, a->program, a->err);
 	a->exit_status = result->exit_status;
 	snprintf(a->line, sizeof(a->line), "%.*s", (int)strcspn(result->out, "\n"), result->out);
 }
 
-int command_line(const char *const *argv, uint32_t timeout_ms, char line[COMMAND_LINE], int *ret_status,
-		 struct err *err)
+int command_run_first_line(const char *const *argv, uint32_t timeout_ms, char line[COMMAND_LINE], int *ret_status,
+			   struct err *err)
 {
 	const struct subprocess_options options = {.argv = argv, .timeout_ms = timeout_ms};
-	struct answer a = {.program = argv[0], .err = err};
-	int rc = command_run(&options, on_line, &a, err);
+	struct command_output a = {.program = argv[0], .err = err};
+	int rc = command_run(&options, capture_first_line, &a, err);
 
 	if (rc < 0)
 		return rc;
@@ -104,7 +104,7 @@ int command_line(const char *const *argv, uint32_t timeout_ms, char line[COMMAND
 	return a.rc;
 }
 
-void command_pause(unsigned ms)
+void command_retry_sleep(unsigned ms)
 {
 	nanosleep(&(struct timespec){.tv_sec = ms / 1000, .tv_nsec = (long)(ms % 1000) * 1000000}, NULL);
 }

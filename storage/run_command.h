@@ -8,8 +8,8 @@
 int command_run(const struct subprocess_options *options, subprocess_cb cb, void *data, struct err *err);
 #define COMMAND_LINE 256
 /* Runs a program with a timeout. line: the first line of its output. ret_status: its exit status, valid with -EIO. Both
- * may be NULL. Fails like subprocess_run() or subprocess_check(). */
-int command_line(const char *const *argv, uint32_t timeout_ms, char line[COMMAND_LINE], int *ret_status,
-		 struct err *err);
+ * may be NULL. Fails like subprocess_run() or subprocess_check_exit(). */
+int command_run_first_line(const char *const *argv, uint32_t timeout_ms, char line[COMMAND_LINE], int *ret_status,
+			   struct err *err);
 /* Sleeps before the next try. */
-void command_pause(unsigned ms);
+void command_retry_sleep(unsigned ms);

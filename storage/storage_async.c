@@ -10,7 +10,7 @@
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 #include "storage/driver.h"
-#include "storage/pool_mark.h"
+#include "storage/pool_marker.h"
 #include "storage/storage_internal.h"
 
 #define CHECK_EVERY_MS 10000
@@ -71,18 +71,18 @@ uv_loop_t *storage__loop(struct storage *st)
 	return st->loop;
 }
 
-const char *storage__host(const struct storage *st)
+const char *storage__host_name(const struct storage *st)
 {
 	return st->host;
 }
 
-void storage_set_known(struct storage *st, const Gantry__AgentGoals *goals)
+void storage_set_cluster_info(struct storage *st, const Gantry__AgentGoals *goals)
 {
-	pool_known_set(&st->known, goals);
+	pool_known_volumes_set(&st->known, goals);
 	pool_drivers_set_hosts(goals);
 }
 
-const struct pool_known *storage__known(const struct storage *st)
+const struct pool_known *storage__cluster_info(const struct storage *st)
 {
 	return &st->known;
 }
@@ -91,13 +91,13 @@ static void storage_free_if_idle(struct storage *st)
 {
 	if (!st->closing || !st->timer_closed || st->pools)
 		return;
-	pool_known_set(&st->known, NULL);
+	pool_known_volumes_set(&st->known, NULL);
 	free(st->reports);
 	free(st->host);
 	free(st);
 }
 
-static void handle_free(struct pool_handle *h)
+static void pool_handle_free(struct pool_handle *h)
 {
 	struct storage *st = h->storage;
 	struct pool_handle **at = &st->pools;
@@ -112,7 +112,7 @@ static void handle_free(struct pool_handle *h)
 	storage_free_if_idle(st);
 }
 
-static void run(uv_work_t *work)
+static void run_op_in_thread(uv_work_t *work)
 {
 	struct pool_handle *h = work->data;
 	struct storage_op *op = h->running;
@@ -122,10 +122,11 @@ static void run(uv_work_t *work)
 		op->rc = op->work(h->fs, op);
 	if (op->rc < 0 && h->undo) {
 		if (h->fs)
-			pool_fs_leave(h->fs, NULL);
-		pool_fs_forget(h->pool, NULL);
+			pool_fs_deactivate(h->fs, NULL);
+		pool_fs_clean_up_host(h->pool, NULL);
 	}
-	/* The server was unavailable, or another folder is at the path of the pool: the next operation opens it again.
+	/* The server was unavailable, or another directory is at the path of the pool: the next operation opens it
+	 * again.
 	 */
 	if (op->rc == -ETIMEDOUT || op->rc == -EIO || op->rc == -ENXIO) {
 		pool_fs_close(h->fs);
@@ -133,16 +134,16 @@ static void run(uv_work_t *work)
 	}
 }
 
-static void start_next(struct pool_handle *h);
+static void start_next_op(struct pool_handle *h);
 
-static void op_end(struct storage_op *op)
+static void finish_op(struct storage_op *op)
 {
 	op->after(op);
 	op_free(op);
 }
 
 /* h stays busy meanwhile: what the callbacks queue has to wait. */
-static void after_run(uv_work_t *work, int status)
+static void on_op_done(uv_work_t *work, int status)
 {
 	struct pool_handle *h = work->data;
 	struct storage_op *op = h->running, *waiting = NULL;
@@ -154,25 +155,25 @@ static void after_run(uv_work_t *work, int status)
 		h->queue = NULL;
 		h->n_queue = 0;
 	}
-	op_end(op);
+	finish_op(op);
 	while (waiting) {
 		op = waiting;
 		waiting = op->next;
 		op->rc = -ETIMEDOUT;
 		op->err = err;
-		op_end(op);
+		finish_op(op);
 	}
 	h->busy = false;
-	start_next(h);
+	start_next_op(h);
 }
 
-static void start_next(struct pool_handle *h)
+static void start_next_op(struct pool_handle *h)
 {
 	if (h->busy)
 		return;
 	if (!h->queue) {
 		if (h->gone && h->refs == 0)
-			handle_free(h);
+			pool_handle_free(h);
 		return;
 	}
 	h->running = h->queue;
@@ -181,7 +182,7 @@ static void start_next(struct pool_handle *h)
 	h->busy = true;
 	h->busy_since_ms = uv_now(h->storage->loop);
 	h->work.data = h;
-	uv_queue_work(h->storage->loop, &h->work, run, after_run);
+	uv_queue_work(h->storage->loop, &h->work, run_op_in_thread, on_op_done);
 }
 
 int storage__op_queue(struct pool_handle *h, struct storage_op *op, struct err *err)
@@ -199,11 +200,11 @@ int storage__op_queue(struct pool_handle *h, struct storage_op *op, struct err *
 	op->next = *place;
 	*place = op;
 	h->n_queue++;
-	start_next(h);
+	start_next_op(h);
 	return 0;
 }
 
-static struct pool_handle *find(const struct storage *st, const char *name)
+static struct pool_handle *find_pool_handle(const struct storage *st, const char *name)
 {
 	for (struct pool_handle *h = st->pools; h; h = h->next)
 		if (!h->gone && strcmp(h->pool->name, name) == 0)
@@ -213,7 +214,7 @@ static struct pool_handle *find(const struct storage *st, const char *name)
 
 int storage__pool_ref(struct storage *st, const char *name, struct pool_handle **ret, struct err *err)
 {
-	struct pool_handle *h = find(st, name);
+	struct pool_handle *h = find_pool_handle(st, name);
 
 	if (!h)
 		return err_set(err, ENOENT, "pool '%s' is not known on this host; see 'clusterctl pool list'", name);
@@ -231,7 +232,7 @@ struct pool_handle *storage__pool_unref(struct pool_handle *h)
 {
 	if (h) {
 		h->refs--;
-		start_next(h);
+		start_next_op(h);
 	}
 	return NULL;
 }
@@ -247,16 +248,16 @@ struct check {
 	struct pool_mark_search mark;
 };
 
-static int check_work(struct pool_fs *fs, struct storage_op *op)
+static int pool_check_work(struct pool_fs *fs, struct storage_op *op)
 {
 	struct check *c = op->data;
 
 	int rc = pool_fs_space(fs, &c->total, &c->available, &op->err);
 
 	if (rc == 0)
-		rc = pool_mark_search(fs, c->handle->pool, &c->mark, &op->err);
+		rc = pool_marker_search(fs, c->handle->pool, &c->mark, &op->err);
 	if (rc == 0 && c->ports)
-		c->any_port = pool_fs_takes_any_port(fs);
+		c->any_port = pool_fs_allows_insecure_port(fs);
 	if (rc == 0) {
 		op->text = str_dup(fs->warning ? fs->warning : "");
 		c->wwid = str_dup(fs->wwid ? fs->wwid : "");
@@ -265,7 +266,7 @@ static int check_work(struct pool_fs *fs, struct storage_op *op)
 	return rc;
 }
 
-static void fill_report(const struct storage_op *op, struct check *c)
+static void fill_pool_report(const struct storage_op *op, struct check *c)
 {
 	Gantry__PoolReport *r = c->handle->report;
 
@@ -281,22 +282,22 @@ static void fill_report(const struct storage_op *op, struct check *c)
 	pb_set_string(&r->mark, c->mark.found);
 }
 
-static void check_after(struct storage_op *op)
+static void on_pool_checked(struct storage_op *op)
 {
 	struct check *c = op->data;
 
 	c->handle->checking = false;
-	fill_report(op, c);
+	fill_pool_report(op, c);
 	if (op->rc == 0 && c->ports) {
 		c->handle->any_port = c->any_port;
 		c->handle->ports_checked_ms = uv_now(c->handle->storage->loop);
 	}
 	free(c->wwid);
-	pool_mark_search_free(&c->mark);
+	pool_marker_search_free(&c->mark);
 	free(c);
 }
 
-static void check(struct pool_handle *h)
+static void start_pool_check(struct pool_handle *h)
 {
 	struct check *c;
 	struct storage_op *op;
@@ -306,49 +307,49 @@ static void check(struct pool_handle *h)
 	h->checked_ms = uv_now(h->storage->loop);
 	c = mem_alloc(sizeof(*c));
 	c->handle = h;
-	pool_mark_search_init(&c->mark, &h->storage->known, h->pool, false);
+	pool_marker_search_init(&c->mark, &h->storage->known, h->pool, false);
 	c->ports = h->ports_checked_ms == 0 || h->checked_ms - h->ports_checked_ms >= PORTS_EVERY_MS;
-	op = storage__op_new(check_work, check_after, c);
+	op = storage__op_new(pool_check_work, on_pool_checked, c);
 	op->turn = TURN_CAN_WAIT;
 	h->checking = true;
 	if (storage__op_queue(h, op, NULL) == 0)
 		return;
 	h->checking = false;
 	free(c->wwid);
-	pool_mark_search_free(&c->mark);
+	pool_marker_search_free(&c->mark);
 	free(c);
 }
 
-static bool same_place(const Gantry__Pool *a, const Gantry__Pool *b)
+static bool is_same_pool_location(const Gantry__Pool *a, const Gantry__Pool *b)
 {
-	return iscsi_lun_same(a->lun, b->lun) || strcmp(a->target, b->target) == 0;
+	return iscsi_lun_equal(a->lun, b->lun) || strcmp(a->target, b->target) == 0;
 }
 
 /* Whether a pool of the goals is on the same disk or mount. */
-static bool is_wanted(const struct storage *st, const Gantry__Pool *pool)
+static bool is_location_in_use(const struct storage *st, const Gantry__Pool *pool)
 {
 	for (const struct pool_handle *h = st->pools; h; h = h->next)
-		if (!h->gone && same_place(h->pool, pool))
+		if (!h->gone && is_same_pool_location(h->pool, pool))
 			return true;
 	return false;
 }
 
-static int leave_work(struct pool_fs *fs, struct storage_op *op)
+static int pool_deactivate_work(struct pool_fs *fs, struct storage_op *op)
 {
 	const struct pool_handle *h = op->data;
-	int rc = pool_fs_leave(fs, &op->err);
+	int rc = pool_fs_deactivate(fs, &op->err);
 
-	return rc < 0 ? rc : pool_fs_forget(h->pool, &op->err);
+	return rc < 0 ? rc : pool_fs_clean_up_host(h->pool, &op->err);
 }
 
-static void leave_after(struct storage_op *op)
+static void on_pool_deactivated(struct storage_op *op)
 {
 	if (op->rc < 0)
 		log_warning("a pool that was deleted is still in use on this host: %s", op->err.text);
 }
 
 /* The tried pool was not added: the cluster refused it, or the command was interrupted. */
-static void end_trials(struct storage *st)
+static void expire_probed_pools(struct storage *st)
 {
 	struct pool_handle *next;
 
@@ -357,8 +358,8 @@ static void end_trials(struct storage *st)
 		if (h->wanted_by_ms == 0 || (uv_now(st->loop) < h->wanted_by_ms && !st->closing))
 			continue;
 		h->wanted_by_ms = 0;
-		if (!st->closing && !is_wanted(st, h->pool))
-			storage__op_queue(h, storage__op_new(leave_work, leave_after, h), NULL);
+		if (!st->closing && !is_location_in_use(st, h->pool))
+			storage__op_queue(h, storage__op_new(pool_deactivate_work, on_pool_deactivated, h), NULL);
 		storage__pool_unref(h);
 	}
 }
@@ -367,10 +368,10 @@ static void on_timer(uv_timer_t *timer)
 {
 	struct storage *st = timer->data;
 
-	end_trials(st);
+	expire_probed_pools(st);
 	for (struct pool_handle *h = st->pools; h; h = h->next)
 		if (!h->report->ok || uv_now(st->loop) - h->checked_ms >= CHECK_EVERY_MS)
-			check(h);
+			start_pool_check(h);
 }
 
 int storage_new(uv_loop_t *loop, const char *host, struct storage **ret)
@@ -395,7 +396,7 @@ static void on_timer_closed(uv_handle_t *handle)
 }
 
 /* Closes every pool that is not among these. */
-static void let_go(struct storage *st, Gantry__Pool *const *pools, size_t n, bool leaving)
+static void close_unlisted_pools(struct storage *st, Gantry__Pool *const *pools, size_t n, bool leaving)
 {
 	struct pool_handle *next;
 
@@ -406,16 +407,16 @@ static void let_go(struct storage *st, Gantry__Pool *const *pools, size_t n, boo
 		for (size_t i = 0; i < n && !wanted; i++) {
 			wanted = pb_equal(h->pool, pools[i]);
 			/* The same place, though other fields have changed. */
-			stays |= same_place(h->pool, pools[i]);
+			stays |= is_same_pool_location(h->pool, pools[i]);
 		}
 		if (wanted || h->gone)
 			continue;
 		h->gone = true;
 		/* When the agent stops its domains go on running, and need their disks. */
-		h->undo = pool_fs_has_to_forget(h->pool) && !leaving && !stays;
+		h->undo = pool_fs_needs_host_cleanup(h->pool) && !leaving && !stays;
 		if (h->undo)
-			storage__op_queue(h, storage__op_new(leave_work, leave_after, h), NULL);
-		start_next(h);
+			storage__op_queue(h, storage__op_new(pool_deactivate_work, on_pool_deactivated, h), NULL);
+		start_next_op(h);
 	}
 }
 
@@ -423,13 +424,13 @@ void storage_free(struct storage *st)
 {
 	if (!st)
 		return;
-	let_go(st, NULL, 0, true);
+	close_unlisted_pools(st, NULL, 0, true);
 	st->closing = true;
-	end_trials(st);
+	expire_probed_pools(st);
 	uv_close((uv_handle_t *)&st->timer, on_timer_closed);
 }
 
-static struct pool_handle *handle_new(struct storage *st, const Gantry__Pool *pool)
+static struct pool_handle *pool_handle_new(struct storage *st, const Gantry__Pool *pool)
 {
 	struct pool_handle *h = mem_alloc(sizeof(*h));
 
@@ -446,35 +447,35 @@ static struct pool_handle *handle_new(struct storage *st, const Gantry__Pool *po
 
 void storage_set_pools(struct storage *st, Gantry__Pool *const *pools, size_t n)
 {
-	let_go(st, pools, n, false);
+	close_unlisted_pools(st, pools, n, false);
 	for (size_t i = 0; i < n; i++)
-		if (!find(st, pools[i]->name))
-			check(handle_new(st, pools[i]));
+		if (!find_pool_handle(st, pools[i]->name))
+			start_pool_check(pool_handle_new(st, pools[i]));
 }
 
 struct trial {
-	struct check check; /* has to be first: check_work() gets it */
-	Gantry__PoolCheck *asked;
+	struct check check; /* has to be first: pool_check_work() gets it */
+	Gantry__PoolCheck *request;
 	storage_pool_cb cb;
 	void *data;
 };
 
-static int try_work(struct pool_fs *fs, struct storage_op *op)
+static int pool_probe_work(struct pool_fs *fs, struct storage_op *op)
 {
 	struct trial *t = op->data;
-	int rc = t->asked->create ? pool_fs_make(fs, t->asked->devices, t->asked->n_devices, &op->err) : 0;
+	int rc = t->request->create ? pool_fs_create_pool(fs, t->request->devices, t->request->n_devices, &op->err) : 0;
 
 	if (rc == 0)
-		rc = pool_mark_check_others(fs, t->asked, &t->check.mark, &op->err);
-	return rc < 0 ? rc : check_work(fs, op);
+		rc = pool_marker_check_exclusive(fs, t->request, &t->check.mark, &op->err);
+	return rc < 0 ? rc : pool_check_work(fs, op);
 }
 
-static void try_after(struct storage_op *op)
+static void on_pool_probed(struct storage_op *op)
 {
 	struct trial *t = op->data;
 	struct pool_handle *h = t->check.handle;
 
-	fill_report(op, &t->check);
+	fill_pool_report(op, &t->check);
 	if (h->undo && op->rc == 0 && !h->storage->closing) {
 		h->undo = false;
 		h->refs++;
@@ -487,49 +488,49 @@ static void try_after(struct storage_op *op)
 	}
 	t->cb(t->data, h->report);
 	free(t->check.wwid);
-	pool_mark_search_free(&t->check.mark);
-	gantry__pool_check__free_unpacked(t->asked, NULL);
+	pool_marker_search_free(&t->check.mark);
+	gantry__pool_check__free_unpacked(t->request, NULL);
 	free(t);
 }
 
-void storage_pool_try(struct storage *st, const Gantry__PoolCheck *check, storage_pool_cb cb, void *data)
+void storage_pool_probe(struct storage *st, const Gantry__PoolCheck *check, storage_pool_cb cb, void *data)
 {
-	struct pool_handle *h = handle_new(st, check->pool);
+	struct pool_handle *h = pool_handle_new(st, check->pool);
 	struct trial *t = mem_alloc(sizeof(*t));
 
-	*t = (struct trial){.check.handle = h, .asked = pb_clone(check), .cb = cb, .data = data};
-	pool_mark_search_init(&t->check.mark, &st->known, check->pool, true);
-	/* find() skips it, and it is freed when it is idle again. */
+	*t = (struct trial){.check.handle = h, .request = pb_clone(check), .cb = cb, .data = data};
+	pool_marker_search_init(&t->check.mark, &st->known, check->pool, true);
+	/* find_pool_handle() skips it, and it is freed when it is idle again. */
 	h->gone = true;
-	h->undo = pool_fs_has_to_forget(check->pool) && !is_wanted(st, check->pool);
-	storage__op_queue(h, storage__op_new(try_work, try_after, t), NULL);
+	h->undo = pool_fs_needs_host_cleanup(check->pool) && !is_location_in_use(st, check->pool);
+	storage__op_queue(h, storage__op_new(pool_probe_work, on_pool_probed, t), NULL);
 }
 
-struct look {
+struct pool_inspection {
 	struct pool_handle *pool;
 	Gantry__PoolReport *report;
 	storage_pool_cb cb;
 	void *data;
 };
 
-static int look_work(struct pool_fs *fs, struct storage_op *op)
+static int pool_inspect_work(struct pool_fs *fs, struct storage_op *op)
 {
-	struct look *l = op->data;
+	struct pool_inspection *l = op->data;
 	int rc = pool_fs_space(fs, &l->report->capacity_bytes, &l->report->free_bytes, &op->err);
 
 	if (rc == 0)
 		rc = fs->driver->volumes->facts(fs, l->pool->pool, l->report->facts, &op->err);
 	if (rc == 0 && l->pool->pool->mark[0])
-		rc = pool_mark_others(fs, l->pool->pool->mark, &l->report->facts->clusters,
-				      &l->report->facts->n_clusters, &op->err);
+		rc = pool_marker_other_clusters(fs, l->pool->pool->mark, &l->report->facts->clusters,
+						&l->report->facts->n_clusters, &op->err);
 	if (rc == 0)
 		op->text = str_dup(fs->warning ? fs->warning : "");
 	return rc;
 }
 
-static void look_after(struct storage_op *op)
+static void on_pool_inspected(struct storage_op *op)
 {
-	struct look *l = op->data;
+	struct pool_inspection *l = op->data;
 
 	l->report->checked = true;
 	l->report->ok = op->rc == 0;
@@ -540,21 +541,21 @@ static void look_after(struct storage_op *op)
 	free(l);
 }
 
-int storage_pool_look(struct storage *st, const char *name, storage_pool_cb cb, void *data, struct err *err)
+int storage_pool_inspect(struct storage *st, const char *name, storage_pool_cb cb, void *data, struct err *err)
 {
 	struct pool_handle *h;
 	int rc = storage__pool_ref(st, name, &h, err);
 	struct storage_op *op;
-	struct look *l;
+	struct pool_inspection *l;
 
 	if (rc < 0)
 		return rc;
 	l = mem_alloc(sizeof(*l));
-	*l = (struct look){.pool = h, .cb = cb, .data = data};
+	*l = (struct pool_inspection){.pool = h, .cb = cb, .data = data};
 	l->report = PB_NEW(Gantry__PoolReport, gantry__pool_report__init);
 	l->report->facts = PB_NEW(Gantry__PoolFacts, gantry__pool_facts__init);
 	pb_set_string(&l->report->name, name);
-	op = storage__op_new(look_work, look_after, l);
+	op = storage__op_new(pool_inspect_work, on_pool_inspected, l);
 	op->turn = TURN_CAN_WAIT;
 	rc = storage__op_queue(h, op, err);
 	if (rc == 0)
@@ -567,20 +568,20 @@ int storage_pool_look(struct storage *st, const char *name, storage_pool_cb cb, 
 
 const Gantry__Pool *storage_find_pool(const struct storage *st, const char *name)
 {
-	const struct pool_handle *h = find(st, name);
+	const struct pool_handle *h = find_pool_handle(st, name);
 
 	return h ? h->pool : NULL;
 }
 
-bool storage_takes_any_port(const struct storage *st, const char *pool)
+bool storage_allows_insecure_port(const struct storage *st, const char *pool)
 {
-	const struct pool_handle *h = find(st, pool);
+	const struct pool_handle *h = find_pool_handle(st, pool);
 
 	return h && h->any_port;
 }
 
-/* A folder on a dead mount blocks its thread forever, so no check ever reports it. */
-static void note_stalled(struct pool_handle *h)
+/* A directory on a dead mount blocks its thread forever, so no check ever reports it. */
+static void mark_pool_if_stalled(struct pool_handle *h)
 {
 	uint64_t since = h->busy ? uv_now(h->storage->loop) - h->busy_since_ms : 0;
 	char text[80];
@@ -600,7 +601,7 @@ size_t storage_pool_reports(struct storage *st, Gantry__PoolReport *const **ret)
 	for (struct pool_handle *h = st->pools; h; h = h->next) {
 		if (h->gone)
 			continue;
-		note_stalled(h);
+		mark_pool_if_stalled(h);
 		st->reports = mem_realloc(st->reports, (n + 1) * sizeof(*st->reports));
 		st->reports[n++] = h->report;
 	}

@@ -22,21 +22,21 @@ int storage_new(uv_loop_t *loop, const char *host, struct storage **ret);
 void storage_free(struct storage *st); /* waits for running operations */
 /* Sets the cluster that the pools belong to, its dead hosts, and the volumes that it knows (AgentGoals.known_volumes).
  * Call it when the goals arrive, before storage_set_pools(). */
-void storage_set_known(struct storage *st, const Gantry__AgentGoals *goals);
+void storage_set_cluster_info(struct storage *st, const Gantry__AgentGoals *goals);
 /* Sets the pools of the goals; unchanged ones stay open. */
 void storage_set_pools(struct storage *st, Gantry__Pool *const *pools, size_t n);
 /* Returns the pool of this name (borrowed), or NULL. */
 const Gantry__Pool *storage_find_pool(const struct storage *st, const char *name);
 /* Whether a QEMU that is not root can connect to the pool's server, as of the last check. True for a pool without a
  * server. */
-bool storage_takes_any_port(const struct storage *st, const char *pool);
+bool storage_allows_insecure_port(const struct storage *st, const char *pool);
 typedef void (*storage_pool_cb)(void *data, const Gantry__PoolReport *report);
 /* Checks whether this host can use a pool that the goals do not have (yet). A disk of a SAN or a mount that this adds
  * to the host is removed again, unless the goals have the pool soon. A failure is in the report, which cb borrows. */
-void storage_pool_try(struct storage *st, const Gantry__PoolCheck *check, storage_pool_cb cb, void *data);
+void storage_pool_probe(struct storage *st, const Gantry__PoolCheck *check, storage_pool_cb cb, void *data);
 /* Reports the facts of a pool of the goals, for `pool check`. -ENOENT: the pool is unknown; -ETIMEDOUT: too many
  * operations wait for it. Later failures are in the report. */
-int storage_pool_look(struct storage *st, const char *name, storage_pool_cb cb, void *data, struct err *err);
+int storage_pool_inspect(struct storage *st, const char *name, storage_pool_cb cb, void *data, struct err *err);
 /* Returns the newest report on each pool (borrowed, valid until the next turn of the loop). Pools are checked every 10
  * s. */
 size_t storage_pool_reports(struct storage *st, Gantry__PoolReport *const **ret);
@@ -72,7 +72,7 @@ int storage_leases_remove_firmware(struct storage_lease_set *ls, const char *poo
  * information, when renewals have failed for long. */
 void storage_leases_on_lost(struct storage_lease_set *ls, storage_cb cb, void *data);
 /* QEMU has opened the disks, and the guest begins to run: locks that have to know its connections look at once. */
-void storage_leases_opened(struct storage_lease_set *ls);
+void storage_leases_on_disks_open(struct storage_lease_set *ls);
 /* A migration begins: lets the destination open the volumes, where locks would prevent that. The source still writes.
  * Nobody waits for this: the destination retries. */
 void storage_leases_share(struct storage_lease_set *ls);
@@ -80,7 +80,7 @@ void storage_leases_share(struct storage_lease_set *ls);
 int storage_leases_hand_over(struct storage_lease_set *ls, const char *next_host, uint64_t next_generation,
 			     storage_cb cb, void *data);
 /* Takes them back after an aborted migration. Returns 0; cb gets the errors of lease_acquire(). */
-int storage_leases_take_back(struct storage_lease_set *ls, storage_cb cb, void *data);
+int storage_leases_reclaim(struct storage_lease_set *ls, storage_cb cb, void *data);
 /* Writes "released" into the records, and frees the set. cb may be NULL; it gets the errors of lease_release(). */
 void storage_leases_release(struct storage_lease_set *ls, storage_cb cb, void *data);
 /* Frees the set and leaves the records as they are: the domain belongs to another generation now, or the agent stops.
@@ -101,15 +101,15 @@ int storage_disk_uri(struct storage *st, const Gantry__Disk *disk, char **ret, s
 /* Creates a small file beside the volumes of the pool, unless it exists: as a copy of the file `like` if that exists
  * and has `len` bytes (NULL: none), else with this content (copied). -ENOENT: the pool is unknown; -ETIMEDOUT: too many
  * operations wait for it. */
-int storage_file_provide(struct storage *st, const char *pool, const char *name, const char *like, const void *content,
-			 size_t len, storage_cb cb, void *data, struct err *err);
+int storage_file_ensure(struct storage *st, const char *pool, const char *name, const char *like, const void *content,
+			size_t len, storage_cb cb, void *data, struct err *err);
 /* Creates such a file for a domain that does not run, and replaces what has its name. Fails like
- * storage_file_provide(). */
+ * storage_file_ensure(). */
 int storage_file_put(struct storage *st, const char *pool, const char *name, const void *content, size_t len,
 		     storage_cb cb, void *data, struct err *err);
 typedef void (*storage_read_cb)(void *data, int rc, const struct buf *content, const struct err *err);
 /* Reads such a file of `len` bytes; a firmware store may have its shorter length. in_use: QEMU has it open on this
- * host. Fails like storage_file_provide(). cb borrows the content, or gets -ENOENT if there is no such file, and
+ * host. Fails like storage_file_ensure(). cb borrows the content, or gets -ENOENT if there is no such file, and
  * -EBADMSG or -EFBIG if it has another length. */
 int storage_file_read(struct storage *st, const char *pool, const char *name, size_t len, bool in_use,
 		      storage_read_cb cb, void *data, struct err *err);
@@ -124,8 +124,8 @@ int storage_file_copy(struct storage *st, const struct storage_file *from, const
 char *storage_file_uri(const struct storage *st, const char *pool, const char *name);
 /* Calls one of the verbs of volume.h for a volume of these pools: storage_volume_do(st, volume_delete, volume, ...).
  * -ENOENT: the pool is unknown; otherwise the errors of verb(). */
-int storage_volume_do(struct storage *st, volume_verb *verb, Gantry__Volume *volume, storage_cb cb, void *data,
-		      struct err *err);
+int storage_volume_run_op(struct storage *st, volume_verb *verb, Gantry__Volume *volume, storage_cb cb, void *data,
+			  struct err *err);
 /* Returns the size of the device that a disk's qcow2 image grows on (volume.h); 0: it is not on a device. Does not
  * block: asks only the kernel of this host. */
 uint64_t storage_disk_device_bytes(const struct storage *st, const Gantry__Disk *disk);
@@ -133,18 +133,18 @@ uint64_t storage_disk_device_bytes(const struct storage *st, const Gantry__Disk 
  * its pool that can wait; does nothing for a file, which grows by itself. Fails like storage_disk_uri(), or with
  * -ETIMEDOUT if too many operations wait. cb gets -ENOSPC if the pool is full, and -EBADMSG if the image's header is
  * invalid. stuck: a write has failed for lack of space, which proves that the image needs more. */
-int storage_disk_make_room(struct storage *st, const Gantry__Disk *disk, uint64_t bytes, bool stuck, storage_cb cb,
-			   void *data, struct err *err);
+int storage_disk_extend(struct storage *st, const Gantry__Disk *disk, uint64_t bytes, bool stuck, storage_cb cb,
+			void *data, struct err *err);
 
 /* Snapshots in the volumes of a stopped domain whose leases are held. An interrupted operation can be started again; an
  * interrupted APPLY has to be, as the volumes may be of different times. */
 enum storage_snapshot_op { STORAGE_SNAPSHOT_TAKE, STORAGE_SNAPSHOT_APPLY, STORAGE_SNAPSHOT_DROP };
 struct storage_snapshot;
 /* Whether a disk can have snapshots: it is a writable volume, which is qcow2, or whose pool makes them itself. */
-bool storage_disk_has_snapshots(const struct storage *st, const Gantry__Disk *disk);
+bool storage_disk_can_snapshot(const struct storage *st, const Gantry__Disk *disk);
 /* Works on all such disks of spec; -ENODATA: there are none. *ret is valid until cb is called. cb gets -ENOENT if one
  * of the disks does not have the snapshot: then no disk was reverted. Also fails like storage_disk_uri(),
- * subprocess_run() or volume_check_image(). */
+ * subprocess_run() or volume_check_qemu_img_result(). */
 int storage_snapshot_begin(struct storage *st, const Gantry__DomainSpec *spec, enum storage_snapshot_op op,
 			   const char *tag, storage_cb cb, void *data, struct storage_snapshot **ret, struct err *err);
 /* Aborts; cb is still called, with -ECANCELED. */

@@ -41,7 +41,7 @@ static int put_file(struct pool_fs *fs, struct storage_op *op, const void *conte
 		&op->err);
 }
 
-static int provide_work(struct pool_fs *fs, struct storage_op *op)
+static int ensure_file_work(struct pool_fs *fs, struct storage_op *op)
 {
 	const struct provide *p = op->data;
 	struct buf copied = {0};
@@ -58,7 +58,7 @@ static int provide_work(struct pool_fs *fs, struct storage_op *op)
 	return rc;
 }
 
-static int put_work(struct pool_fs *fs, struct storage_op *op)
+static int put_file_work(struct pool_fs *fs, struct storage_op *op)
 {
 	const struct provide *p = op->data;
 
@@ -66,7 +66,7 @@ static int put_work(struct pool_fs *fs, struct storage_op *op)
 	return put_file(fs, op, p->content, p->len, false);
 }
 
-static void provide_free(struct provide *p)
+static void file_write_free(struct provide *p)
 {
 	storage__pool_unref(p->pool);
 	free(p->like);
@@ -74,16 +74,16 @@ static void provide_free(struct provide *p)
 	free(p);
 }
 
-static void provide_after(struct storage_op *op)
+static void on_file_written(struct storage_op *op)
 {
 	struct provide *p = op->data;
 
 	p->cb(p->data, op->rc, op->rc < 0 ? &op->err : NULL);
-	provide_free(p);
+	file_write_free(p);
 }
 
-static int provide(struct storage *st, storage_work work, const char *pool, const char *name, const char *like,
-		   const void *content, size_t len, storage_cb cb, void *data, struct err *err)
+static int queue_file_write(struct storage *st, storage_work work, const char *pool, const char *name, const char *like,
+			    const void *content, size_t len, storage_cb cb, void *data, struct err *err)
 {
 	struct provide *p = mem_alloc(sizeof(*p));
 	struct storage_op *op;
@@ -95,25 +95,25 @@ static int provide(struct storage *st, storage_work work, const char *pool, cons
 		p->len = len;
 		p->cb = cb;
 		p->data = data;
-		op = storage__op_new(work, provide_after, p);
+		op = storage__op_new(work, on_file_written, p);
 		op->text = str_dup(name);
 		rc = storage__op_queue(p->pool, op, err);
 	}
 	if (rc < 0)
-		provide_free(p);
+		file_write_free(p);
 	return rc;
 }
 
-int storage_file_provide(struct storage *st, const char *pool, const char *name, const char *like, const void *content,
-			 size_t len, storage_cb cb, void *data, struct err *err)
+int storage_file_ensure(struct storage *st, const char *pool, const char *name, const char *like, const void *content,
+			size_t len, storage_cb cb, void *data, struct err *err)
 {
-	return provide(st, provide_work, pool, name, like, content, len, cb, data, err);
+	return queue_file_write(st, ensure_file_work, pool, name, like, content, len, cb, data, err);
 }
 
 int storage_file_put(struct storage *st, const char *pool, const char *name, const void *content, size_t len,
 		     storage_cb cb, void *data, struct err *err)
 {
-	return provide(st, put_work, pool, name, NULL, content, len, cb, data, err);
+	return queue_file_write(st, put_file_work, pool, name, NULL, content, len, cb, data, err);
 }
 
 char *storage_file_uri(const struct storage *st, const char *pool, const char *name)
@@ -130,14 +130,14 @@ struct copy {
 	storage_read_cb read; /* without `to` */
 	char *to_name;
 	bool in_use; /* the copy is for a QEMU */
-	char *path;  /* its path, if QEMU has it open and it is in a folder of this host; else NULL */
+	char *path;  /* its path, if QEMU has it open and it is in a directory of this host; else NULL */
 	size_t len;
 	struct buf content;
 	storage_cb cb;
 	void *data;
 };
 
-static void copy_free(struct copy *c)
+static void file_copy_free(struct copy *c)
 {
 	storage__pool_unref(c->from);
 	storage__pool_unref(c->to);
@@ -147,10 +147,10 @@ static void copy_free(struct copy *c)
 	free(c);
 }
 
-static void copy_end(struct copy *c, int rc, const struct err *err)
+static void finish_file_copy(struct copy *c, int rc, const struct err *err)
 {
 	c->cb(c->data, rc, err);
-	copy_free(c);
+	file_copy_free(c);
 }
 
 /* Does not use the pool's functions: they would deactivate the file for the whole host. */
@@ -171,7 +171,7 @@ static int copy_read_work(struct pool_fs *fs, struct storage_op *op)
 	int rc = c->path ? read_open_file(c, &c->content, &op->err)
 			 : pool_fs_read(fs, op->text, c->len, &c->content, &op->err);
 
-	return rc == 0 && c->content.len != c->len && !firmware_store_is_length(c->content.len)
+	return rc == 0 && c->content.len != c->len && !firmware_store_is_valid_size(c->content.len)
 		       ? err_set(&op->err, EBADMSG, "%s has %zu bytes instead of %zu", op->text, c->content.len, c->len)
 		       : rc;
 }
@@ -184,13 +184,13 @@ static int copy_write_work(struct pool_fs *fs, struct storage_op *op)
 	return put_file(fs, op, c->content.data, c->content.len, c->in_use);
 }
 
-static void copy_written(struct storage_op *op)
+static void on_copy_written(struct storage_op *op)
 {
-	copy_end(op->data, op->rc, op->rc < 0 ? &op->err : NULL);
+	finish_file_copy(op->data, op->rc, op->rc < 0 ? &op->err : NULL);
 }
 
-static int copy_queue(struct copy *c, struct pool_handle *pool, storage_work work, storage_after after,
-		      const char *name, struct err *err)
+static int queue_copy_op(struct copy *c, struct pool_handle *pool, storage_work work, storage_after after,
+			 const char *name, struct err *err)
 {
 	struct storage_op *op = storage__op_new(work, after, c);
 
@@ -198,23 +198,23 @@ static int copy_queue(struct copy *c, struct pool_handle *pool, storage_work wor
 	return storage__op_queue(pool, op, err);
 }
 
-static void copy_read(struct storage_op *op)
+static void on_copy_source_read(struct storage_op *op)
 {
 	struct copy *c = op->data;
 	int rc;
 
 	if (!c->to) {
 		c->read(c->data, op->rc, &c->content, op->rc < 0 ? &op->err : NULL);
-		copy_free(c);
+		file_copy_free(c);
 		return;
 	}
-	rc = op->rc < 0 ? op->rc : copy_queue(c, c->to, copy_write_work, copy_written, c->to_name, &op->err);
+	rc = op->rc < 0 ? op->rc : queue_copy_op(c, c->to, copy_write_work, on_copy_written, c->to_name, &op->err);
 
 	if (rc < 0)
-		copy_end(c, rc, &op->err);
+		finish_file_copy(c, rc, &op->err);
 }
 
-static struct copy *copy_new(struct storage *st, const char *from, const char *name, size_t len, bool in_use)
+static struct copy *file_copy_new(struct storage *st, const char *from, const char *name, size_t len, bool in_use)
 {
 	struct copy *c = mem_alloc(sizeof(*c));
 	char *uri = in_use ? storage_file_uri(st, from, name) : NULL;
@@ -226,29 +226,29 @@ static struct copy *copy_new(struct storage *st, const char *from, const char *n
 	return c;
 }
 
-static int copy_begin(struct copy *c, const char *name, int rc, struct err *err)
+static int start_file_copy(struct copy *c, const char *name, int rc, struct err *err)
 {
 	if (rc == 0)
-		rc = copy_queue(c, c->from, copy_read_work, copy_read, name, err);
+		rc = queue_copy_op(c, c->from, copy_read_work, on_copy_source_read, name, err);
 	if (rc < 0)
-		copy_free(c);
+		file_copy_free(c);
 	return rc;
 }
 
 int storage_file_read(struct storage *st, const char *pool, const char *name, size_t len, bool in_use,
 		      storage_read_cb cb, void *data, struct err *err)
 {
-	struct copy *c = copy_new(st, pool, name, len, in_use);
+	struct copy *c = file_copy_new(st, pool, name, len, in_use);
 
 	c->read = cb;
 	c->data = data;
-	return copy_begin(c, name, storage__pool_ref(st, pool, &c->from, err), err);
+	return start_file_copy(c, name, storage__pool_ref(st, pool, &c->from, err), err);
 }
 
 int storage_file_copy(struct storage *st, const struct storage_file *from, const struct storage_file *to, size_t len,
 		      storage_cb cb, void *data, struct err *err)
 {
-	struct copy *c = copy_new(st, from->pool, from->name, len, from->in_use);
+	struct copy *c = file_copy_new(st, from->pool, from->name, len, from->in_use);
 	int rc = storage__pool_ref(st, from->pool, &c->from, err);
 
 	c->to_name = str_dup(to->name);
@@ -257,5 +257,5 @@ int storage_file_copy(struct storage *st, const struct storage_file *from, const
 	c->data = data;
 	if (rc == 0)
 		rc = storage__pool_ref(st, to->pool, &c->to, err);
-	return copy_begin(c, from->name, rc, err);
+	return start_file_copy(c, from->name, rc, err);
 }

@@ -36,7 +36,7 @@ struct growth {
 /* ---- in the thread pool ---- */
 
 /* The domain that has the image open may be writing, but QEMU does not change these few fields. */
-static int cut_to_image(int fd, uint64_t has, bool stuck, uint64_t *bytes)
+static int clamp_to_max_image_size(int fd, uint64_t has, bool stuck, uint64_t *bytes)
 {
 	uint64_t size, snapshots;
 	_cleanup_free_ void *head = NULL;
@@ -47,14 +47,14 @@ static int cut_to_image(int fd, uint64_t has, bool stuck, uint64_t *bytes)
 	n = pread(fd, head, HEAD_BYTES, 0);
 	if (n < 0)
 		return -errno;
-	if (!qcow2_sizes(head, (size_t)n, &size, &snapshots))
+	if (!qcow2_parse_sizes(head, (size_t)n, &size, &snapshots))
 		return -EBADMSG;
-	*bytes = volume_qcow2_grown(*bytes, has, volume_qcow2_most(size, snapshots), stuck);
+	*bytes = volume_qcow2_next_size(*bytes, has, volume_qcow2_max_bytes(size, snapshots), stuck);
 	return 0;
 }
 
 /* Converts what is asked for the image into a size of its device; 0: the device is large enough. */
-static int size_for_image(const struct growth *g, uint64_t *ret, struct err *err)
+static int device_size_for_image(const struct growth *g, uint64_t *ret, struct err *err)
 {
 	_cleanup_close_ int fd = open(g->image, O_RDONLY | O_DIRECT | O_CLOEXEC);
 	uint64_t end, size;
@@ -62,15 +62,15 @@ static int size_for_image(const struct growth *g, uint64_t *ret, struct err *err
 
 	*ret = g->bytes;
 	if (rc == 0 && !g->from_end)
-		rc = cut_to_image(fd, size, g->stuck, ret);
+		rc = clamp_to_max_image_size(fd, size, g->stuck, ret);
 	else if (rc == 0)
-		*ret = qcow2_end(fd, &end) && end + g->bytes <= size ? 0 : size + g->bytes;
+		*ret = qcow2_find_end_offset(fd, &end) && end + g->bytes <= size ? 0 : size + g->bytes;
 	if (g->stuck) /* whatever is wrong with the image, QEMU needs the space */
 		return 0;
 	return rc < 0 ? err_set(err, -rc, "its image cannot be read: %s", strerror(-rc)) : 0;
 }
 
-static int grow_work(struct pool_fs *fs, struct storage_op *op)
+static int grow_volume_work(struct pool_fs *fs, struct storage_op *op)
 {
 	struct growth *g = op->data;
 	uint64_t bytes = g->bytes;
@@ -78,7 +78,7 @@ static int grow_work(struct pool_fs *fs, struct storage_op *op)
 
 	if (!fs->driver->volumes->grow)
 		return 0;
-	rc = g->image ? size_for_image(g, &bytes, &op->err) : 0;
+	rc = g->image ? device_size_for_image(g, &bytes, &op->err) : 0;
 	return rc == 0 && bytes != 0 ? fs->driver->volumes->grow(fs, op->text, bytes, &op->err) : rc;
 }
 
@@ -91,7 +91,7 @@ static void growth_free(struct growth *g)
 	free(g);
 }
 
-static void grow_after(struct storage_op *op)
+static void on_volume_grown(struct storage_op *op)
 {
 	struct growth *g = op->data;
 
@@ -100,7 +100,8 @@ static void grow_after(struct storage_op *op)
 }
 
 /* how: copied; takes over how->image. */
-static int grow(struct storage *st, const Gantry__Volume *volume, const struct growth *how, struct err *err)
+static int queue_volume_growth(struct storage *st, const Gantry__Volume *volume, const struct growth *how,
+			       struct err *err)
 {
 	struct growth *g = mem_alloc(sizeof(*g));
 	struct storage_op *op;
@@ -112,7 +113,7 @@ static int grow(struct storage *st, const Gantry__Volume *volume, const struct g
 		growth_free(g);
 		return err_prefix(err, rc, "volume '%s/%s'", volume->pool, volume->name);
 	}
-	op = storage__op_new(grow_work, grow_after, g);
+	op = storage__op_new(grow_volume_work, on_volume_grown, g);
 	op->text = volume_file_name(volume);
 	op->turn = TURN_HURRIES;
 	rc = storage__op_queue(g->pool, op, err);
@@ -129,17 +130,17 @@ static int grow_disk(struct storage *st, const Gantry__Disk *disk, struct growth
 	volume.pool = disk->pool;
 	volume.name = disk->volume;
 	volume.format = disk->format;
-	return rc < 0 ? rc : grow(st, &volume, how, err);
+	return rc < 0 ? rc : queue_volume_growth(st, &volume, how, err);
 }
 
-int storage_disk_make_room(struct storage *st, const Gantry__Disk *disk, uint64_t bytes, bool stuck, storage_cb cb,
-			   void *data, struct err *err)
+int storage_disk_extend(struct storage *st, const Gantry__Disk *disk, uint64_t bytes, bool stuck, storage_cb cb,
+			void *data, struct err *err)
 {
 	return grow_disk(st, disk, &(struct growth){.bytes = bytes, .stuck = stuck, .cb = cb, .data = data}, err);
 }
 
-int storage__disk_room_for_snapshot(struct storage *st, const Gantry__Disk *disk, storage_cb cb, void *data,
-				    struct err *err)
+int storage__extend_for_snapshot(struct storage *st, const Gantry__Disk *disk, storage_cb cb, void *data,
+				 struct err *err)
 {
 	return grow_disk(st, disk, &(struct growth){.bytes = SNAPSHOT_BYTES, .from_end = true, .cb = cb, .data = data},
 			 err);
@@ -147,9 +148,9 @@ int storage__disk_room_for_snapshot(struct storage *st, const Gantry__Disk *disk
 
 uint64_t storage_disk_device_bytes(const struct storage *st, const Gantry__Disk *disk)
 {
-	const Gantry__Pool *pool = storage_disk_has_snapshots(st, disk) ? storage_find_pool(st, disk->pool) : NULL;
+	const Gantry__Pool *pool = storage_disk_can_snapshot(st, disk) ? storage_find_pool(st, disk->pool) : NULL;
 	Gantry__Volume volume = GANTRY__VOLUME__INIT;
-	_cleanup_free_ char *path = NULL, *folder = NULL;
+	_cleanup_free_ char *path = NULL, *directory = NULL;
 	char sectors[SYSFS_LINE];
 	struct stat is;
 
@@ -160,11 +161,11 @@ uint64_t storage_disk_device_bytes(const struct storage *st, const Gantry__Disk 
 	path = volume_uri(pool, &volume);
 	if (stat(path, &is) < 0 || !S_ISBLK(is.st_mode))
 		return 0;
-	folder = str_printf("/sys/dev/block/%u:%u", major(is.st_rdev), minor(is.st_rdev));
-	return strtoull(sysfs_line(folder, "size", sectors), NULL, 10) * SECTOR_BYTES;
+	directory = str_printf("/sys/dev/block/%u:%u", major(is.st_rdev), minor(is.st_rdev));
+	return strtoull(sysfs_read_line(directory, "size", sectors), NULL, 10) * SECTOR_BYTES;
 }
 
-bool storage_disk_has_snapshots(const struct storage *st, const Gantry__Disk *disk)
+bool storage_disk_can_snapshot(const struct storage *st, const Gantry__Disk *disk)
 {
 	return storage_disk_needs_lease(disk) && !disk->cdrom &&
 	       pool_kind_has_snapshots(storage_find_pool(st, disk->pool), disk->format);

@@ -7,7 +7,7 @@
 #include "storage/storage_async.h"
 
 struct pool_handle;
-struct pool_known; /* pool_mark.h */
+struct pool_known; /* pool_marker.h */
 struct storage_op;
 /* Runs in the thread pool, with an open pool. Returns 0, or a negative errno with the reason in op->err. */
 typedef int (*storage_work)(struct pool_fs *fs, struct storage_op *op);
@@ -42,12 +42,12 @@ int storage__op_queue(struct pool_handle *pool, struct storage_op *op, struct er
 /* Finds a pool and takes a reference. The pool stays usable until storage__pool_unref(), even when the goals no longer
  * have it. -ENOENT names the pool. */
 int storage__pool_ref(struct storage *st, const char *name, struct pool_handle **ret, struct err *err);
-const struct pool_known *storage__known(const struct storage *st);
+const struct pool_known *storage__cluster_info(const struct storage *st);
 const struct pool_driver *storage__pool_driver(const struct pool_handle *pool);
 struct pool_handle *storage__pool_unref(struct pool_handle *pool); /* NULL */
-/* Makes room for a snapshot by qemu-img on a disk that is a device (storage_disk_device_bytes()), while its domain is
- * stopped. Fails like storage_disk_make_room(). */
-int storage__disk_room_for_snapshot(struct storage *st, const Gantry__Disk *disk, storage_cb cb, void *data,
-				    struct err *err);
+/* Makes space for a snapshot by qemu-img on a disk that is a device (storage_disk_device_bytes()), while its domain is
+ * stopped. Fails like storage_disk_extend(). */
+int storage__extend_for_snapshot(struct storage *st, const Gantry__Disk *disk, storage_cb cb, void *data,
+				 struct err *err);
 uv_loop_t *storage__loop(struct storage *st);
-const char *storage__host(const struct storage *st);
+const char *storage__host_name(const struct storage *st);

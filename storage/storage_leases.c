@@ -9,7 +9,7 @@
 #include "lib/base/limits.h"
 #include "storage/driver.h"
 #include "storage/lease.h"
-#include "storage/pool_mark.h"
+#include "storage/pool_marker.h"
 #include "storage/storage_internal.h"
 #include "storage/volume.h"
 
@@ -44,7 +44,7 @@ struct batch {
 struct storage_lease_set {
 	struct storage *storage;
 	struct lease_item *items;
-	size_t n, room;
+	size_t n, capacity;
 	char *host, *uuid, *name;
 	uint64_t generation;
 	char *break_host, *break_confirmation;
@@ -54,7 +54,7 @@ struct storage_lease_set {
 	unsigned open_timers;
 	struct batch *batches; /* the first one is running */
 	bool in_step;	       /* the running one waits for its pool or for `turn` */
-	bool held, given_up, lost_said;
+	bool held, given_up, loss_reported;
 	bool moved; /* the domain was migrated here, or stays after a migration that failed: the other host may still
 		       have the volumes open */
 	uint64_t renewed_ms;
@@ -64,7 +64,7 @@ struct storage_lease_set {
 
 /* ---- life ---- */
 
-static void item_clear(struct lease_item *item)
+static void lease_item_clear(struct lease_item *item)
 {
 	if (item->volume)
 		storage__pool_unref(item->pool);
@@ -82,7 +82,7 @@ static void on_timer_closed(uv_handle_t *handle)
 	if (--ls->open_timers > 0)
 		return;
 	for (size_t i = 0; i < ls->n; i++)
-		item_clear(&ls->items[i]);
+		lease_item_clear(&ls->items[i]);
 	free(ls->items);
 	free(ls->host);
 	free(ls->uuid);
@@ -92,7 +92,7 @@ static void on_timer_closed(uv_handle_t *handle)
 	free(ls);
 }
 
-static void set_close(struct storage_lease_set *ls)
+static void lease_set_close(struct storage_lease_set *ls)
 {
 	uv_close((uv_handle_t *)&ls->renewal, on_timer_closed);
 	uv_close((uv_handle_t *)&ls->turn, on_timer_closed);
@@ -103,11 +103,12 @@ static void set_close(struct storage_lease_set *ls)
 #define LOCK_WORK(verb)                                                                                                \
 	static int verb##_work(struct pool_fs *fs, struct storage_op *op)                                              \
 	{                                                                                                              \
-		return ask_lock(fs, fs->driver->locks->verb, op);                                                      \
+		return call_lock_op(fs, fs->driver->locks->verb, op);                                                  \
 	}
 
-static int ask_lock(struct pool_fs *fs, int (*verb)(struct pool_fs *fs, const struct volume_lock *l, struct err *err),
-		    struct storage_op *op)
+static int call_lock_op(struct pool_fs *fs,
+			int (*verb)(struct pool_fs *fs, const struct volume_lock *l, struct err *err),
+			struct storage_op *op)
 {
 	const struct batch *s = op->data;
 	const struct storage_lease_set *ls = s->set;
@@ -160,7 +161,7 @@ static struct batch *batch_new(struct storage_lease_set *ls, storage_work work, 
 
 /* Skips hand_over() where locks need none: the guest is paused meanwhile, and the queue of the pool may be busy, for
  * example with an lvextend. */
-static bool has_part(const struct batch *s, const struct lease_item *item)
+static bool batch_applies_to_item(const struct batch *s, const struct lease_item *item)
 {
 	return item->volume && (s->work != hand_over_work || storage__pool_driver(item->pool)->locks->hand_over);
 }
@@ -168,12 +169,12 @@ static bool has_part(const struct batch *s, const struct lease_item *item)
 /* Skips disks that were removed. */
 static bool batch_has_more(struct batch *s)
 {
-	while (s->at < s->end && !has_part(s, &s->set->items[s->at]))
+	while (s->at < s->end && !batch_applies_to_item(s, &s->set->items[s->at]))
 		s->at++;
 	return s->at < s->end;
 }
 
-static void on_turn(uv_timer_t *timer)
+static void on_batch_timer(uv_timer_t *timer)
 {
 	struct storage_lease_set *ls = timer->data;
 
@@ -182,10 +183,10 @@ static void on_turn(uv_timer_t *timer)
 		batch_step(ls->batches);
 }
 
-static void on_next_turn(struct storage_lease_set *ls)
+static void schedule_batch_step(struct storage_lease_set *ls)
 {
 	ls->in_step = true;
-	uv_timer_start(&ls->turn, on_turn, 0, 0);
+	uv_timer_start(&ls->turn, on_batch_timer, 0, 0);
 }
 
 /* Starts at once if no other batch runs, as the guest may be waiting; but never calls back before it returns. */
@@ -205,7 +206,7 @@ static void batch_submit(struct batch *s)
 		if (batch_has_more(s))
 			batch_step(s);
 		else
-			on_next_turn(ls);
+			schedule_batch_step(ls);
 	}
 }
 
@@ -222,12 +223,12 @@ static void batch_end(struct batch *s)
 	free(s->next_host);
 	free(s);
 	if (ls->batches)
-		on_next_turn(ls);
+		schedule_batch_step(ls);
 	else if (ls->given_up)
-		set_close(ls);
+		lease_set_close(ls);
 }
 
-static void batch_after(struct storage_op *op)
+static void on_batch_op_done(struct storage_op *op)
 {
 	struct batch *s = op->data;
 	const struct pool_handle *pool = s->set->items[s->at].pool;
@@ -259,7 +260,7 @@ static void batch_step(struct batch *s)
 		batch_end(s);
 		return;
 	}
-	op = storage__op_new(s->work, batch_after, s);
+	op = storage__op_new(s->work, on_batch_op_done, s);
 	if (s->work == renew_work)
 		op->turn = TURN_CAN_WAIT;
 	else if (s->work == take_work || s->work == hand_over_work)
@@ -274,10 +275,10 @@ static void batch_step(struct batch *s)
 		s->err = err;
 	}
 	s->at = s->end;
-	on_next_turn(ls);
+	schedule_batch_step(ls);
 }
 
-static void call_back(struct batch *s)
+static void invoke_batch_callback(struct batch *s)
 {
 	if (s->cb)
 		s->cb(s->data, s->rc, s->rc < 0 ? &s->err : NULL);
@@ -285,7 +286,7 @@ static void call_back(struct batch *s)
 
 /* ---- renewal ---- */
 
-static void renewed(struct batch *s)
+static void on_leases_renewed(struct batch *s)
 {
 	struct storage_lease_set *ls = s->set;
 	uint64_t now = uv_now(storage__loop(ls->storage));
@@ -294,33 +295,33 @@ static void renewed(struct batch *s)
 		return;
 	if (s->rc == 0) {
 		ls->renewed_ms = now;
-		ls->lost_said = false;
+		ls->loss_reported = false;
 		return;
 	}
 	if (s->rc == -ESTALE)
 		ls->held = false;
-	else if (now - ls->renewed_ms < LOST_AFTER_MS || ls->lost_said)
+	else if (now - ls->renewed_ms < LOST_AFTER_MS || ls->loss_reported)
 		return;
-	ls->lost_said = true;
+	ls->loss_reported = true;
 	if (ls->on_lost)
 		ls->on_lost(ls->on_lost_data, s->rc == -ESTALE ? -ESTALE : -ETIMEDOUT, &s->err);
 }
 
-static void on_renewal(uv_timer_t *timer)
+static void on_renewal_timer(uv_timer_t *timer)
 {
 	struct storage_lease_set *ls = timer->data;
 
 	/* If the pool hangs, one renewal waits, not many. */
 	if (ls->held && ls->n > 0 && !ls->batches)
-		batch_submit(batch_new(ls, renew_work, renewed, NULL, NULL));
+		batch_submit(batch_new(ls, renew_work, on_leases_renewed, NULL, NULL));
 }
 
 /* Other pools are left alone: QEMU is about to use them, and its guest waits. */
-void storage_leases_opened(struct storage_lease_set *ls)
+void storage_leases_on_disks_open(struct storage_lease_set *ls)
 {
 	for (size_t i = 0; i < ls->n; i++)
 		if (ls->items[i].volume && storage__pool_driver(ls->items[i].pool)->locks->notes_clients) {
-			on_renewal(&ls->renewal);
+			on_renewal_timer(&ls->renewal);
 			return;
 		}
 }
@@ -333,44 +334,44 @@ void storage_leases_on_lost(struct storage_lease_set *ls, storage_cb cb, void *d
 
 /* ---- taking and giving ---- */
 
-static void became_held(struct storage_lease_set *ls)
+static void mark_leases_held(struct storage_lease_set *ls)
 {
 	ls->held = true;
-	ls->lost_said = false;
+	ls->loss_reported = false;
 	ls->renewed_ms = uv_now(storage__loop(ls->storage));
 }
 
 /* The callback for an acquisition that failed, or was cancelled, comes after the leases that it had taken were
  * released: the caller may acquire again at once, and the old set must not release the new leases. */
-static void undone(struct batch *s)
+static void on_acquire_rolled_back(struct batch *s)
 {
 	s->set->given_up = true;
 	s->cb(s->data, s->cause_rc, &s->cause);
 }
 
-static void acquired(struct batch *s)
+static void on_leases_acquired(struct batch *s)
 {
 	struct storage_lease_set *ls = s->set;
 	struct batch *undo;
 
 	if (ls->given_up) {
 		s->rc = err_set(&s->err, ECANCELED, "domain '%s': its leases are no longer needed", ls->name);
-		call_back(s);
+		invoke_batch_callback(s);
 		return;
 	}
 	if (s->rc == 0) {
-		became_held(ls);
-		call_back(s);
+		mark_leases_held(ls);
+		invoke_batch_callback(s);
 		return;
 	}
 	/* No lease was taken, and the server does not answer: to withdraw the claim would take as long again. The next
 	 * acquisition replaces it, and a new owner has a confirmation. */
 	if (s->rc == -ETIMEDOUT && s->succeeded == 0) {
 		ls->given_up = true;
-		call_back(s);
+		invoke_batch_callback(s);
 		return;
 	}
-	undo = batch_new(ls, release_work, undone, s->cb, s->data);
+	undo = batch_new(ls, release_work, on_acquire_rolled_back, s->cb, s->data);
 	undo->cause_rc = s->rc;
 	undo->cause = s->err;
 	batch_submit(undo);
@@ -381,7 +382,7 @@ bool storage_disk_needs_lease(const Gantry__Disk *disk)
 	return *disk->pool && !disk->empty && !disk->readonly;
 }
 
-static int item_set(struct storage_lease_set *ls, size_t i, const Gantry__Disk *disk, struct err *err)
+static int lease_item_init(struct storage_lease_set *ls, size_t i, const Gantry__Disk *disk, struct err *err)
 {
 	Gantry__Volume volume = GANTRY__VOLUME__INIT;
 	const Gantry__Volume *known;
@@ -393,7 +394,7 @@ static int item_set(struct storage_lease_set *ls, size_t i, const Gantry__Disk *
 	volume.name = disk->volume;
 	volume.format = disk->format;
 	ls->items[i] = (struct lease_item){pool, str_dup(disk->pool), str_dup(disk->volume), volume_file_name(&volume)};
-	known = pool_known_void(storage__known(ls->storage), disk->pool, disk->volume);
+	known = pool_find_void_lease_volume(storage__cluster_info(ls->storage), disk->pool, disk->volume);
 	/* A domain that was created again with the old uuid, and got the volume later, may have the same generations.
 	 */
 	if (known && (strcmp(known->void_uuid, ls->uuid) != 0 || ls->generation > known->void_generation)) {
@@ -406,7 +407,7 @@ static int item_set(struct storage_lease_set *ls, size_t i, const Gantry__Disk *
 }
 
 /* The UEFI variables are a file beside the volumes of a pool. */
-static int item_set_firmware(struct storage_lease_set *ls, size_t i, const char *pool, struct err *err)
+static int lease_item_init_firmware(struct storage_lease_set *ls, size_t i, const char *pool, struct err *err)
 {
 	struct pool_handle *handle;
 	int rc = storage__pool_ref(ls->storage, pool, &handle, err);
@@ -423,12 +424,12 @@ static int item_set_firmware(struct storage_lease_set *ls, size_t i, const char 
 	return 0;
 }
 
-static struct storage_lease_set *set_new(struct storage *st, const struct storage_lease_request *rq)
+static struct storage_lease_set *lease_set_new(struct storage *st, const struct storage_lease_request *rq)
 {
 	struct storage_lease_set *ls = mem_alloc(sizeof(*ls));
 
 	ls->storage = st;
-	ls->host = str_dup(storage__host(st));
+	ls->host = str_dup(storage__host_name(st));
 	ls->uuid = str_dup(rq->spec->uuid);
 	ls->name = str_dup(rq->spec->name);
 	ls->generation = rq->generation;
@@ -438,44 +439,44 @@ static struct storage_lease_set *set_new(struct storage *st, const struct storag
 		ls->break_confirmation = str_dup(rq->break_confirmation ? rq->break_confirmation : "");
 		ls->break_generation = rq->break_generation;
 	}
-	ls->room = (rq->spec->n_disks > LIMIT_DOMAIN_DISKS ? rq->spec->n_disks : LIMIT_DOMAIN_DISKS) + 2;
-	ls->items = mem_alloc(ls->room * sizeof(*ls->items));
+	ls->capacity = (rq->spec->n_disks > LIMIT_DOMAIN_DISKS ? rq->spec->n_disks : LIMIT_DOMAIN_DISKS) + 2;
+	ls->items = mem_alloc(ls->capacity * sizeof(*ls->items));
 	uv_timer_init(storage__loop(st), &ls->renewal);
 	uv_timer_init(storage__loop(st), &ls->turn);
 	ls->open_timers = 2;
 	ls->renewal.data = ls;
 	ls->turn.data = ls;
-	uv_timer_start(&ls->renewal, on_renewal, LEASE_RENEW_MS, LEASE_RENEW_MS);
+	uv_timer_start(&ls->renewal, on_renewal_timer, LEASE_RENEW_MS, LEASE_RENEW_MS);
 	return ls;
 }
 
 int storage_leases_acquire(struct storage *st, const struct storage_lease_request *rq, storage_cb cb, void *data,
 			   struct storage_lease_set **ret, struct err *err)
 {
-	struct storage_lease_set *ls = set_new(st, rq);
+	struct storage_lease_set *ls = lease_set_new(st, rq);
 	int rc = 0;
 
 	for (size_t i = 0; i < rq->spec->n_disks && rc == 0; i++) {
 		const Gantry__Disk *disk = rq->spec->disks[i];
 
 		if (storage_disk_needs_lease(disk))
-			rc = item_set(ls, ls->n, disk, err);
+			rc = lease_item_init(ls, ls->n, disk, err);
 	}
 	if (rc == 0 && *firmware_store_pool(rq->spec))
-		rc = item_set_firmware(ls, ls->n, firmware_store_pool(rq->spec), err);
+		rc = lease_item_init_firmware(ls, ls->n, firmware_store_pool(rq->spec), err);
 	if (rc < 0) {
-		set_close(ls);
+		lease_set_close(ls);
 		return rc;
 	}
 	*ret = ls;
-	batch_submit(batch_new(ls, take_work, acquired, cb, data));
+	batch_submit(batch_new(ls, take_work, on_leases_acquired, cb, data));
 	return 0;
 }
 
 /* ---- single disks ---- */
 
-static struct batch *batch_one(struct storage_lease_set *ls, size_t i, storage_work work, void (*done)(struct batch *),
-			       storage_cb cb, void *data)
+static struct batch *single_lease_batch_new(struct storage_lease_set *ls, size_t i, storage_work work,
+					    void (*done)(struct batch *), storage_cb cb, void *data)
 {
 	struct batch *s = batch_new(ls, work, done, cb, data);
 
@@ -484,35 +485,35 @@ static struct batch *batch_one(struct storage_lease_set *ls, size_t i, storage_w
 	return s;
 }
 
-static void one_undone(struct batch *s)
+static void on_lease_rolled_back(struct batch *s)
 {
-	item_clear(&s->set->items[s->end - 1]);
+	lease_item_clear(&s->set->items[s->end - 1]);
 	s->cb(s->data, s->cause_rc, &s->cause);
 }
 
-static void one_acquired(struct batch *s)
+static void on_lease_acquired(struct batch *s)
 {
 	struct batch *undo;
 
 	if (s->rc == 0 || s->set->given_up) {
-		call_back(s);
+		invoke_batch_callback(s);
 		return;
 	}
-	undo = batch_one(s->set, s->end - 1, release_work, one_undone, s->cb, s->data);
+	undo = single_lease_batch_new(s->set, s->end - 1, release_work, on_lease_rolled_back, s->cb, s->data);
 	undo->cause_rc = s->rc;
 	undo->cause = s->err;
 	batch_submit(undo);
 }
 
-static void one_released(struct batch *s)
+static void on_lease_released(struct batch *s)
 {
 	if (s->rc == 0)
-		item_clear(&s->set->items[s->end - 1]);
-	call_back(s);
+		lease_item_clear(&s->set->items[s->end - 1]);
+	invoke_batch_callback(s);
 }
 
 /* disk: NULL for the UEFI variables. Returns ls->n if the set does not have it. */
-static size_t item_find(const struct storage_lease_set *ls, const Gantry__Disk *disk, const char *pool)
+static size_t find_lease_item(const struct storage_lease_set *ls, const Gantry__Disk *disk, const char *pool)
 {
 	const char *volume = disk ? disk->volume : ls->uuid;
 	size_t i = 0;
@@ -523,69 +524,69 @@ static size_t item_find(const struct storage_lease_set *ls, const Gantry__Disk *
 	return i;
 }
 
-static int add_one(struct storage_lease_set *ls, const Gantry__Disk *disk, const char *pool, storage_cb cb, void *data,
-		   struct err *err)
+static int add_lease(struct storage_lease_set *ls, const Gantry__Disk *disk, const char *pool, storage_cb cb,
+		     void *data, struct err *err)
 {
-	size_t i = item_find(ls, disk, pool);
+	size_t i = find_lease_item(ls, disk, pool);
 	int rc;
 
 	/* The guest had ejected the disk without being asked, and the disk comes back. */
 	if (i < ls->n) {
-		batch_submit(batch_one(ls, i, take_work, call_back, cb, data));
+		batch_submit(single_lease_batch_new(ls, i, take_work, invoke_batch_callback, cb, data));
 		return 0;
 	}
 	i = 0;
 	/* The place of a removed disk is free only while no batch runs. */
 	while (i < ls->n && (ls->items[i].volume || ls->batches))
 		i++;
-	if (i == ls->room)
+	if (i == ls->capacity)
 		return err_set(err, EBUSY, "domain '%s': the leases of its disks are being renewed", ls->name);
-	rc = disk ? item_set(ls, i, disk, err) : item_set_firmware(ls, i, pool, err);
+	rc = disk ? lease_item_init(ls, i, disk, err) : lease_item_init_firmware(ls, i, pool, err);
 	if (rc == 0)
-		batch_submit(batch_one(ls, i, take_work, one_acquired, cb, data));
+		batch_submit(single_lease_batch_new(ls, i, take_work, on_lease_acquired, cb, data));
 	return rc;
 }
 
-static int remove_one(struct storage_lease_set *ls, size_t i, storage_cb cb, void *data)
+static int remove_lease(struct storage_lease_set *ls, size_t i, storage_cb cb, void *data)
 {
 	if (i == ls->n)
 		return -ENOENT;
-	batch_submit(batch_one(ls, i, release_work, one_released, cb, data));
+	batch_submit(single_lease_batch_new(ls, i, release_work, on_lease_released, cb, data));
 	return 0;
 }
 
 int storage_leases_add(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data,
 		       struct err *err)
 {
-	return add_one(ls, disk, disk->pool, cb, data, err);
+	return add_lease(ls, disk, disk->pool, cb, data, err);
 }
 
 int storage_leases_remove(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data)
 {
-	return remove_one(ls, item_find(ls, disk, disk->pool), cb, data);
+	return remove_lease(ls, find_lease_item(ls, disk, disk->pool), cb, data);
 }
 
 int storage_leases_add_firmware(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data,
 				struct err *err)
 {
-	return add_one(ls, NULL, pool, cb, data, err);
+	return add_lease(ls, NULL, pool, cb, data, err);
 }
 
 int storage_leases_remove_firmware(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data)
 {
-	return remove_one(ls, item_find(ls, NULL, pool), cb, data);
+	return remove_lease(ls, find_lease_item(ls, NULL, pool), cb, data);
 }
 
 void storage_leases_share(struct storage_lease_set *ls)
 {
 	ls->moved = true;
-	batch_submit(batch_new(ls, share_work, call_back, NULL, NULL));
+	batch_submit(batch_new(ls, share_work, invoke_batch_callback, NULL, NULL));
 }
 
 int storage_leases_hand_over(struct storage_lease_set *ls, const char *next_host, uint64_t next_generation,
 			     storage_cb cb, void *data)
 {
-	struct batch *s = batch_new(ls, hand_over_work, call_back, cb, data);
+	struct batch *s = batch_new(ls, hand_over_work, invoke_batch_callback, cb, data);
 
 	ls->held = false;
 	s->next_host = str_dup(next_host);
@@ -594,34 +595,34 @@ int storage_leases_hand_over(struct storage_lease_set *ls, const char *next_host
 	return 0;
 }
 
-static void taken_back(struct batch *s)
+static void on_leases_reclaimed(struct batch *s)
 {
 	if (s->rc == 0 && !s->set->given_up)
-		became_held(s->set);
-	call_back(s);
+		mark_leases_held(s->set);
+	invoke_batch_callback(s);
 }
 
-int storage_leases_take_back(struct storage_lease_set *ls, storage_cb cb, void *data)
+int storage_leases_reclaim(struct storage_lease_set *ls, storage_cb cb, void *data)
 {
-	batch_submit(batch_new(ls, take_work, taken_back, cb, data));
+	batch_submit(batch_new(ls, take_work, on_leases_reclaimed, cb, data));
 	return 0;
 }
 
-static void give_up(struct storage_lease_set *ls, storage_work work, storage_cb cb, void *data)
+static void relinquish_leases(struct storage_lease_set *ls, storage_work work, storage_cb cb, void *data)
 {
 	if (!ls || ls->given_up)
 		return;
 	ls->held = false;
-	batch_submit(batch_new(ls, work, call_back, cb, data));
+	batch_submit(batch_new(ls, work, invoke_batch_callback, cb, data));
 	ls->given_up = true; /* freed when the last batch has ended */
 }
 
 void storage_leases_release(struct storage_lease_set *ls, storage_cb cb, void *data)
 {
-	give_up(ls, release_work, cb, data);
+	relinquish_leases(ls, release_work, cb, data);
 }
 
 void storage_leases_drop(struct storage_lease_set *ls)
 {
-	give_up(ls, drop_work, NULL, NULL);
+	relinquish_leases(ls, drop_work, NULL, NULL);
 }

@@ -15,13 +15,13 @@
 
 #define QEMU_IMG_TIMEOUT_MS (10u * 60 * 1000) /* qemu-img reads and writes all tables of the image */
 
-enum step { STEP_NONE, STEP_DROP, STEP_TAKE, STEP_LOOK, STEP_APPLY };
+enum step { STEP_NONE, STEP_DROP, STEP_TAKE, STEP_LIST, STEP_APPLY };
 
 /* Each step is done for all volumes before the next one begins: nothing is reverted if a volume lacks the snapshot, and
  * what an interrupted attempt has left is deleted first. */
 static const enum step steps_of[][2] = {
 	[STORAGE_SNAPSHOT_TAKE] = {STEP_DROP, STEP_TAKE},
-	[STORAGE_SNAPSHOT_APPLY] = {STEP_LOOK, STEP_APPLY},
+	[STORAGE_SNAPSHOT_APPLY] = {STEP_LIST, STEP_APPLY},
 	[STORAGE_SNAPSHOT_DROP] = {STEP_DROP, STEP_NONE},
 };
 
@@ -38,7 +38,7 @@ struct storage_snapshot {
 	struct err err;
 };
 
-static void finish(struct storage_snapshot *s, int rc)
+static void finish_snapshot_op(struct storage_snapshot *s, int rc)
 {
 	s->cb(s->data, rc, rc < 0 ? &s->err : NULL);
 	gantry__domain_spec__free_unpacked(s->spec, NULL);
@@ -46,17 +46,17 @@ static void finish(struct storage_snapshot *s, int rc)
 	free(s);
 }
 
-static const Gantry__Disk *disk_of(const struct storage_snapshot *s)
+static const Gantry__Disk *current_disk(const struct storage_snapshot *s)
 {
 	return s->spec->disks[s->disk];
 }
 
 /* Goes to the next volume that can have snapshots, or to the next step. False: all done. */
-static bool next(struct storage_snapshot *s)
+static bool next_volume_or_step(struct storage_snapshot *s)
 {
 	for (;;) {
 		for (; s->disk < s->spec->n_disks; s->disk++)
-			if (storage_disk_has_snapshots(s->storage, disk_of(s)))
+			if (storage_disk_can_snapshot(s->storage, current_disk(s)))
 				return true;
 		s->disk = 0;
 		if (++s->step == 2 || steps_of[s->op][s->step] == STEP_NONE)
@@ -65,11 +65,11 @@ static bool next(struct storage_snapshot *s)
 }
 
 /* qemu-img's list separates words by blanks, and a tag has none. */
-static bool is_listed(const char *list, const char *tag)
+static bool is_snapshot_listed(const char *list, const char *tag)
 {
-	_cleanup_free_ char *word = str_printf(" %s ", tag);
+	_cleanup_free_ char *needle = str_printf(" %s ", tag);
 
-	return strstr(list, word) != NULL;
+	return strstr(list, needle) != NULL;
 }
 
 static int check_result(struct storage_snapshot *s, const struct subprocess_result *result)
@@ -79,36 +79,37 @@ static int check_result(struct storage_snapshot *s, const struct subprocess_resu
 
 	if (step == STEP_DROP && result->rc == 0 && result->exit_status != 0 && qemu_errno(result->err_out) == ENOENT)
 		return 0;
-	rc = volume_check_image(result, &s->err);
+	rc = volume_check_qemu_img_result(result, &s->err);
 	if (rc < 0)
 		return rc;
-	if (step == STEP_LOOK && !is_listed(result->out ? result->out : "", s->tag))
+	if (step == STEP_LIST && !is_snapshot_listed(result->out ? result->out : "", s->tag))
 		return err_set(&s->err, ENOENT, "it has no snapshot '%s'; nothing was reverted", s->tag);
 	return 0;
 }
 
-static int run(struct storage_snapshot *s);
+static int run_snapshot_step(struct storage_snapshot *s);
 
-static void on_image(void *data, const struct subprocess_result *result)
+static void on_qemu_img_exit(void *data, const struct subprocess_result *result)
 {
 	struct storage_snapshot *s = data;
 	int rc = check_result(s, result);
 
 	s->process = NULL;
 	if (rc < 0) {
-		finish(s, err_prefix(&s->err, rc, "volume '%s/%s'", disk_of(s)->pool, disk_of(s)->volume));
+		finish_snapshot_op(
+			s, err_prefix(&s->err, rc, "volume '%s/%s'", current_disk(s)->pool, current_disk(s)->volume));
 		return;
 	}
 	s->disk++;
-	if (!next(s))
-		finish(s, 0);
-	else if (run(s) < 0)
-		finish(s, -EIO); /* other volumes may be reverted already */
+	if (!next_volume_or_step(s))
+		finish_snapshot_op(s, 0);
+	else if (run_snapshot_step(s) < 0)
+		finish_snapshot_op(s, -EIO); /* other volumes may be reverted already */
 }
 
 /* Returns an image of Ceph as --image-opts wants it; NULL: it is none. Its format is named, as its guest could write
  * the header of another one. Owner: caller. */
-static char *ceph_options(const char *uri)
+static char *rbd_image_opts(const char *uri)
 {
 	struct ceph_address at;
 
@@ -118,16 +119,16 @@ static char *ceph_options(const char *uri)
 			  at.pool_len, at.pool, at.image_len, at.image, at.user_len, at.user, at.conf);
 }
 
-static int run_image(struct storage_snapshot *s)
+static int run_qemu_img(struct storage_snapshot *s)
 {
 	static const char *const options[] = {
-		[STEP_DROP] = "-d", [STEP_TAKE] = "-c", [STEP_LOOK] = "-l", [STEP_APPLY] = "-a"};
+		[STEP_DROP] = "-d", [STEP_TAKE] = "-c", [STEP_LIST] = "-l", [STEP_APPLY] = "-a"};
 	enum step step = steps_of[s->op][s->step];
 	_cleanup_free_ char *uri = NULL;
-	int rc = storage_disk_uri(s->storage, disk_of(s), &uri, &s->err);
+	int rc = storage_disk_uri(s->storage, current_disk(s), &uri, &s->err);
 	if (rc < 0)
 		return rc;
-	_cleanup_free_ char *in_ceph = ceph_options(uri);
+	_cleanup_free_ char *in_ceph = rbd_image_opts(uri);
 	const char *how_opened = in_ceph ? "--image-opts" : NULL;
 	/* qemu-img must not go on writing when the daemon is gone: the next agent, or another host, starts again. */
 	const char *argv[] = {"setpriv",
@@ -137,15 +138,15 @@ static int run_image(struct storage_snapshot *s)
 			      "snapshot",
 			      in_ceph ?: uri,
 			      options[step],
-			      step == STEP_LOOK ? how_opened : s->tag,
-			      step == STEP_LOOK ? NULL : how_opened,
+			      step == STEP_LIST ? how_opened : s->tag,
+			      step == STEP_LIST ? NULL : how_opened,
 			      NULL};
 	struct subprocess_options how = {.argv = argv, .timeout_ms = QEMU_IMG_TIMEOUT_MS};
 
-	return subprocess_run(storage__loop(s->storage), &how, on_image, s, &s->process, &s->err);
+	return subprocess_run(storage__loop(s->storage), &how, on_qemu_img_exit, s, &s->process, &s->err);
 }
 
-static void on_room(void *data, int rc, const struct err *err)
+static void on_volume_extended(void *data, int rc, const struct err *err)
 {
 	struct storage_snapshot *s = data;
 
@@ -154,16 +155,16 @@ static void on_room(void *data, int rc, const struct err *err)
 	else if (s->canceled)
 		rc = err_set(&s->err, ECANCELED, "it was cancelled");
 	else
-		rc = run_image(s);
+		rc = run_qemu_img(s);
 	if (rc < 0)
-		finish(s, rc);
+		finish_snapshot_op(s, rc);
 }
 
-static int run(struct storage_snapshot *s)
+static int run_snapshot_step(struct storage_snapshot *s)
 {
-	return steps_of[s->op][s->step] == STEP_TAKE && storage_disk_device_bytes(s->storage, disk_of(s)) != 0
-		       ? storage__disk_room_for_snapshot(s->storage, disk_of(s), on_room, s, &s->err)
-		       : run_image(s);
+	return steps_of[s->op][s->step] == STEP_TAKE && storage_disk_device_bytes(s->storage, current_disk(s)) != 0
+		       ? storage__extend_for_snapshot(s->storage, current_disk(s), on_volume_extended, s, &s->err)
+		       : run_qemu_img(s);
 }
 
 int storage_snapshot_begin(struct storage *st, const Gantry__DomainSpec *spec, enum storage_snapshot_op op,
@@ -174,7 +175,8 @@ int storage_snapshot_begin(struct storage *st, const Gantry__DomainSpec *spec, e
 
 	*s = (struct storage_snapshot){
 		.storage = st, .spec = pb_clone(spec), .tag = str_dup(tag), .op = op, .cb = cb, .data = data};
-	rc = next(s) ? run(s) : err_set(&s->err, ENODATA, "no disk of domain '%s' has snapshots", spec->name);
+	rc = next_volume_or_step(s) ? run_snapshot_step(s)
+				    : err_set(&s->err, ENODATA, "no disk of domain '%s' has snapshots", spec->name);
 	if (rc == 0) {
 		*ret = s;
 		return 0;

@@ -10,12 +10,12 @@
 #include "storage/storage_internal.h"
 #include "storage/volume.h"
 
-static bool uses_pool(const Gantry__Disk *disk)
+static bool disk_uses_pool(const Gantry__Disk *disk)
 {
 	return *disk->pool && !disk->empty;
 }
 
-static int volume_of(const Gantry__Disk *disk, Gantry__Volume **ret, struct err *err)
+static int volume_from_disk(const Gantry__Disk *disk, Gantry__Volume **ret, struct err *err)
 {
 	Gantry__Volume *v;
 	int rc = volume_check_name(disk->volume, err);
@@ -49,7 +49,7 @@ int storage_disk_uri(struct storage *st, const Gantry__Disk *disk, char **ret, s
 	rc = storage__pool_ref(st, disk->pool, &pool, err);
 	if (rc < 0)
 		return err_prefix(err, rc, "disk %s", disk->vdev);
-	rc = volume_of(disk, &v, err);
+	rc = volume_from_disk(disk, &v, err);
 	if (rc == 0) {
 		*ret = volume_uri(storage_find_pool(st, disk->pool), v);
 		gantry__volume__free_unpacked(v, NULL);
@@ -75,12 +75,12 @@ struct reach_one {
 	enum volume_use use;
 };
 
-static void reach_closed(uv_handle_t *handle)
+static void on_activation_closed(uv_handle_t *handle)
 {
 	free(handle->data);
 }
 
-static void reach_count(struct reach *r, int rc, const struct err *err)
+static void count_activation_done(struct reach *r, int rc, const struct err *err)
 {
 	if (rc < 0 && r->rc == 0) {
 		r->rc = rc;
@@ -89,10 +89,10 @@ static void reach_count(struct reach *r, int rc, const struct err *err)
 	if (--r->waiting > 0)
 		return;
 	r->cb(r->data, r->rc, r->rc < 0 ? &r->err : NULL);
-	uv_close((uv_handle_t *)&r->timer, reach_closed);
+	uv_close((uv_handle_t *)&r->timer, on_activation_closed);
 }
 
-static int reach_work(struct pool_fs *fs, struct storage_op *op)
+static int activate_volume_work(struct pool_fs *fs, struct storage_op *op)
 {
 	const struct reach_one *one = op->data;
 	int rc = fs->driver->volumes->activate(fs, op->text, one->use, &op->err);
@@ -100,23 +100,23 @@ static int reach_work(struct pool_fs *fs, struct storage_op *op)
 	if (rc == -ENOSPC)
 		return err_set(&op->err, ENOSPC, "pool '%s' is full, not even a lease fits: delete something there",
 			       fs->pool_name);
-	return pool_fs__name_error(fs, op->text, rc, &op->err);
+	return pool_fs__prefix_error(fs, op->text, rc, &op->err);
 }
 
-static void reach_after(struct storage_op *op)
+static void on_volume_activated(struct storage_op *op)
 {
 	struct reach_one *one = op->data;
 
-	reach_count(one->all, op->rc, &op->err);
+	count_activation_done(one->all, op->rc, &op->err);
 	storage__pool_unref(one->pool);
 	free(one);
 }
 
 /* Takes ownership of pool and file. */
-static int reach_file(struct reach *r, struct pool_handle *pool, char *file, enum volume_use use, struct err *err)
+static int activate_file(struct reach *r, struct pool_handle *pool, char *file, enum volume_use use, struct err *err)
 {
 	struct reach_one *one = mem_alloc(sizeof(*one));
-	struct storage_op *op = storage__op_new(reach_work, reach_after, one);
+	struct storage_op *op = storage__op_new(activate_volume_work, on_volume_activated, one);
 	int rc;
 
 	*one = (struct reach_one){.all = r, .pool = pool, .use = use};
@@ -131,7 +131,7 @@ static int reach_file(struct reach *r, struct pool_handle *pool, char *file, enu
 	return rc;
 }
 
-static int reach_disk(struct storage *st, struct reach *r, const Gantry__Disk *disk, bool incoming, struct err *err)
+static int activate_disk(struct storage *st, struct reach *r, const Gantry__Disk *disk, bool incoming, struct err *err)
 {
 	struct pool_handle *pool = NULL;
 	Gantry__Volume *v;
@@ -140,37 +140,38 @@ static int reach_disk(struct storage *st, struct reach *r, const Gantry__Disk *d
 
 	if (rc < 0)
 		return err_prefix(err, rc, "disk %s", disk->vdev);
-	rc = volume_of(disk, &v, err);
+	rc = volume_from_disk(disk, &v, err);
 	if (rc < 0) {
 		storage__pool_unref(pool);
 		return rc;
 	}
 	file = volume_file_name(v);
 	gantry__volume__free_unpacked(v, NULL);
-	return reach_file(r, pool, file,
-			  !storage_disk_needs_lease(disk) ? VOLUME_READ
-			  : incoming			  ? VOLUME_INCOMING
-							  : VOLUME_RUN,
-			  err);
+	return activate_file(r, pool, file,
+			     !storage_disk_needs_lease(disk) ? VOLUME_READ
+			     : incoming			     ? VOLUME_INCOMING
+							     : VOLUME_RUN,
+			     err);
 }
 
-static int reach_firmware(struct storage *st, struct reach *r, const Gantry__DomainSpec *spec, struct err *err)
+static int activate_firmware_store(struct storage *st, struct reach *r, const Gantry__DomainSpec *spec, struct err *err)
 {
 	const char *name = firmware_store_pool(spec);
 	struct pool_handle *pool;
 	int rc = *name ? storage__pool_ref(st, name, &pool, err) : 0;
 
 	return rc < 0 || !*name ? rc
-				: reach_file(r, pool, str_printf("%s" FIRMWARE_STORE_END, spec->uuid),
-					     VOLUME_INCOMING_BESIDE, err);
+				: activate_file(r, pool, str_printf("%s" FIRMWARE_STORE_END, spec->uuid),
+						VOLUME_INCOMING_BESIDE, err);
 }
 
-static void reach_begun(uv_timer_t *timer)
+static void on_activations_queued(uv_timer_t *timer)
 {
-	reach_count(timer->data, 0, NULL);
+	count_activation_done(timer->data, 0, NULL);
 }
 
-static int reach_all(struct storage *st, const Gantry__DomainSpec *spec, bool incoming, storage_cb cb, void *data)
+static int activate_domain_volumes(struct storage *st, const Gantry__DomainSpec *spec, bool incoming, storage_cb cb,
+				   void *data)
 {
 	struct reach *r = mem_alloc(sizeof(*r));
 
@@ -181,30 +182,30 @@ static int reach_all(struct storage *st, const Gantry__DomainSpec *spec, bool in
 	uv_timer_init(storage__loop(st), &r->timer);
 	r->timer.data = r;
 	for (size_t i = 0; i < spec->n_disks && r->rc == 0; i++)
-		if (uses_pool(spec->disks[i]))
-			r->rc = reach_disk(st, r, spec->disks[i], incoming, &r->err);
+		if (disk_uses_pool(spec->disks[i]))
+			r->rc = activate_disk(st, r, spec->disks[i], incoming, &r->err);
 	if (r->rc == 0 && incoming)
-		r->rc = reach_firmware(st, r, spec, &r->err);
-	uv_timer_start(&r->timer, reach_begun, 0, 0);
+		r->rc = activate_firmware_store(st, r, spec, &r->err);
+	uv_timer_start(&r->timer, on_activations_queued, 0, 0);
 	return 0;
 }
 
 int storage_check_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
 			  struct err *err)
 {
-	return reach_all(st, spec, false, cb, data);
+	return activate_domain_volumes(st, spec, false, cb, data);
 }
 
 int storage_check_incoming_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
 				   struct err *err)
 {
-	return reach_all(st, spec, true, cb, data);
+	return activate_domain_volumes(st, spec, true, cb, data);
 }
 
 /* ---- created, changed and deleted ---- */
 
-int storage_volume_do(struct storage *st, volume_verb *verb, Gantry__Volume *volume, storage_cb cb, void *data,
-		      struct err *err)
+int storage_volume_run_op(struct storage *st, volume_verb *verb, Gantry__Volume *volume, storage_cb cb, void *data,
+			  struct err *err)
 {
 	const Gantry__Pool *pool = storage_find_pool(st, volume->pool);
 

@@ -7,9 +7,9 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 
-const char *sysfs_line(const char *folder, const char *name, char line[static SYSFS_LINE])
+const char *sysfs_read_line(const char *directory, const char *name, char line[static SYSFS_LINE])
 {
-	_cleanup_free_ char *path = str_printf("%s/%s", folder, name);
+	_cleanup_free_ char *path = str_printf("%s/%s", directory, name);
 	FILE *f = fopen(path, "re");
 
 	if (!f || !fgets(line, SYSFS_LINE, f))

@@ -20,7 +20,7 @@
 #include "storage/image_file.h"
 #include "storage/image_sandbox.h"
 #include "storage/pool_fs.h"
-#include "storage/pool_mark.h"
+#include "storage/pool_marker.h"
 #include "storage/qcow2_header.h"
 
 #define QEMU_IMG_TIMEOUT_MS 60000
@@ -36,7 +36,7 @@ char *volume_uri(const Gantry__Pool *pool, const Gantry__Volume *volume)
 	return pool_driver(pool)->volumes->address(pool, file);
 }
 
-char *volume_half_path(const Gantry__Pool *pool, const Gantry__Volume *volume)
+char *volume_partial_path(const Gantry__Pool *pool, const Gantry__Volume *volume)
 {
 	_cleanup_free_ char *uri = volume_uri(pool, volume);
 	bool plain = volume->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && uri[0] == '/';
@@ -44,7 +44,7 @@ char *volume_half_path(const Gantry__Pool *pool, const Gantry__Volume *volume)
 	return plain ? str_printf("%s" VOLUME_HALF, uri) : NULL;
 }
 
-char *volume_restore_socket(const Gantry__Volume *volume)
+char *volume_restore_socket_path(const Gantry__Volume *volume)
 {
 	_cleanup_free_ char *name = str_printf("%s/%s", volume->pool, volume->name);
 
@@ -80,7 +80,7 @@ struct volume_task {
 	void *data;
 };
 
-/* All tasks, for volume_give_up(). Used by the thread of the loop only. */
+/* All tasks, for volume_cancel_create(). Used by the thread of the loop only. */
 static struct volume_task *running;
 
 static void task_free(struct volume_task *t)
@@ -108,7 +108,7 @@ static void task_finish(struct volume_task *t)
 
 /* ---- the blocking parts, in the thread pool ---- */
 
-static int name_taken(struct volume_task *t, const char *file)
+static int set_name_taken_error(struct volume_task *t, const char *file)
 {
 	return err_set(&t->err, EEXIST,
 		       "volume '%s/%s': the file %s is in the pool already: 'clusterctl vol adopt %s/%s' takes it over "
@@ -116,15 +116,15 @@ static int name_taken(struct volume_task *t, const char *file)
 		       t->pool->name, t->volume->name, file, t->pool->name, t->volume->name);
 }
 
-static bool is_copy(const struct volume_task *t)
+static bool is_volume_copy(const struct volume_task *t)
 {
 	return t->volume->copy_of[0] != '\0';
 }
 
 /* Whether the volume begins with data, which takes time. */
-static bool has_content(const struct volume_task *t)
+static bool has_initial_content(const struct volume_task *t)
 {
-	return is_copy(t) || t->volume->file || (t->volume->backup && !t->volume->fill_task);
+	return is_volume_copy(t) || t->volume->file || (t->volume->backup && !t->volume->fill_task);
 }
 
 /* The volume that is copied. Borrows from the task. */
@@ -138,12 +138,12 @@ static Gantry__Volume source_volume(const struct volume_task *t)
 	return other;
 }
 
-static int named(struct volume_task *t, int rc)
+static int prefix_volume_error(struct volume_task *t, int rc)
 {
 	return rc < 0 ? err_prefix(&t->err, rc, "volume '%s/%s'", t->pool->name, t->volume->name) : rc;
 }
 
-static bool is_linked(const struct volume_task *t)
+static bool is_linked_clone(const struct volume_task *t)
 {
 	return t->volume->stands_on[0] != '\0';
 }
@@ -159,9 +159,9 @@ static Gantry__Volume backing_volume(const struct volume_task *t)
 }
 
 /* Whether the storage itself makes the linked clone. */
-static bool is_cloned(const struct volume_task *t)
+static bool is_native_clone(const struct volume_task *t)
 {
-	return is_linked(t) && t->volume->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
+	return is_linked_clone(t) && t->volume->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
 }
 
 static bool is_qcow2(const struct volume_task *t)
@@ -179,11 +179,11 @@ static int check_backing(struct volume_task *t, struct pool_fs *fs)
 	/* The guest sees all of a raw volume, which may be larger than was asked for. */
 	if (rc == 0 && other.format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && bytes > t->volume->size_bytes)
 		t->volume->size_bytes = bytes;
-	return rc < 0 ? named(t, err_prefix(&t->err, rc, "its backing volume '%s'", other.name)) : 0;
+	return rc < 0 ? prefix_volume_error(t, err_prefix(&t->err, rc, "its backing volume '%s'", other.name)) : 0;
 }
 
-/* Activates the volume that is copied. *ret_bytes: how much room it takes; 0: unknown, as it has a backing volume. */
-static int reach_source(struct volume_task *t, uint64_t *ret_bytes)
+/* Activates the volume that is copied. *ret_bytes: how much space it takes; 0: unknown, as it has a backing volume. */
+static int activate_source_volume(struct volume_task *t, uint64_t *ret_bytes)
 {
 	Gantry__Volume other = source_volume(t);
 	_cleanup_free_ char *source = volume_file_name(&other);
@@ -197,43 +197,44 @@ static int reach_source(struct volume_task *t, uint64_t *ret_bytes)
 	if (rc == 0)
 		rc = fs->driver->volumes->size(fs, source, ret_bytes, &t->err);
 	if (rc == 0 && is_qcow2(t) && fs->driver->volumes->grow)
-		below = qcow2_backing(path);
+		below = qcow2_read_backing_file(path);
 	if (below)
 		*ret_bytes = 0;
-	rc = pool_fs__name_error(fs, source, rc, &t->err);
+	rc = pool_fs__prefix_error(fs, source, rc, &t->err);
 	pool_fs_close(fs);
 	return rc;
 }
 
-/* How much room to reserve at least. */
-static uint64_t room_for(const struct volume_task *t, const struct pool_fs *fs, uint64_t source)
+/* How much space to reserve at least. */
+static uint64_t bytes_to_reserve(const struct volume_task *t, const struct pool_fs *fs, uint64_t source)
 {
-	uint64_t size = t->volume->size_bytes, tables = is_qcow2(t) ? volume_qcow2_tables(size) : 0;
+	uint64_t size = t->volume->size_bytes, tables = is_qcow2(t) ? volume_qcow2_metadata_bytes(size) : 0;
 	bool takes_all = fs->driver->volumes->grow, same = source && strcmp(t->from->name, t->pool->name) == 0;
 
-	if (is_cloned(t))
+	if (is_native_clone(t))
 		return 0;
 	/* The file grows as the guest writes, and the length of the source says little about its content. */
 	if (is_qcow2(t) && !takes_all)
 		return tables;
-	/* A copy in the same pool gets as much room as its source was given. */
+	/* A copy in the same pool gets as much space as its source was given. */
 	if (same)
 		return source;
 	/* A copy is written at once, and may fill the whole disk. */
-	return is_qcow2(t) && !has_content(t) && !t->volume->move_task ? volume_first_bytes(size) : size + tables;
+	return is_qcow2(t) && !has_initial_content(t) && !t->volume->move_task ? volume_initial_bytes(size)
+									       : size + tables;
 }
 
-static int reserve(struct volume_task *t, struct pool_fs *fs, const char *half)
+static int reserve_volume(struct volume_task *t, struct pool_fs *fs, const char *half)
 {
 	const struct volume_ops *volumes = fs->driver->volumes;
 	uint64_t need, total, available, source = 0;
-	int rc = is_linked(t) ? check_backing(t, fs) : 0;
+	int rc = is_linked_clone(t) ? check_backing(t, fs) : 0;
 
-	if (rc == 0 && is_copy(t))
-		rc = reach_source(t, &source);
+	if (rc == 0 && is_volume_copy(t))
+		rc = activate_source_volume(t, &source);
 	if (rc < 0)
 		return rc;
-	need = room_for(t, fs, source);
+	need = bytes_to_reserve(t, fs, source);
 	rc = volumes->create(fs, half, need, t->volume->task_id, &t->err);
 	/* An agent that died has left an unfinished image. */
 	if ((rc == -EEXIST || rc == -ENOSPC) && volumes->remove(fs, half, NULL) == 0)
@@ -242,20 +243,21 @@ static int reserve(struct volume_task *t, struct pool_fs *fs, const char *half)
 		return err_set(&t->err, ENOSPC,
 			       "volume '%s/%s' needs %" PRIu64 " MiB, pool '%s' has %" PRIu64 " MiB free",
 			       t->pool->name, t->volume->name, need >> 20, t->pool->name, available >> 20);
-	return named(t, rc);
+	return prefix_volume_error(t, rc);
 }
 
 /* Has this task created the volume already? Else the name has to be free. */
-static int find(struct volume_task *t, struct pool_fs *fs, const char *file)
+static int find_existing_volume(struct volume_task *t, struct pool_fs *fs, const char *file)
 {
 	uint64_t task = 0;
 	int rc = fs->driver->volumes->maker(fs, file, &task, &t->err);
 
 	if (rc < 0)
-		return rc == -ENOENT ? 0 : named(t, rc);
+		return rc == -ENOENT ? 0 : prefix_volume_error(t, rc);
 	t->was_made = task != 0 && task == t->volume->task_id;
 	/* The agent may have died here while it held the lock. */
-	return t->was_made ? named(t, fs->driver->volumes->deactivate(fs, file, &t->err)) : name_taken(t, file);
+	return t->was_made ? prefix_volume_error(t, fs->driver->volumes->deactivate(fs, file, &t->err))
+			   : set_name_taken_error(t, file);
 }
 
 static int clone_backing(struct volume_task *t, struct pool_fs *fs, const char *half)
@@ -263,21 +265,21 @@ static int clone_backing(struct volume_task *t, struct pool_fs *fs, const char *
 	Gantry__Volume other = backing_volume(t);
 	_cleanup_free_ char *file = volume_file_name(&other);
 
-	return named(t, fs->driver->volumes->clone(fs, file, half, &t->err));
+	return prefix_volume_error(t, fs->driver->volumes->clone(fs, file, half, &t->err));
 }
 
-static int publish(struct volume_task *t, struct pool_fs *fs, const char *file, const char *half)
+static int publish_volume(struct volume_task *t, struct pool_fs *fs, const char *file, const char *half)
 {
 	int rc = fs->driver->volumes->publish(fs, half, file, t->volume->task_id, &t->err);
 
 	if (rc != -EEXIST)
-		return named(t, rc);
+		return prefix_volume_error(t, rc);
 	fs->driver->volumes->remove(fs, half, NULL);
-	return name_taken(t, file);
+	return set_name_taken_error(t, file);
 }
 
 /* Removes what an agent that died has left, which may have its final name. */
-static int delete_half(struct volume_task *t, struct pool_fs *fs, const char *file, const char *half)
+static int delete_partial_volume(struct volume_task *t, struct pool_fs *fs, const char *file, const char *half)
 {
 	const struct volume_ops *volumes = fs->driver->volumes;
 	uint64_t maker = 0;
@@ -285,7 +287,7 @@ static int delete_half(struct volume_task *t, struct pool_fs *fs, const char *fi
 
 	if (rc == 0 || rc == -ENOENT)
 		rc = volumes->remove(fs, maker != 0 && maker == t->volume->half_of ? file : half, &t->err);
-	return rc == -ENOENT ? 0 : named(t, rc);
+	return rc == -ENOENT ? 0 : prefix_volume_error(t, rc);
 }
 
 static int delete (struct volume_task *t, struct pool_fs *fs, const char *file)
@@ -295,10 +297,10 @@ static int delete (struct volume_task *t, struct pool_fs *fs, const char *file)
 
 	if (rc == 0)
 		rc = volumes->remove(fs, file, &t->err);
-	return rc == -ENOENT ? 0 : named(t, rc);
+	return rc == -ENOENT ? 0 : prefix_volume_error(t, rc);
 }
 
-static int do_stage(struct volume_task *t, struct pool_fs *fs, const char *file)
+static int run_task_stage(struct volume_task *t, struct pool_fs *fs, const char *file)
 {
 	_cleanup_free_ char *half = str_printf("%s" VOLUME_HALF, file);
 	const struct volume_ops *volumes = fs->driver->volumes;
@@ -306,25 +308,25 @@ static int do_stage(struct volume_task *t, struct pool_fs *fs, const char *file)
 
 	switch (t->stage) {
 	case STAGE_FIND:
-		return find(t, fs, file);
+		return find_existing_volume(t, fs, file);
 	case STAGE_RESERVE:
-		rc = reserve(t, fs, half);
-		if (rc < 0 || !is_cloned(t))
+		rc = reserve_volume(t, fs, half);
+		if (rc < 0 || !is_native_clone(t))
 			return rc;
 		t->stage = STAGE_MADE;
 		rc = clone_backing(t, fs, half);
-		return rc < 0 ? rc : publish(t, fs, file, half);
+		return rc < 0 ? rc : publish_volume(t, fs, file, half);
 	case STAGE_MADE:
-		return publish(t, fs, file, half);
+		return publish_volume(t, fs, file, half);
 	case STAGE_KNOWN:
-		return named(t, volumes->forget_maker(fs, file, t->volume->task_id, &t->err));
+		return prefix_volume_error(t, volumes->forget_maker(fs, file, t->volume->task_id, &t->err));
 	case STAGE_DELETE:
-		return t->volume->half ? delete_half(t, fs, file, half) : delete (t, fs, file);
+		return t->volume->half ? delete_partial_volume(t, fs, file, half) : delete (t, fs, file);
 	case STAGE_READ:
 		rc = fs->driver->locks->check_free(fs, t->volume, &t->err);
 		if (rc < 0)
 			return rc;
-		rc = named(t, volumes->activate(fs, file, VOLUME_READ, &t->err));
+		rc = prefix_volume_error(t, volumes->activate(fs, file, VOLUME_READ, &t->err));
 		/* No domain uses the volume, so another host is about to deactivate it. */
 		return rc == -EBUSY ? -EAGAIN : rc;
 	case STAGE_LEAVE:
@@ -337,7 +339,7 @@ static int do_stage(struct volume_task *t, struct pool_fs *fs, const char *file)
 	}
 }
 
-static void add_remedy(struct volume_task *t)
+static void append_error_hint(struct volume_task *t)
 {
 	struct err why = t->err;
 
@@ -354,10 +356,10 @@ static int check_file(struct volume_task *t, struct pool_fs *fs, const char *fil
 		return 0;
 	err_prefix(&t->err, t->rc, "volume '%s/%s': the image to create it from", t->pool->name, t->volume->name);
 	t->stage = STAGE_CLEAN;
-	return do_stage(t, fs, file);
+	return run_task_stage(t, fs, file);
 }
 
-static void work(uv_work_t *w)
+static void volume_task_work(uv_work_t *w)
 {
 	struct volume_task *t = w->data;
 	_cleanup_free_ char *file = volume_file_name(t->volume);
@@ -370,10 +372,10 @@ static void work(uv_work_t *w)
 		if (!after)
 			t->rc = rc == -ETIMEDOUT ? -EHOSTUNREACH : rc;
 		if (t->stage == STAGE_DELETE)
-			add_remedy(t);
+			append_error_hint(t);
 		return;
 	}
-	t->rc = do_stage(t, fs, file);
+	t->rc = run_task_stage(t, fs, file);
 	if (t->stage == STAGE_FIND && t->rc == 0 && !t->was_made && !t->volume->give_up && t->volume->file)
 		t->rc = check_file(t, fs, file);
 	if (t->stage == STAGE_FIND && t->rc == 0 && !t->was_made && (t->volume->give_up || !t->volume->file)) {
@@ -382,33 +384,33 @@ static void work(uv_work_t *w)
 			t->stage = STAGE_CLEAN;
 			t->rc = err_set(&t->err, ECANCELED, "it was cancelled"); /* what STAGE_CLEAN leaves as it is */
 		}
-		t->rc = do_stage(t, fs, file);
+		t->rc = run_task_stage(t, fs, file);
 	}
 	pool_fs_close(fs);
 }
 
 /* ---- qemu-img ---- */
 
-static void after_work(uv_work_t *w, int status);
+static void on_stage_done(uv_work_t *w, int status);
 
 static int timeout_ms(const struct volume_task *t)
 {
-	return has_content(t) ? (int)COPY_TIMEOUT_MS : QEMU_IMG_TIMEOUT_MS;
+	return has_initial_content(t) ? (int)COPY_TIMEOUT_MS : QEMU_IMG_TIMEOUT_MS;
 }
 
-int volume_check_image(const struct subprocess_result *result, struct err *err)
+int volume_check_qemu_img_result(const struct subprocess_result *result, struct err *err)
 {
-	int rc = subprocess_check(result, "qemu-img", err);
+	int rc = subprocess_check_exit(result, "qemu-img", err);
 
 	if (rc == -ETIMEDOUT)
 		return err_set(err, ETIMEDOUT, "%s; does the pool's server answer?", err->text);
 	return rc == -EIO && qemu_errno(result->err_out) == EAGAIN ? -EAGAIN : rc;
 }
 
-static void on_image(void *data, const struct subprocess_result *result)
+static void on_qemu_img_exit(void *data, const struct subprocess_result *result)
 {
 	struct volume_task *t = data;
-	int rc = volume_check_image(result, &t->err);
+	int rc = volume_check_qemu_img_result(result, &t->err);
 	bool reads = t->stage == STAGE_READ;
 
 	t->qemu_img = NULL;
@@ -417,7 +419,7 @@ static void on_image(void *data, const struct subprocess_result *result)
 		t->stage = reads ? STAGE_LEAVE : STAGE_CLEAN;
 		t->rc = err_prefix(&t->err, rc, "volume '%s/%s'", t->pool->name, t->volume->name);
 	}
-	uv_queue_work(t->loop, &t->work, work, after_work);
+	uv_queue_work(t->loop, &t->work, volume_task_work, on_stage_done);
 }
 
 /* qemu-img -p prints "    (12.50/100%)" repeatedly. */
@@ -430,42 +432,42 @@ static void on_progress(void *data, const char *text, size_t len)
 		t->given->done_bytes = (uint64_t)((double)t->volume->size_bytes * strtod(last + 1, NULL) / 100);
 }
 
-/* ret: has room for all arguments. */
-static void copy_file_words(const struct volume_task *t, const char *volume, const char **ret)
+/* ret: has space for all arguments. */
+static void build_convert_args(const struct volume_task *t, const char *volume, const char **ret)
 {
 	const Gantry__ImageFile *file = t->volume->file;
 	const char *format = volume_format_name(t->volume->format);
 	bool reads = t->stage == STAGE_READ, is_vmdk = strcmp(file->format, "vmdk") == 0;
 	const char *compress = !reads || !file->compress ? NULL : is_vmdk ? "-o" : "-c";
-	const char *words[] = {"qemu-img",
-			       "convert",
-			       "-p",
-			       "-f",
-			       reads ? format : t->file_format,
-			       "-O",
-			       reads ? file->format : format,
-			       reads ? volume : SANDBOX_IMAGE,
-			       reads ? file->path : volume,
-			       compress,
-			       compress && is_vmdk ? "subformat=streamOptimized" : NULL,
-			       NULL};
+	const char *args[] = {"qemu-img",
+			      "convert",
+			      "-p",
+			      "-f",
+			      reads ? format : t->file_format,
+			      "-O",
+			      reads ? file->format : format,
+			      reads ? volume : SANDBOX_IMAGE,
+			      reads ? file->path : volume,
+			      compress,
+			      compress && is_vmdk ? "subformat=streamOptimized" : NULL,
+			      NULL};
 
-	memcpy(ret, words, sizeof(words));
+	memcpy(ret, args, sizeof(args));
 }
 
 /* Does not open the backing volume (-u): it exists, and its size is known. Writes its full address into the overlay, as
- * a QEMU that gets the volume while it runs does not know the folder. */
-static void link_words(const struct volume_task *t, const char *base, const char *half, const char *size,
-		       const char **ret)
+ * a QEMU that gets the volume while it runs does not know the directory. */
+static void build_linked_clone_args(const struct volume_task *t, const char *base, const char *half, const char *size,
+				    const char **ret)
 {
 	const char *format = volume_format_name(t->volume->stands_on_format);
-	const char *words[] = {"qemu-img", "create", "-q",   "-u", "-f", "qcow2", "-b",
-			       base,	   "-F",     format, half, size, NULL};
+	const char *args[] = {"qemu-img", "create", "-q",   "-u", "-f", "qcow2", "-b",
+			      base,	  "-F",	    format, half, size, NULL};
 
-	memcpy(ret, words, sizeof(words));
+	memcpy(ret, args, sizeof(args));
 }
 
-static void run_image(struct volume_task *t)
+static void run_qemu_img(struct volume_task *t)
 {
 	_cleanup_free_ char *file = volume_file_name(t->volume), *half_file = str_printf("%s" VOLUME_HALF, file);
 	_cleanup_free_ char *uri = volume_uri(t->pool, t->volume),
@@ -474,7 +476,7 @@ static void run_image(struct volume_task *t)
 	const char *format = volume_format_name(t->volume->format);
 	const char *create[] = {"qemu-img", "create", "-q", "-f", format, half, size, NULL};
 	Gantry__Volume other = source_volume(t);
-	_cleanup_free_ char *socket = volume_restore_socket(t->volume),
+	_cleanup_free_ char *socket = volume_restore_socket_path(t->volume),
 			    *source = t->volume->backup ? str_printf("nbd+unix:///?socket=%s", socket)
 							: volume_uri(t->from, &other);
 	/* -U: a domain that starts before an abandoned copy has ended need not wait for it. -t none, -W, -m: as domains
@@ -498,33 +500,33 @@ static void run_image(struct volume_task *t)
 			      half,
 			      NULL};
 	Gantry__Volume below = backing_volume(t);
-	bool lacks = is_linked(t) || t->volume->fill_task;
+	bool lacks = is_linked_clone(t) || t->volume->fill_task;
 	_cleanup_free_ char *base = t->volume->fill_task ? str_dup(FILLED_FROM) : volume_uri(t->pool, &below);
-	const char *words[13];
-	struct subprocess_options options = {.argv = t->volume->file || lacks	       ? words
-						     : is_copy(t) || t->volume->backup ? copy
-										       : create,
-					     .said = on_progress,
+	const char *args[13];
+	struct subprocess_options options = {.argv = t->volume->file || lacks		      ? args
+						     : is_volume_copy(t) || t->volume->backup ? copy
+											      : create,
+					     .on_output = on_progress,
 					     .timeout_ms = (uint32_t)timeout_ms(t)};
 
 	if (t->volume->file)
-		copy_file_words(t, t->stage == STAGE_READ ? uri : half, words);
+		build_convert_args(t, t->stage == STAGE_READ ? uri : half, args);
 	else if (lacks)
-		link_words(t, base, half, size, words);
+		build_linked_clone_args(t, base, half, size, args);
 
 	if (t->volume->file && t->stage != STAGE_READ)
-		t->rc = image_sandbox_run(t->loop, &options, t->volume->file->path, half, on_image, t, &t->qemu_img,
-					  &t->err);
+		t->rc = image_sandbox_run(t->loop, &options, t->volume->file->path, half, on_qemu_img_exit, t,
+					  &t->qemu_img, &t->err);
 	else
-		t->rc = subprocess_run(t->loop, &options, on_image, t, &t->qemu_img, &t->err);
+		t->rc = subprocess_run(t->loop, &options, on_qemu_img_exit, t, &t->qemu_img, &t->err);
 	if (t->rc == 0)
 		return;
 	err_prefix(&t->err, t->rc, "volume '%s/%s'", t->pool->name, t->volume->name);
 	t->stage = t->stage == STAGE_READ ? STAGE_LEAVE : STAGE_CLEAN;
-	uv_queue_work(t->loop, &t->work, work, after_work);
+	uv_queue_work(t->loop, &t->work, volume_task_work, on_stage_done);
 }
 
-static void on_looked(void *data, int rc, const char *format, uint64_t size_bytes, const struct err *err)
+static void on_image_probed(void *data, int rc, const char *format, uint64_t size_bytes, const struct err *err)
 {
 	struct volume_task *t = data;
 
@@ -536,21 +538,21 @@ static void on_looked(void *data, int rc, const char *format, uint64_t size_byte
 				: "the program that had it open has ended, or its host was switched off: try again");
 		/* This host may have left an unfinished volume when it lost power. */
 		t->stage = STAGE_CLEAN;
-		uv_queue_work(t->loop, &t->work, work, after_work);
+		uv_queue_work(t->loop, &t->work, volume_task_work, on_stage_done);
 		return;
 	}
 	t->file_format = str_dup(format);
 	t->volume->size_bytes = size_bytes;
 	t->stage = STAGE_RESERVE;
-	uv_queue_work(t->loop, &t->work, work, after_work);
+	uv_queue_work(t->loop, &t->work, volume_task_work, on_stage_done);
 }
 
 /* For a volume that is created from a file: if it was created before, the file may be gone, and only the volume itself
  * says how large it is. */
-static void take_file(struct volume_task *t)
+static void probe_import_file(struct volume_task *t)
 {
 	t->rc = t->was_made ? volume_adopt(t->loop, t->pool, NULL, t->given, t->cb, t->data, &t->err)
-			    : image_file_look(t->loop, t->volume->file, on_looked, t, &t->err);
+			    : image_file_probe(t->loop, t->volume->file, on_image_probed, t, &t->err);
 	if (t->rc < 0)
 		task_finish(t);
 	else if (t->was_made)
@@ -558,30 +560,31 @@ static void take_file(struct volume_task *t)
 }
 
 /* Whether the caller fills the volume. */
-static bool waits(struct volume_task *t)
+static bool is_filled_by_caller(struct volume_task *t)
 {
-	_cleanup_free_ char *half = t->volume->backup ? volume_half_path(t->pool, t->volume) : NULL;
+	_cleanup_free_ char *half = t->volume->backup ? volume_partial_path(t->pool, t->volume) : NULL;
 
 	t->rc = half ? VOLUME_WAITS : 0;
 	return half;
 }
 
-static void after_work(uv_work_t *w, int status)
+static void on_stage_done(uv_work_t *w, int status)
 {
 	struct volume_task *t = w->data;
 
 	if (t->stage == STAGE_FIND && t->rc == 0 && t->volume->file)
-		take_file(t);
-	else if (t->stage == STAGE_RESERVE && t->rc == 0 && waits(t))
+		probe_import_file(t);
+	else if (t->stage == STAGE_RESERVE && t->rc == 0 && is_filled_by_caller(t))
 		task_finish(t);
 	else if ((t->stage == STAGE_RESERVE || t->stage == STAGE_READ) && t->rc == 0)
-		run_image(t);
+		run_qemu_img(t);
 	else
 		task_finish(t);
 }
 
-static int start(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, const Gantry__Volume *volume,
-		 enum stage stage, Gantry__Volume *given, volume_cb cb, void *data, struct err *err)
+static int start_volume_task(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from,
+			     const Gantry__Volume *volume, enum stage stage, Gantry__Volume *given, volume_cb cb,
+			     void *data, struct err *err)
 {
 	struct volume_task *t;
 	bool removing = stage == STAGE_DELETE || stage == STAGE_KNOWN;
@@ -611,11 +614,11 @@ static int start(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *
 	t->work.data = t;
 	t->next = running;
 	running = t;
-	uv_queue_work(loop, &t->work, work, after_work);
+	uv_queue_work(loop, &t->work, volume_task_work, on_stage_done);
 	return 0;
 }
 
-void volume_give_up(const Gantry__Volume *volume)
+void volume_cancel_create(const Gantry__Volume *volume)
 {
 	for (struct volume_task *t = running; t; t = t->next) {
 		if (!t->qemu_img || t->stage != STAGE_RESERVE || strcmp(t->volume->name, volume->name) != 0 ||
@@ -635,32 +638,32 @@ int volume_create(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool 
 		return err_set(err, ENOENT,
 			       "volume '%s/%s': pool '%s' is not known on this host; see 'clusterctl pool list'",
 			       pool->name, volume->name, volume->copy_from);
-	return start(loop, pool, copy ? from : pool, volume, STAGE_FIND, copy || volume->backup ? volume : NULL, cb,
-		     data, err);
+	return start_volume_task(loop, pool, copy ? from : pool, volume, STAGE_FIND,
+				 copy || volume->backup ? volume : NULL, cb, data, err);
 }
 
 int volume_publish(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
 		   volume_cb cb, void *data, struct err *err)
 {
-	return start(loop, pool, pool, volume, STAGE_MADE, NULL, cb, data, err);
+	return start_volume_task(loop, pool, pool, volume, STAGE_MADE, NULL, cb, data, err);
 }
 
-int volume_discard(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
-		   volume_cb cb, void *data, struct err *err)
+int volume_discard_partial(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
+			   volume_cb cb, void *data, struct err *err)
 {
-	return start(loop, pool, pool, volume, STAGE_CLEAN, NULL, cb, data, err);
+	return start_volume_task(loop, pool, pool, volume, STAGE_CLEAN, NULL, cb, data, err);
 }
 
 int volume_delete(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
 		  volume_cb cb, void *data, struct err *err)
 {
-	return start(loop, pool, pool, volume, STAGE_DELETE, NULL, cb, data, err);
+	return start_volume_task(loop, pool, pool, volume, STAGE_DELETE, NULL, cb, data, err);
 }
 
-int volume_known(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
-		 volume_cb cb, void *data, struct err *err)
+int volume_clear_creator_task(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from,
+			      Gantry__Volume *volume, volume_cb cb, void *data, struct err *err)
 {
-	return start(loop, pool, pool, volume, STAGE_KNOWN, NULL, cb, data, err);
+	return start_volume_task(loop, pool, pool, volume, STAGE_KNOWN, NULL, cb, data, err);
 }
 
 int volume_copy_file(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
@@ -668,16 +671,16 @@ int volume_copy_file(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Po
 {
 	bool out = volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_EXPORTING;
 
-	if (!volume->file || !image_file_path_ok(volume->file->path) ||
-	    (out && !image_file_format_ok(volume->file->format)))
+	if (!volume->file || !image_file_path_is_valid(volume->file->path) ||
+	    (out && !image_file_format_is_valid(volume->file->format)))
 		return err_set(err, EINVAL, "volume '%s/%s': no file to copy", pool->name, volume->name);
-	return start(loop, pool, pool, volume, out ? STAGE_READ : STAGE_FIND, volume, cb, data, err);
+	return start_volume_task(loop, pool, pool, volume, out ? STAGE_READ : STAGE_FIND, volume, cb, data, err);
 }
 
 /* ---- Makes a volume of an image that is in the pool already: finds the file, and checks whether it can be a volume.
  * Writes nothing. */
 
-#define LOOK_TIMEOUT_MS 60000
+#define PROBE_TIMEOUT_MS 60000
 #define FORMAT(x) GANTRY__DISK_FORMAT__DISK_FORMAT_##x
 
 struct adoption {
@@ -691,7 +694,7 @@ struct adoption {
 	void *data;
 };
 
-static void finish(struct adoption *a, int rc)
+static void finish_adoption(struct adoption *a, int rc)
 {
 	if (rc < 0)
 		err_prefix(&a->err, rc, "volume '%s/%s'", a->pool->name, a->volume->name);
@@ -702,7 +705,7 @@ static void finish(struct adoption *a, int rc)
 
 /* ---- which file is it, and whose: in the thread pool ---- */
 
-static bool is_there(struct adoption *a, struct pool_fs *fs, Gantry__DiskFormat format)
+static bool volume_file_exists(struct adoption *a, struct pool_fs *fs, Gantry__DiskFormat format)
 {
 	_cleanup_free_ char *file = NULL;
 	uint64_t size;
@@ -713,12 +716,12 @@ static bool is_there(struct adoption *a, struct pool_fs *fs, Gantry__DiskFormat 
 }
 
 /* The image may belong to another cluster that uses the pool. */
-static int check_clusters(struct adoption *a, struct pool_fs *fs)
+static int check_foreign_cluster_use(struct adoption *a, struct pool_fs *fs)
 {
 	char **others = NULL;
 	size_t n = 0;
-	int rc = pool_mark_is_for(a->pool) && !a->volume->adopt_shared
-			 ? pool_mark_others(fs, a->pool->mark, &others, &n, &a->err)
+	int rc = pool_marker_is_used(a->pool) && !a->volume->adopt_shared
+			 ? pool_marker_other_clusters(fs, a->pool->mark, &others, &n, &a->err)
 			 : 0;
 
 	if (n > 0)
@@ -736,10 +739,11 @@ static int find_file(struct adoption *a, struct pool_fs *fs)
 	uint64_t total, available;
 	/* If the server is unavailable no file exists either, so ask for the pool first. */
 	int rc = pool_fs_space(fs, &total, &available, &a->err);
-	bool raw = rc == 0 && is_there(a, fs, FORMAT(RAW)), qcow2 = rc == 0 && is_there(a, fs, FORMAT(QCOW2));
+	bool raw = rc == 0 && volume_file_exists(a, fs, FORMAT(RAW)),
+	     qcow2 = rc == 0 && volume_file_exists(a, fs, FORMAT(QCOW2));
 
 	if (rc == 0)
-		rc = check_clusters(a, fs);
+		rc = check_foreign_cluster_use(a, fs);
 	if (rc < 0)
 		return rc;
 	if (raw && qcow2)
@@ -754,7 +758,7 @@ static int find_file(struct adoption *a, struct pool_fs *fs)
 	return fs->driver->locks->check_free(fs, a->volume, &a->err);
 }
 
-static int check_head(struct adoption *a, struct pool_fs *fs)
+static int check_image_header(struct adoption *a, struct pool_fs *fs)
 {
 	_cleanup_free_ char *file = volume_file_name(a->volume);
 	struct buf head = {0};
@@ -769,7 +773,7 @@ static int check_head(struct adoption *a, struct pool_fs *fs)
 	return rc;
 }
 
-static void adopt_work(uv_work_t *w)
+static void adopt_volume_work(uv_work_t *w)
 {
 	struct adoption *a = w->data;
 	struct pool_fs *fs = NULL;
@@ -779,13 +783,13 @@ static void adopt_work(uv_work_t *w)
 		return;
 	a->rc = find_file(a, fs);
 	if (a->rc == 0)
-		a->rc = check_head(a, fs);
+		a->rc = check_image_header(a, fs);
 	pool_fs_close(fs);
 }
 
 /* ---- what is in it: qemu-img ---- */
 
-static int judge(struct adoption *a, json_t *info)
+static int validate_image_info(struct adoption *a, json_t *info)
 {
 	const char *format = json_string_value(json_object_get(info, "format"));
 	json_int_t size = json_integer_value(json_object_get(info, "virtual-size"));
@@ -805,22 +809,22 @@ static int judge(struct adoption *a, json_t *info)
 			"it is a %s image, and a volume is raw or qcow2: convert it ('qemu-img convert -O qcow2 ...')",
 			format);
 	a->volume->size_bytes = (uint64_t)size;
-	return image_file_check_whole(info, &a->err);
+	return image_file_check_standalone(info, &a->err);
 }
 
-static void on_info(void *data, const struct subprocess_result *result)
+static void on_qemu_img_info(void *data, const struct subprocess_result *result)
 {
 	struct adoption *a = data;
-	int rc = volume_check_image(result, &a->err);
+	int rc = volume_check_qemu_img_result(result, &a->err);
 	json_t *info = rc == 0 ? json_loads(result->out, 0, NULL) : NULL;
 
 	if (rc == 0)
-		rc = judge(a, info);
+		rc = validate_image_info(a, info);
 	json_decref(info);
-	finish(a, rc);
+	finish_adoption(a, rc);
 }
 
-static void adopt_after_work(uv_work_t *w, int status)
+static void on_adopted_file_found(uv_work_t *w, int status)
 {
 	struct adoption *a = w->data;
 	_cleanup_free_ char *uri = a->rc == 0 ? volume_uri(a->pool, a->volume) : NULL;
@@ -829,10 +833,10 @@ static void adopt_after_work(uv_work_t *w, int status)
 	/* This also fails if another QEMU has the file open for writing, on file systems with locks. */
 	if (a->rc == 0)
 		a->rc = subprocess_run(a->loop,
-				       &(struct subprocess_options){.argv = argv, .timeout_ms = LOOK_TIMEOUT_MS},
-				       on_info, a, NULL, &a->err);
+				       &(struct subprocess_options){.argv = argv, .timeout_ms = PROBE_TIMEOUT_MS},
+				       on_qemu_img_info, a, NULL, &a->err);
 	if (a->rc < 0)
-		finish(a, a->rc);
+		finish_adoption(a, a->rc);
 }
 
 int volume_adopt(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
@@ -846,6 +850,6 @@ int volume_adopt(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *
 	a = mem_alloc(sizeof(*a));
 	*a = (struct adoption){.loop = loop, .pool = pb_clone(pool), .volume = volume, .cb = cb, .data = data};
 	a->work.data = a;
-	uv_queue_work(loop, &a->work, adopt_work, adopt_after_work);
+	uv_queue_work(loop, &a->work, adopt_volume_work, on_adopted_file_found);
 	return 0;
 }

@@ -12,7 +12,7 @@
 
 int volume_check_name(const char *name, struct err *err)
 {
-	return volume_name_ok(name)
+	return volume_name_is_valid(name)
 		       ? 0
 		       : err_set(err, EINVAL,
 				 "invalid volume name '%.60s': use " VOLUME_NAME_RULE ", at most %d characters", name,
@@ -29,7 +29,7 @@ char *volume_file_name(const Gantry__Volume *volume)
 	return str_printf("%s.%s", volume->name, volume_format_name(volume->format));
 }
 
-bool volume_file_is(const char *file, const char *format)
+bool volume_file_has_format(const char *file, const char *format)
 {
 	_cleanup_free_ char *end = str_printf(".%s", format), *half = str_printf(".%s" VOLUME_HALF, format);
 	size_t len = strlen(file), n = strlen(end), n_half = strlen(half);

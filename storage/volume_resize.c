@@ -33,7 +33,7 @@ static bool is_qcow2(const struct resizing *r)
 	return r->volume->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 }
 
-static void finish(struct resizing *r)
+static void finish_resize(struct resizing *r)
 {
 	if (r->rc < 0)
 		err_prefix(&r->err, r->rc, "volume '%s/%s'", r->pool->name, r->volume->name);
@@ -44,7 +44,7 @@ static void finish(struct resizing *r)
 
 /* ---- the space below the image: in the thread pool ---- */
 
-static int make_room(struct resizing *r, struct pool_fs *fs, const char *file)
+static int resize_underlying_storage(struct resizing *r, struct pool_fs *fs, const char *file)
 {
 	const struct pool_driver *driver = fs->driver;
 	int rc = r->in_use ? 0 : driver->locks->check_free(fs, r->volume, &r->err);
@@ -59,7 +59,7 @@ static int make_room(struct resizing *r, struct pool_fs *fs, const char *file)
 	return rc < 0 ? rc : 0;
 }
 
-static void work(uv_work_t *w)
+static void resize_work(uv_work_t *w)
 {
 	struct resizing *r = w->data;
 	_cleanup_free_ char *file = volume_file_name(r->volume);
@@ -71,7 +71,7 @@ static void work(uv_work_t *w)
 		return;
 	}
 	if (!r->image_done)
-		r->rc = make_room(r, fs, file);
+		r->rc = resize_underlying_storage(r, fs, file);
 	if (r->image_done && r->rc == 0)
 		r->rc = pool_fs_sync(fs, file, &r->err);
 	if (r->image_done && !r->in_use)
@@ -81,18 +81,18 @@ static void work(uv_work_t *w)
 
 /* ---- the image ---- */
 
-static void after_work(uv_work_t *w, int status);
+static void on_resize_work_done(uv_work_t *w, int status);
 
-static void on_image(void *data, const struct subprocess_result *result)
+static void on_qemu_img_exit(void *data, const struct subprocess_result *result)
 {
 	struct resizing *r = data;
 
-	r->rc = volume_check_image(result, &r->err);
+	r->rc = volume_check_qemu_img_result(result, &r->err);
 	r->image_done = true;
-	uv_queue_work(r->loop, &r->work, work, after_work);
+	uv_queue_work(r->loop, &r->work, resize_work, on_resize_work_done);
 }
 
-static void after_work(uv_work_t *w, int status)
+static void on_resize_work_done(uv_work_t *w, int status)
 {
 	struct resizing *r = w->data;
 	_cleanup_free_ char *uri = volume_uri(r->pool, r->volume),
@@ -102,15 +102,15 @@ static void after_work(uv_work_t *w, int status)
 	if (!r->image_done) {
 		r->rc = subprocess_run(r->loop,
 				       &(struct subprocess_options){.argv = argv, .timeout_ms = RESIZE_TIMEOUT_MS},
-				       on_image, r, NULL, &r->err);
+				       on_qemu_img_exit, r, NULL, &r->err);
 		if (r->rc == 0)
 			return;
 	}
-	finish(r);
+	finish_resize(r);
 }
 
-static int start(uv_loop_t *loop, const Gantry__Pool *pool, Gantry__Volume *volume, bool in_use, volume_cb cb,
-		 void *data, struct err *err)
+static int start_resize(uv_loop_t *loop, const Gantry__Pool *pool, Gantry__Volume *volume, bool in_use, volume_cb cb,
+			void *data, struct err *err)
 {
 	struct resizing *r;
 	int rc = volume_check_name(volume->name, err);
@@ -121,18 +121,18 @@ static int start(uv_loop_t *loop, const Gantry__Pool *pool, Gantry__Volume *volu
 	*r = (struct resizing){
 		.loop = loop, .pool = pb_clone(pool), .volume = volume, .in_use = in_use, .cb = cb, .data = data};
 	r->work.data = r;
-	uv_queue_work(loop, &r->work, work, after_work);
+	uv_queue_work(loop, &r->work, resize_work, on_resize_work_done);
 	return 0;
 }
 
 int volume_resize(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
 		  volume_cb cb, void *data, struct err *err)
 {
-	return start(loop, pool, volume, false, cb, data, err);
+	return start_resize(loop, pool, volume, false, cb, data, err);
 }
 
-int volume_resize_below(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
-			volume_cb cb, void *data, struct err *err)
+int volume_resize_underlying(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from,
+			     Gantry__Volume *volume, volume_cb cb, void *data, struct err *err)
 {
-	return start(loop, pool, volume, true, cb, data, err);
+	return start_resize(loop, pool, volume, true, cb, data, err);
 }

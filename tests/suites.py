@@ -209,43 +209,43 @@ def summarize(reports):
     return 1 if total["failed"] else 0
 
 
-def choose(suites, words, pytest_arguments):
-    if words in (["full"], ["full", "--resume"]) and not pytest_arguments:
+def choose(suites, args, pytest_arguments):
+    if args in (["full"], ["full", "--resume"]) and not pytest_arguments:
         return list(suites.values())
-    if words == ["ci"] and not pytest_arguments:
+    if args == ["ci"] and not pytest_arguments:
         return [suites["base"], suites["sanitizers"], *ci_selection(suites)]
     known = suites | {suite.name: suite for suite in ci_selection(suites)}
-    for word in words:
-        if word in ("full", "ci") or word.startswith("-"):
-            sys.exit(f"tools/test: '{word}' cannot be used in this way: see 'tools/test --help'")
-        if word not in known:
-            sys.exit(f"tools/test: '{word}' is not a suite: see 'tools/test --list' and 'tools/test --help'")
-        if pytest_arguments and not known[word].lab:
-            sys.exit(f"tools/test: the suite {word} has no lab tests, so it takes no arguments of pytest")
-    chosen = [known[word] for word in dict.fromkeys(words or ["base"])]
+    for arg in args:
+        if arg in ("full", "ci") or arg.startswith("-"):
+            sys.exit(f"tools/test: '{arg}' cannot be used in this way: see 'tools/test --help'")
+        if arg not in known:
+            sys.exit(f"tools/test: '{arg}' is not a suite: see 'tools/test --list' and 'tools/test --help'")
+        if pytest_arguments and not known[arg].lab:
+            sys.exit(f"tools/test: the suite {arg} has no lab tests, so it takes no arguments of pytest")
+    chosen = [known[arg] for arg in dict.fromkeys(args or ["base"])]
     return [replace(suite, meson={}, commands={}) for suite in chosen] if pytest_arguments else chosen
 
 
 def main(arguments):
     split = arguments.index("--") if "--" in arguments else len(arguments)
-    words, pytest_arguments = arguments[:split], arguments[split + 1 :]
+    args, pytest_arguments = arguments[:split], arguments[split + 1 :]
     suites = load()
-    if words == ["--list"]:
+    if args == ["--list"]:
         print("\n".join(f"{suite.name:14}{suite.about}" for suite in suites.values()))
         return 0
-    chosen = choose(suites, words, pytest_arguments)
+    chosen = choose(suites, args, pytest_arguments)
     os.chdir(TREE)
     os.environ.setdefault("SEED", str(int(time.time()) % 1000000 * 1000))
     os.environ.update(ASAN_OPTIONS="detect_leaks=1", UBSAN_OPTIONS="halt_on_error=1:print_stacktrace=1")
-    directory = FULL_RESULTS if "full" in words else RESULTS
-    if words == ["full"]:
+    directory = FULL_RESULTS if "full" in args else RESULTS
+    if args == ["full"]:
         shutil.rmtree(directory, ignore_errors=True)
     for signum in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(signum, signal.default_int_handler)
     reports = []
     for suite in chosen:
         path = directory / f"{suite.name}.xml"
-        earlier = passed_earlier(path) if "--resume" in words else None
+        earlier = passed_earlier(path) if "--resume" in args else None
         reports.append(run_suite(suite, pytest_arguments, path) if earlier is None else earlier)
         if was_interrupted(reports[-1]):
             break

@@ -20,4 +20,4 @@ struct backup_pace {
 
 /* requests: all that the guest's disks have completed. Returns for how many milliseconds the backup has to rest; the
  * next look is due then. 0: it works, and the next look is due in BACKUP_PACE_WORK_MS. */
-uint32_t backup_pace_look(struct backup_pace *p, uint64_t requests, uint64_t now_ms);
+uint32_t backup_pace_next_pause_ms(struct backup_pace *p, uint64_t requests, uint64_t now_ms);

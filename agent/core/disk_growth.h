@@ -12,16 +12,16 @@ struct disk_growth {
 	uint64_t rate;	    /* how fast that end moves, in bytes per second */
 	uint64_t takes_ms;  /* how long an extension takes, as measured */
 };
-struct disk_room {
+struct disk_capacity {
 	uint64_t device_bytes;
 	uint64_t end_bytes; /* end of the farthest write since QEMU opened the disk; device_bytes if a write found no
-			       room */
+			       capacity */
 	bool scarce;	    /* the pool could not provide the last extension: ask for as little as possible */
 };
 struct disk_plan {
-	uint64_t grow_to; /* 0: the device is large enough for now */
-	uint64_t tell_at; /* look again when the guest writes beyond this offset */
+	uint64_t grow_to;   /* 0: the device is large enough for now */
+	uint64_t report_at; /* look again when the guest writes beyond this offset */
 };
 
-struct disk_plan disk_growth_look(struct disk_growth *g, const struct disk_room *room, uint64_t now_ms);
-void disk_growth_took(struct disk_growth *g, uint64_t ms);
+struct disk_plan disk_growth_decide(struct disk_growth *g, const struct disk_capacity *capacity, uint64_t now_ms);
+void disk_growth_record_duration(struct disk_growth *g, uint64_t ms);

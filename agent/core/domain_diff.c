@@ -9,7 +9,7 @@
 
 #define NOWHERE ((size_t)-1)
 
-static const Gantry__Disk *disk_named(const Gantry__DomainSpec *spec, const char *vdev)
+static const Gantry__Disk *find_disk_by_vdev(const Gantry__DomainSpec *spec, const char *vdev)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (strcmp(spec->disks[i]->vdev, vdev) == 0)
@@ -17,7 +17,7 @@ static const Gantry__Disk *disk_named(const Gantry__DomainSpec *spec, const char
 	return NULL;
 }
 
-static const Gantry__Nic *nic_with(const Gantry__DomainSpec *spec, const char *mac)
+static const Gantry__Nic *find_nic_by_mac(const Gantry__DomainSpec *spec, const char *mac)
 {
 	for (size_t i = 0; i < spec->n_nics; i++)
 		if (strcmp(spec->nics[i]->mac, mac) == 0)
@@ -26,10 +26,10 @@ static const Gantry__Nic *nic_with(const Gantry__DomainSpec *spec, const char *m
 }
 
 /* Each of these finds the first difference of its kind. */
-static size_t disk_out(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+static size_t diff_removed_disk(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
 	for (size_t i = 0; i < have->n_disks; i++) {
-		const Gantry__Disk *other = disk_named(want, have->disks[i]->vdev);
+		const Gantry__Disk *other = find_disk_by_vdev(want, have->disks[i]->vdev);
 		bool drive = have->disks[i]->cdrom && other && other->cdrom;
 
 		if (!drive && (!other || !next_spec_same_disk(have->disks[i], other)))
@@ -38,18 +38,18 @@ static size_t disk_out(const Gantry__DomainSpec *have, const Gantry__DomainSpec 
 	return NOWHERE;
 }
 
-static size_t disk_in(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+static size_t diff_added_disk(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
 	for (size_t i = 0; i < want->n_disks; i++)
-		if (!disk_named(have, want->disks[i]->vdev))
+		if (!find_disk_by_vdev(have, want->disks[i]->vdev))
 			return i;
 	return NOWHERE;
 }
 
-static size_t medium(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+static size_t diff_cdrom_medium(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
 	for (size_t i = 0; i < want->n_disks; i++) {
-		const Gantry__Disk *other = disk_named(have, want->disks[i]->vdev);
+		const Gantry__Disk *other = find_disk_by_vdev(have, want->disks[i]->vdev);
 
 		if (other && other->cdrom && want->disks[i]->cdrom && !pb_equal(other, want->disks[i]))
 			return i;
@@ -57,10 +57,10 @@ static size_t medium(const Gantry__DomainSpec *have, const Gantry__DomainSpec *w
 	return NOWHERE;
 }
 
-static size_t limits(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+static size_t diff_io_limits(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
 	for (size_t i = 0; i < want->n_disks; i++) {
-		const Gantry__Disk *other = disk_named(have, want->disks[i]->vdev);
+		const Gantry__Disk *other = find_disk_by_vdev(have, want->disks[i]->vdev);
 
 		if (other && next_spec_same_disk(other, want->disks[i]) && !pb_equal(other, want->disks[i]))
 			return i;
@@ -74,13 +74,13 @@ static bool same_nic(const Gantry__Nic *a, const Gantry__Nic *b)
 	Gantry__Nic one = *a, other = *b;
 
 	one.number = other.number = 0;
-	return next_spec_same_card(&one, &other);
+	return next_spec_same_nic(&one, &other);
 }
 
-static size_t nic_out(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+static size_t diff_removed_nic(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
 	for (size_t i = 0; i < have->n_nics; i++) {
-		const Gantry__Nic *other = nic_with(want, have->nics[i]->mac);
+		const Gantry__Nic *other = find_nic_by_mac(want, have->nics[i]->mac);
 
 		if (!other || !same_nic(have->nics[i], other))
 			return i;
@@ -88,16 +88,16 @@ static size_t nic_out(const Gantry__DomainSpec *have, const Gantry__DomainSpec *
 	return NOWHERE;
 }
 
-static size_t nic_in(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+static size_t diff_added_nic(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
 	for (size_t i = 0; i < want->n_nics; i++)
-		if (!nic_with(have, want->nics[i]->mac))
+		if (!find_nic_by_mac(have, want->nics[i]->mac))
 			return i;
 	return NOWHERE;
 }
 
 /* Returns the first device of the host that only `one` has. */
-static size_t device_only(const Gantry__DomainSpec *one, const Gantry__DomainSpec *other)
+static size_t find_unmatched_hostdev(const Gantry__DomainSpec *one, const Gantry__DomainSpec *other)
 {
 	for (size_t i = 0; i < one->n_held; i++) {
 		size_t k = 0;
@@ -110,44 +110,44 @@ static size_t device_only(const Gantry__DomainSpec *one, const Gantry__DomainSpe
 	return NOWHERE;
 }
 
-static size_t device_in(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+static size_t diff_added_hostdev(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
-	return device_only(want, have);
+	return find_unmatched_hostdev(want, have);
 }
 
-static size_t memory(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+static size_t diff_memory(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
 	return have->memory_bytes != want->memory_bytes ? 0 : NOWHERE;
 }
 
-static size_t vcpus(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+static size_t diff_vcpus(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
 	return have->vcpus != want->vcpus ? 0 : NOWHERE;
 }
 
-static size_t words(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+static size_t diff_metadata(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
 	return pb_equal(have, want) ? NOWHERE : 0;
 }
 
-/* Removals come before additions, because they make room. A NIC that is a device of the host is not left for the
+/* Removals come before additions, because they free capacity. A NIC that is a device of the host is not left for the
  * rows of NICs. */
 static const struct {
 	enum domain_diff_op op;
 	size_t (*find)(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want);
-	const char *word;
+	const char *format;
 } table[] = {
-	{DIFF_DEVICE_OUT, device_only, "detach device %s"},
-	{DIFF_DEVICE_IN, device_in, "attach device %s"},
-	{DIFF_DISK_OUT, disk_out, "detach disk %s"},
-	{DIFF_NIC_OUT, nic_out, "detach NIC %s"},
-	{DIFF_MEDIUM, medium, "change the medium in %s"},
-	{DIFF_DISK_IN, disk_in, "attach disk %s"},
-	{DIFF_NIC_IN, nic_in, "attach NIC %s"},
-	{DIFF_MEMORY, memory, "change its memory%s"},
-	{DIFF_VCPUS, vcpus, "change its vCPUs%s"},
-	{DIFF_LIMITS, limits, "change the limits of disk %s"},
-	{DIFF_WORDS, words, "use its new specification%s"},
+	{DIFF_DEVICE_OUT, find_unmatched_hostdev, "detach device %s"},
+	{DIFF_DEVICE_IN, diff_added_hostdev, "attach device %s"},
+	{DIFF_DISK_OUT, diff_removed_disk, "detach disk %s"},
+	{DIFF_NIC_OUT, diff_removed_nic, "detach NIC %s"},
+	{DIFF_MEDIUM, diff_cdrom_medium, "change the medium in %s"},
+	{DIFF_DISK_IN, diff_added_disk, "attach disk %s"},
+	{DIFF_NIC_IN, diff_added_nic, "attach NIC %s"},
+	{DIFF_MEMORY, diff_memory, "change its memory%s"},
+	{DIFF_VCPUS, diff_vcpus, "change its vCPUs%s"},
+	{DIFF_LIMITS, diff_io_limits, "change the limits of disk %s"},
+	{DIFF_METADATA, diff_metadata, "use its new specification%s"},
 };
 
 struct domain_diff domain_diff(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
@@ -161,10 +161,10 @@ struct domain_diff domain_diff(const Gantry__DomainSpec *have, const Gantry__Dom
 }
 
 /* The numbers of the remaining NICs may have been written out. */
-static void take_numbers(Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+static void copy_nic_numbers(Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
 	for (size_t i = 0; i < have->n_nics; i++) {
-		const Gantry__Nic *other = nic_with(want, have->nics[i]->mac);
+		const Gantry__Nic *other = find_nic_by_mac(want, have->nics[i]->mac);
 		if (other)
 			have->nics[i]->number = other->number;
 		else if (have->nics[i]->number == 0)
@@ -172,14 +172,14 @@ static void take_numbers(Gantry__DomainSpec *have, const Gantry__DomainSpec *wan
 	}
 }
 
-static void close_device(Gantry__DomainSpec *have, const Gantry__DomainSpec *want, const struct domain_diff *diff)
+static void apply_device_diff(Gantry__DomainSpec *have, const Gantry__DomainSpec *want, const struct domain_diff *diff)
 {
 	bool in = diff->op == DIFF_DEVICE_IN;
 	const Gantry__HeldDevice *held = (in ? want : have)->held[diff->at];
-	const Gantry__Nic *nic = *held->card ? nic_with(in ? want : have, held->item) : NULL;
+	const Gantry__Nic *nic = *held->nic ? find_nic_by_mac(in ? want : have, held->item) : NULL;
 
 	if (nic)
-		take_numbers(have, want);
+		copy_nic_numbers(have, want);
 	if (in && nic)
 		PB_APPEND(have, nics, pb_clone(nic));
 	for (size_t i = have->n_nics; !in && i-- > 0;)
@@ -191,18 +191,18 @@ static void close_device(Gantry__DomainSpec *have, const Gantry__DomainSpec *wan
 		PB_REMOVE(have, held, diff->at);
 }
 
-void domain_diff_close(Gantry__DomainSpec *have, const Gantry__DomainSpec *want, const struct domain_diff *diff)
+void domain_diff_apply(Gantry__DomainSpec *have, const Gantry__DomainSpec *want, const struct domain_diff *diff)
 {
 	switch (diff->op) {
 	case DIFF_DEVICE_OUT:
 	case DIFF_DEVICE_IN:
-		close_device(have, want, diff);
+		apply_device_diff(have, want, diff);
 		break;
 	case DIFF_DISK_OUT:
 		PB_REMOVE(have, disks, diff->at);
 		break;
 	case DIFF_NIC_OUT:
-		take_numbers(have, want);
+		copy_nic_numbers(have, want);
 		PB_REMOVE(have, nics, diff->at);
 		break;
 	case DIFF_MEDIUM:
@@ -218,7 +218,7 @@ void domain_diff_close(Gantry__DomainSpec *have, const Gantry__DomainSpec *want,
 		PB_APPEND(have, disks, pb_clone(want->disks[diff->at]));
 		break;
 	case DIFF_NIC_IN:
-		take_numbers(have, want);
+		copy_nic_numbers(have, want);
 		PB_APPEND(have, nics, pb_clone(want->nics[diff->at]));
 		break;
 	case DIFF_MEMORY:
@@ -227,16 +227,16 @@ void domain_diff_close(Gantry__DomainSpec *have, const Gantry__DomainSpec *want,
 	case DIFF_VCPUS:
 		have->vcpus = want->vcpus;
 		break;
-	case DIFF_WORDS:
+	case DIFF_METADATA:
 	case DIFF_NONE:
 		break;
 	}
 }
 
-const char *domain_diff_word(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want,
-			     const struct domain_diff *diff, char *buf, size_t size)
+const char *domain_diff_to_string(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want,
+				  const struct domain_diff *diff, char *buf, size_t size)
 {
-	const char *name = "", *word = "do nothing%s";
+	const char *name = "", *format = "do nothing%s";
 
 	if (diff->op == DIFF_DISK_OUT)
 		name = have->disks[diff->at]->vdev;
@@ -250,8 +250,8 @@ const char *domain_diff_word(const Gantry__DomainSpec *have, const Gantry__Domai
 		name = (diff->op == DIFF_DEVICE_IN ? want : have)->held[diff->at]->item;
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++)
 		if (table[i].op == diff->op)
-			word = table[i].word;
-	const char *mark = strstr(word, "%s");
-	snprintf(buf, size, "%.*s%s%s", (int)(mark - word), word, name, mark + 2);
+			format = table[i].format;
+	const char *mark = strstr(format, "%s");
+	snprintf(buf, size, "%.*s%s%s", (int)(mark - format), format, name, mark + 2);
 	return buf;
 }

@@ -18,8 +18,8 @@ enum domain_diff_op {
 	DIFF_NIC_IN,	 /* at: index in `want` */
 	DIFF_MEMORY,
 	DIFF_VCPUS,
-	DIFF_LIMITS, /* at: index in `want` */
-	DIFF_WORDS,  /* a change that QEMU does not see */
+	DIFF_LIMITS,   /* at: index in `want` */
+	DIFF_METADATA, /* a change that QEMU does not see */
 };
 struct domain_diff {
 	enum domain_diff_op op;
@@ -29,7 +29,7 @@ struct domain_diff {
  * QEMU. */
 struct domain_diff domain_diff(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want);
 /* Returns `have` with this one difference resolved: the specification of QEMU afterwards. */
-void domain_diff_close(Gantry__DomainSpec *have, const Gantry__DomainSpec *want, const struct domain_diff *diff);
+void domain_diff_apply(Gantry__DomainSpec *have, const Gantry__DomainSpec *want, const struct domain_diff *diff);
 /* Describes a difference for people: "attach disk xvdb". buf holds the text. */
-const char *domain_diff_word(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want,
-			     const struct domain_diff *diff, char *buf, size_t size);
+const char *domain_diff_to_string(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want,
+				  const struct domain_diff *diff, char *buf, size_t size);

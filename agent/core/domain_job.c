@@ -49,7 +49,7 @@ const char *job_name(enum job_kind kind)
 	return kinds[kind].name;
 }
 
-unsigned job_needs(enum job_kind kind)
+unsigned job_prerequisites(enum job_kind kind)
 {
 	return kinds[kind].needs;
 }
@@ -81,7 +81,7 @@ bool job_is_requested(struct job_requests requests, enum job_kind kind)
 	}
 }
 
-enum job_kind job_blocker(const struct job_slot *slot, struct job_requests requests, enum job_kind kind)
+enum job_kind job_find_blocker(const struct job_slot *slot, struct job_requests requests, enum job_kind kind)
 {
 	for (enum job_kind other = JOB_NONE + 1; other < JOB_KINDS; other++)
 		if (slot->active[other] && conflicts[other][kind] != JOB_RUNS)

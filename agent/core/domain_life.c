@@ -26,12 +26,12 @@ _Static_assert(DESTROY_QUIT_MS < SELFFENCE_KILL_TAKES_MS, "a destroy under way m
 
 /* Conditions that a row of the table may require. */
 enum fact {
-	FAILED = 1 << 0,  /* the event's rc is negative */
-	ANSWERS = 1 << 1, /* QMP */
-	DUE = 1 << 2,	  /* not_before_ms has passed */
-	RUNS = 1 << 3,	  /* QEMU reports a running guest */
-	HELD = 1 << 4,	  /* the guest must not continue now */
-	PAUSED = 1 << 5,  /* the goal is a paused guest */
+	FAILED = 1 << 0, /* the event's rc is negative */
+	QMP_UP = 1 << 1, /* QMP */
+	DUE = 1 << 2,	 /* not_before_ms has passed */
+	RUNS = 1 << 3,	 /* QEMU reports a running guest */
+	HELD = 1 << 4,	 /* the guest must not continue now */
+	PAUSED = 1 << 5, /* the goal is a paused guest */
 	DESTINATION = 1 << 6,
 	ACTIVATING = 1 << 7,
 	SETTLING = 1 << 8,
@@ -72,7 +72,7 @@ struct row {
 /* ---- helpers ---- */
 
 /* Errors that may be gone a moment later. */
-static bool may_pass(int rc)
+static bool is_transient_error(int rc)
 {
 	switch (-rc) {
 	case EAGAIN:
@@ -91,27 +91,27 @@ static bool may_pass(int rc)
 }
 
 /* Errors that last until somebody frees space. */
-static bool waits_for_room(int rc)
+static bool is_out_of_space_error(int rc)
 {
 	return rc == -ENOSPC || rc == -EDQUOT;
 }
 
-static void add(struct life_todo *todo, enum life_action action)
+static void add_action(struct life_todo *todo, enum life_action action)
 {
 	assert(todo->n < LIFE_TODO_MAX);
 	if (action != DO_NOTHING)
 		todo->list[todo->n++] = action;
 }
 
-static void record(struct domain_life *l, enum record_stage stage, struct life_todo *todo)
+static void record_stage(struct domain_life *l, enum record_stage stage, struct life_todo *todo)
 {
 	l->stage = stage;
-	add(todo, DO_RECORD);
+	add_action(todo, DO_RECORD);
 }
 
 /* ---- ends ---- */
 
-static void end_is(struct domain_life *l, enum domain_end end, const char *reason)
+static void set_stop_reason(struct domain_life *l, enum domain_end end, const char *reason)
 {
 	if (l->run.end != END_NONE)
 		return;
@@ -119,38 +119,38 @@ static void end_is(struct domain_life *l, enum domain_end end, const char *reaso
 	str_set(&l->run.end_reason, reason);
 }
 
-static void end(struct domain_life *l, enum domain_end end, const char *reason, struct life_todo *todo)
+static void terminate_domain(struct domain_life *l, enum domain_end end, const char *reason, struct life_todo *todo)
 {
 	if (l->actual == ACTUAL_ABSENT)
 		return;
-	end_is(l, end, reason);
+	set_stop_reason(l, end, reason);
 	if (l->actual == ACTUAL_ENDED)
 		return;
 	l->actual = ACTUAL_STOPPING;
 	if (l->run.lives)
-		add(todo, DO_KILL);
+		add_action(todo, DO_KILL);
 }
 
-static void on_end(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_terminate(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
-	end(l, e->end, e->text, todo);
+	terminate_domain(l, e->end, e->text, todo);
 }
 
 /* Asks QEMU to quit first, if it can be asked, so that it writes its caches. */
 static void on_quit(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
-	if (l->pending > 0 || !e->answers) {
-		end(l, END_STOPPED, e->text, todo);
+	if (l->pending > 0 || !e->qmp_connected) {
+		terminate_domain(l, END_STOPPED, e->text, todo);
 		return;
 	}
-	end_is(l, END_STOPPED, e->text);
+	set_stop_reason(l, END_STOPPED, e->text);
 	l->actual = ACTUAL_STOPPING;
 	l->run.quit_at_ms = e->now_ms + DESTROY_QUIT_MS;
-	add(todo, DO_QUIT);
+	add_action(todo, DO_QUIT);
 }
 
 /* Finds out why a QEMU ended that nobody had told to. */
-static void on_exit_unasked(struct domain_life *l, const struct life_event *e)
+static void on_unexpected_exit(struct domain_life *l, const struct life_event *e)
 {
 	struct life_run *run = &l->run;
 	enum domain_end end = domain_outcome_of_exit(&(struct domain_exit){
@@ -173,23 +173,23 @@ static void on_exit_unasked(struct domain_life *l, const struct life_event *e)
 		text = str_dup(run->guest_reboot ? "the guest restarted and on_reboot ends it" : "the guest shut down");
 	else
 		text = str_printf("QEMU ended %s", e->text);
-	end_is(l, end, text);
+	set_stop_reason(l, end, text);
 }
 
-static void start_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo);
+static void on_start_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo);
 
 static void on_exited(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.lives = false;
 	if (e->rc < 0 && l->run.end == END_NONE && l->actual == ACTUAL_STARTING && !l->run.incoming && !l->run.has_run)
-		start_failed(l, e, todo);
+		on_start_failed(l, e, todo);
 	if (l->run.end == END_NONE)
-		on_exit_unasked(l, e);
+		on_unexpected_exit(l, e);
 	l->actual = ACTUAL_STOPPING;
 }
 
-static void end_on_record(struct domain_life *l, uint64_t generation, Gantry__DomainState state, const char *reason,
-			  struct life_todo *todo)
+static void record_final_state(struct domain_life *l, uint64_t generation, Gantry__DomainState state,
+			       const char *reason, struct life_todo *todo)
 {
 	l->ended.generation = generation;
 	l->ended.state = state;
@@ -197,11 +197,11 @@ static void end_on_record(struct domain_life *l, uint64_t generation, Gantry__Do
 	l->ended.guest_reboot = l->run.guest_reboot;
 	l->ended.hung = l->run.hung;
 	str_set(&l->ended.reason, reason);
-	add(todo, DO_RECORD_END);
+	add_action(todo, DO_RECORD_END);
 }
 
 /* The last step: nothing of this QEMU is left. */
-static void on_released(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_leases_released(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	static const Gantry__DomainState states[] = {
 		[END_STOPPED] = GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED,
@@ -211,7 +211,7 @@ static void on_released(struct domain_life *l, const struct life_event *e, struc
 	enum domain_end end = l->run.end;
 
 	if (end == END_STOPPED || end == END_CRASHED || end == END_FAILED)
-		end_on_record(l, l->generation, states[end], l->run.end_reason, todo);
+		record_final_state(l, l->generation, states[end], l->run.end_reason, todo);
 	str_set(&l->error, end == END_RETRY ? l->run.end_reason : NULL);
 	if (end != END_RETRY)
 		l->retry_until_ms = l->tries = 0;
@@ -221,11 +221,11 @@ static void on_released(struct domain_life *l, const struct life_event *e, struc
 
 static void on_incoming_lost(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
-	end_on_record(l, l->goal->generation, GANTRY__DOMAIN_STATE__DOMAIN_STATE_CRASHED, e->text, todo);
+	record_final_state(l, l->goal->generation, GANTRY__DOMAIN_STATE__DOMAIN_STATE_CRASHED, e->text, todo);
 }
 
 /* Not even SIGKILL ends a process before the kernel has an answer to each of its disk requests. */
-static void on_kill_late(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_kill_overdue(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (l->run.killed)
 		str_set(&l->error, "QEMU was killed, but cannot exit until its storage answers");
@@ -233,13 +233,13 @@ static void on_kill_late(struct domain_life *l, const struct life_event *e, stru
 	l->run.quit_at_ms = e->now_ms + KILL_SURE_MS;
 }
 
-static void on_lives(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_qemu_still_alive(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (l->run.quit_at_ms == 0)
 		l->run.quit_at_ms = e->now_ms + KILL_SURE_MS;
 }
 
-static void on_policy(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_ha_policy(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	const Gantry__HaPolicy *policy = l->goal->policy;
 	bool left = policy && policy->isolation == GANTRY__ISOLATION__ISOLATION_LEAVE;
@@ -249,16 +249,16 @@ static void on_policy(struct domain_life *l, const struct life_event *e, struct 
 	l->ha = l->goal->ha;
 	l->left = left;
 	if (l->actual == ACTUAL_RUNNING || l->actual == ACTUAL_PAUSED)
-		record(l, RECORD_RUNNING, todo);
+		record_stage(l, RECORD_RUNNING, todo);
 }
 
 /* ---- starts ---- */
 
-static void begin(struct domain_life *l, uint64_t generation, struct life_todo *todo)
+static void begin_domain_start(struct domain_life *l, uint64_t generation, struct life_todo *todo)
 {
 	l->generation = generation;
 	l->actual = ACTUAL_STARTING;
-	add(todo, DO_CHECK);
+	add_action(todo, DO_CHECK);
 }
 
 static void on_start(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
@@ -269,50 +269,50 @@ static void on_start(struct domain_life *l, const struct life_event *e, struct l
 	}
 	/* The disks are in use by this very generation: its guest may have run. */
 	l->run.from_image = l->goal->restore && l->goal->restore->used_generation != l->goal->generation;
-	begin(l, l->goal->generation, todo);
-	on_policy(l, e, todo);
+	begin_domain_start(l, l->goal->generation, todo);
+	on_ha_policy(l, e, todo);
 }
 
 static void on_incoming_wanted(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.incoming = true;
 	l->run.task_id = e->task_id;
-	begin(l, e->generation, todo);
+	begin_domain_start(l, e->generation, todo);
 }
 
-/* A snapshot of a stopped domain fails at once if there is no room, instead of waiting. */
-static bool works_on_disks(const struct domain_life *l)
+/* A snapshot of a stopped domain fails at once if there is no capacity, instead of waiting. */
+static bool is_offline_disk_job(const struct domain_life *l)
 {
 	return l->goal && l->goal->snapshot_work != GANTRY__SNAPSHOT_WORK__SNAPSHOT_WORK_NONE;
 }
 
-static void start_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_start_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	uint64_t pause = START_PAUSE_MS << (l->tries < 4 ? l->tries : 4);
-	bool no_room = waits_for_room(e->rc) && !works_on_disks(l);
+	bool no_space = is_out_of_space_error(e->rc) && !is_offline_disk_job(l);
 	_cleanup_free_ char *text = NULL;
 
 	if (l->run.incoming) {
-		add(todo, DO_TELL_RESERVED);
-		end(l, END_GONE, e->text, todo);
+		add_action(todo, DO_REPORT_RESERVED);
+		terminate_domain(l, END_GONE, e->text, todo);
 		return;
 	}
-	if (!no_room && (!may_pass(e->rc) || e->now_ms >= l->retry_until_ms)) {
-		end(l, END_FAILED, e->text, todo);
+	if (!no_space && (!is_transient_error(e->rc) || e->now_ms >= l->retry_until_ms)) {
+		terminate_domain(l, END_FAILED, e->text, todo);
 		return;
 	}
-	if (no_room)
+	if (no_space)
 		l->retry_until_ms = e->now_ms + START_RETRY_MS;
 	l->tries++;
 	l->not_before_ms = MUTANT(start_not_retried)
 				   ? UINT64_MAX
 				   : e->now_ms + (pause < START_PAUSE_MAX_MS ? pause : START_PAUSE_MAX_MS);
-	text = str_printf("%s%s", e->text, no_room ? "; it starts when there is room" : "");
-	end(l, END_RETRY, text, todo);
+	text = str_printf("%s%s", e->text, no_space ? "; it starts when there is capacity" : "");
+	terminate_domain(l, END_RETRY, text, todo);
 }
 
 /* The guest runs, or is paused as requested. */
-static void on_run(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_guest_running(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.activating = false;
 	l->run.has_run = true;
@@ -322,9 +322,9 @@ static void on_run(struct domain_life *l, const struct life_event *e, struct lif
 
 static void on_first_run(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
-	on_run(l, e, todo);
-	record(l, RECORD_RUNNING, todo);
-	add(todo, DO_ARRIVED);
+	on_guest_running(l, e, todo);
+	record_stage(l, RECORD_RUNNING, todo);
+	add_action(todo, DO_ARRIVED);
 }
 
 /* ---- run and pause ---- */
@@ -334,7 +334,7 @@ static void on_unpause(struct domain_life *l, const struct life_event *e, struct
 	l->run.cont_at_ms = e->now_ms;
 }
 
-static void on_not_paused(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_pause_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	str_set(&l->error, e->text);
 	l->not_before_ms = e->now_ms + CONT_EVERY_MS;
@@ -345,13 +345,13 @@ static void on_failure(struct domain_life *l, const struct life_event *e, struct
 	str_set(&l->error, e->text);
 }
 
-static void on_disks_taken(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_disks_activated(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.disks_away = false;
 	str_set(&l->error, NULL);
 }
 
-static void disks_not_taken(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_disk_activation_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	str_set(&l->error, e->text);
 	l->not_before_ms = e->now_ms + DISKS_AGAIN_MS;
@@ -359,16 +359,16 @@ static void disks_not_taken(struct domain_life *l, const struct life_event *e, s
 
 static void on_shutdown(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
-	l->run.stop_asked = true;
-	if (l->run.powerdown_at_ms != 0 && MUTANT(shutdown_asked_once))
+	l->run.stop_requested = true;
+	if (l->run.powerdown_at_ms != 0 && MUTANT(shutdown_requested_once))
 		return;
 	if (l->run.powerdown_at_ms != 0 && e->now_ms - l->run.powerdown_at_ms < POWERDOWN_EVERY_MS)
 		return;
 	l->run.powerdown_at_ms = e->now_ms;
-	add(todo, DO_POWERDOWN);
+	add_action(todo, DO_POWERDOWN);
 }
 
-static void on_save_over(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_save_finished(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.memory_sent = true;
 	l->run.cont_at_ms = 0;
@@ -376,31 +376,31 @@ static void on_save_over(struct domain_life *l, const struct life_event *e, stru
 
 /* ---- leases ---- */
 
-static void take_leases(struct domain_life *l, enum life_event_kind purpose, struct life_todo *todo)
+static void acquire_leases(struct domain_life *l, enum life_event_kind purpose, struct life_todo *todo)
 {
 	l->run.leases_for = purpose;
-	add(todo, DO_TAKE_LEASES);
+	add_action(todo, DO_TAKE_LEASES);
 }
 
-static void for_start(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void acquire_leases_for_start(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (MUTANT(starts_without_leases)) {
-		add(todo, DO_LAUNCH);
+		add_action(todo, DO_LAUNCH);
 		return;
 	}
-	take_leases(l, LIFE_LEASED_START, todo);
+	acquire_leases(l, LIFE_LEASED_START, todo);
 }
 
-static void lease_again(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void reacquire_leases(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (l->run.leases == LEASES_NONE && l->run.leases_for == LIFE_NOTHING && e->now_ms >= l->run.lease_retry_ms)
-		take_leases(l, LIFE_LEASED_AGAIN, todo);
+		acquire_leases(l, LIFE_LEASED_AGAIN, todo);
 }
 
-static void not_leased_again(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_reacquire_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (e->rc == -ESTALE) {
-		end(l, END_CRASHED, e->text, todo);
+		terminate_domain(l, END_CRASHED, e->text, todo);
 		return;
 	}
 	str_set(&l->error, e->text);
@@ -409,12 +409,12 @@ static void not_leased_again(struct domain_life *l, const struct life_event *e, 
 
 /* ---- the destination after COMMIT ---- */
 
-static void activation_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_activation_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	/* If the pool is full, the complete guest waits in memory for as long as needed: ending it would free
 	 * nothing. */
-	if (!waits_for_room(e->rc) && (!may_pass(e->rc) || e->now_ms >= l->retry_until_ms)) {
-		end(l, END_CRASHED, e->text, todo);
+	if (!is_out_of_space_error(e->rc) && (!is_transient_error(e->rc) || e->now_ms >= l->retry_until_ms)) {
+		terminate_domain(l, END_CRASHED, e->text, todo);
 		return;
 	}
 	str_set(&l->error, e->text);
@@ -427,75 +427,75 @@ static void on_activate(struct domain_life *l, const struct life_event *e, struc
 	if (!l->run.activating)
 		l->retry_until_ms = e->now_ms + ACTIVATE_RETRY_MS;
 	l->run.activating = true;
-	add(todo, DO_TELL_ACTIVATING);
+	add_action(todo, DO_REPORT_ACTIVATING);
 	/* After a restart of the agent there may be no QMP session yet; QEMU itself waits paused. */
-	if (e->answers && MUTANT(destination_runs_unleased))
-		add(todo, DO_CONT);
-	else if (e->answers)
-		take_leases(l, LIFE_LEASED_ACTIVATE, todo);
+	if (e->qmp_connected && MUTANT(destination_runs_unleased))
+		add_action(todo, DO_CONT);
+	else if (e->qmp_connected)
+		acquire_leases(l, LIFE_LEASED_ACTIVATE, todo);
 	else
-		activation_failed(
+		on_activation_failed(
 			l, &(struct life_event){.rc = -EAGAIN, .text = "QEMU does not answer yet", .now_ms = e->now_ms},
 			todo);
 }
 
 /* The state changes before QEMU answers `cont`: a running guest must not be reported as starting. */
-static void on_goes_on(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_destination_resume(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.has_run = true;
 }
 
 static void on_activated(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
-	on_run(l, e, todo);
-	add(todo, DO_TELL_ACTIVATED);
-	record(l, RECORD_RUNNING, todo);
-	add(todo, DO_ARRIVED);
+	on_guest_running(l, e, todo);
+	add_action(todo, DO_REPORT_ACTIVATED);
+	record_stage(l, RECORD_RUNNING, todo);
+	add_action(todo, DO_ARRIVED);
 }
 
 /* ---- the source ---- */
 
-static void on_leaves(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_migration_out_started(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.task_id = e->task_id;
 	l->run.jobs.active[JOB_MIGRATION] = true;
-	record(l, RECORD_OUTGOING, todo);
+	record_stage(l, RECORD_OUTGOING, todo);
 }
 
-static void on_stays(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_migration_out_ended(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.task_id = 0;
 	l->run.jobs.active[JOB_MIGRATION] = false;
-	record(l, RECORD_RUNNING, todo);
+	record_stage(l, RECORD_RUNNING, todo);
 }
 
-static void on_hands_over(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_lease_handover(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	/* Set when the attempt begins: a record that may have been written must be taken back. */
 	if (!MUTANT(offer_forgotten))
 		l->run.leases = LEASES_OFFERED;
 }
 
-static void undo(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void roll_back_migration(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.settling = true;
-	add(todo, DO_UNDO_MIGRATION);
+	add_action(todo, DO_UNDO_MIGRATION);
 }
 
-static void on_settle(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_migration_aborted(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (l->run.leases == LEASES_HELD || MUTANT(resumes_before_its_leases)) {
-		undo(l, e, todo);
+		roll_back_migration(l, e, todo);
 		return;
 	}
 	l->run.leases_for = LIFE_LEASED_BACK;
-	add(todo, l->run.leases == LEASES_NONE ? DO_TAKE_LEASES : DO_TAKE_LEASES_BACK);
+	add_action(todo, l->run.leases == LEASES_NONE ? DO_TAKE_LEASES : DO_TAKE_LEASES_BACK);
 }
 
-static void leases_not_back(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_lease_reclaim_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
-	if (!may_pass(e->rc) && !waits_for_room(e->rc)) {
-		end(l, END_CRASHED, e->text, todo);
+	if (!is_transient_error(e->rc) && !is_out_of_space_error(e->rc)) {
+		terminate_domain(l, END_CRASHED, e->text, todo);
 		return;
 	}
 	str_set(&l->error, e->text);
@@ -503,33 +503,33 @@ static void leases_not_back(struct domain_life *l, const struct life_event *e, s
 	l->actual = ACTUAL_OUTGOING_HELD;
 }
 
-static void not_undone(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_rollback_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	_cleanup_free_ char *why = str_printf("the aborted migration could not be undone: %s", e->text);
 
 	l->run.settling = false;
-	end(l, END_CRASHED, why, todo);
+	terminate_domain(l, END_CRASHED, why, todo);
 }
 
-static void on_undone(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_rollback_done(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.settling = false;
 	str_set(&l->error, NULL);
-	on_stays(l, e, todo);
+	on_migration_out_ended(l, e, todo);
 	l->run.jobs.active[JOB_CLEANUP] = true;
-	add(todo, DO_ASK_STATUS);
+	add_action(todo, DO_QUERY_STATUS);
 }
 
-static void on_serve(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_serve_post_copy(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
-	record(l, RECORD_SERVING, todo);
-	add(todo, DO_LEAVE);
+	record_stage(l, RECORD_SERVING, todo);
+	add_action(todo, DO_LEAVE);
 }
 
 static void on_incoming_complete(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.post_copy = e->post_copy;
-	record(l, RECORD_COMPLETE, todo);
+	record_stage(l, RECORD_COMPLETE, todo);
 }
 
 /* ---- the table ---- */
@@ -540,15 +540,15 @@ static const struct row table[] = {
 	/* start */
 	{LIFE_START, IS(ABSENT), DUE | IDLE, 0, STAYS, .also = on_start},
 	{LIFE_INCOMING_WANTED, IS(ABSENT), IDLE, 0, STAYS, .also = on_incoming_wanted},
-	{LIFE_CHECKED, IS(STARTING), FAILED, 0, STAYS, .also = start_failed},
+	{LIFE_CHECKED, IS(STARTING), FAILED, 0, STAYS, .also = on_start_failed},
 	/* The leases belong to the source until the hand-over. */
 	{LIFE_CHECKED, IS(STARTING), DESTINATION, 0, STAYS, {DO_LAUNCH}},
-	{LIFE_CHECKED, IS(STARTING), 0, 0, STAYS, .also = for_start},
-	{LIFE_LEASED_START, IS(STARTING), FAILED, 0, STAYS, .also = start_failed},
+	{LIFE_CHECKED, IS(STARTING), 0, 0, STAYS, .also = acquire_leases_for_start},
+	{LIFE_LEASED_START, IS(STARTING), FAILED, 0, STAYS, .also = on_start_failed},
 	{LIFE_LEASED_START, IS(STARTING), 0, 0, STAYS, {DO_LAUNCH}},
-	{LIFE_LAUNCHED, IS(STARTING), FAILED, 0, STAYS, .also = start_failed},
-	{LIFE_START_FAILED, IS_HERE, 0, 0, STAYS, .also = start_failed},
-	{LIFE_READY, IS(STARTING), DESTINATION, ADOPTED, ACTUAL_INCOMING, {DO_TELL_RESERVED}},
+	{LIFE_LAUNCHED, IS(STARTING), FAILED, 0, STAYS, .also = on_start_failed},
+	{LIFE_START_FAILED, IS_HERE, 0, 0, STAYS, .also = on_start_failed},
+	{LIFE_READY, IS(STARTING), DESTINATION, ADOPTED, ACTUAL_INCOMING, {DO_REPORT_RESERVED}},
 	{LIFE_READY, IS(STARTING), IMAGE, ADOPTED, STAYS, {DO_RESTORE}},
 	{LIFE_READY, IS(STARTING), PAUSED, ADOPTED, ACTUAL_PAUSED, {DO_PREPARE}, on_first_run},
 	{LIFE_READY, IS(STARTING), 0, ADOPTED, STAYS, {DO_PREPARE, DO_CONT}},
@@ -557,7 +557,7 @@ static const struct row table[] = {
 
 	/* a new agent has found this QEMU: its status decides */
 	{LIFE_READY, IS(INCOMING) | IS(COMPLETE), ADOPTED, 0, STAYS},
-	{LIFE_READY, IS_HERE, ADOPTED, 0, STAYS, {DO_ASK_FOUND}},
+	{LIFE_READY, IS_HERE, ADOPTED, 0, STAYS, {DO_QUERY_ADOPTED}},
 	{LIFE_FOUND, IS_HERE, FAILED, 0, STAYS, .end = END_CRASHED},
 	{LIFE_FOUND, IS(SERVING), RUNS, 0, STAYS, .end = END_GONE, .reason = "it has served memory and runs again"},
 	{LIFE_FOUND, IS(SERVING), 0, 0, STAYS},
@@ -567,8 +567,8 @@ static const struct row table[] = {
 	{LIFE_FOUND, IS_HERE, CUT_SHORT, 0, STAYS, .end = END_RETRY,
 	 .reason = "the start was cut short by the end of the agent"},
 	{LIFE_FOUND, IS_HERE, 0, 0, ACTUAL_PAUSED},
-	{LIFE_LEASE_AGAIN, IS(RUNNING) | IS(PAUSED), ADOPTED, 0, STAYS, .also = lease_again},
-	{LIFE_LEASED_AGAIN, IS_HERE, FAILED, 0, STAYS, .also = not_leased_again},
+	{LIFE_LEASE_AGAIN, IS(RUNNING) | IS(PAUSED), ADOPTED, 0, STAYS, .also = reacquire_leases},
+	{LIFE_LEASED_AGAIN, IS_HERE, FAILED, 0, STAYS, .also = on_reacquire_failed},
 
 	/* run and pause */
 	{LIFE_RUNS, IS_HERE, FAILED | ACTIVATING, 0, STAYS, .end = END_CRASHED},
@@ -576,16 +576,16 @@ static const struct row table[] = {
 	{LIFE_RUNS, IS_HERE, FAILED, 0, ACTUAL_PAUSED, .also = on_failure},
 	{LIFE_RUNS, IS_HERE, ACTIVATING, 0, ACTUAL_RUNNING, .also = on_activated},
 	{LIFE_RUNS, IS_HERE, 0, HAS_RUN, ACTUAL_RUNNING, .also = on_first_run},
-	{LIFE_RUNS, IS_HERE, 0, 0, ACTUAL_RUNNING, .also = on_run},
-	{LIFE_PAUSE, IS(RUNNING), ANSWERS | DUE, 0, ACTUAL_STARTING, {DO_STOP}},
-	{LIFE_STOPPED, IS_HERE, FAILED, 0, ACTUAL_RUNNING, .also = on_not_paused},
+	{LIFE_RUNS, IS_HERE, 0, 0, ACTUAL_RUNNING, .also = on_guest_running},
+	{LIFE_PAUSE, IS(RUNNING), QMP_UP | DUE, 0, ACTUAL_STARTING, {DO_STOP}},
+	{LIFE_STOPPED, IS_HERE, FAILED, 0, ACTUAL_RUNNING, .also = on_pause_failed},
 	{LIFE_STOPPED, IS_HERE, 0, 0, ACTUAL_PAUSED},
-	{LIFE_UNPAUSE, IS(PAUSED), ANSWERS | CONT_DUE, HELD, ACTUAL_STARTING, {DO_CONT}, on_unpause},
+	{LIFE_UNPAUSE, IS(PAUSED), QMP_UP | CONT_DUE, HELD, ACTUAL_STARTING, {DO_CONT}, on_unpause},
 	{LIFE_SHUTDOWN, IS(RUNNING), 0, 0, STAYS, .also = on_shutdown},
-	{LIFE_DISKS_AWAY, IS(PAUSED), DISKS_AWAY | ANSWERS | DUE | IDLE, 0, STAYS, {DO_TAKE_DISKS}},
-	{LIFE_DISKS_TAKEN, IS(PAUSED), FAILED, 0, STAYS, .also = disks_not_taken},
-	{LIFE_DISKS_TAKEN, IS(PAUSED), 0, 0, STAYS, .also = on_disks_taken},
-	{LIFE_POLICY, IS_ANY, 0, 0, STAYS, .also = on_policy},
+	{LIFE_DISKS_AWAY, IS(PAUSED), DISKS_AWAY | QMP_UP | DUE | IDLE, 0, STAYS, {DO_TAKE_DISKS}},
+	{LIFE_DISKS_TAKEN, IS(PAUSED), FAILED, 0, STAYS, .also = on_disk_activation_failed},
+	{LIFE_DISKS_TAKEN, IS(PAUSED), 0, 0, STAYS, .also = on_disks_activated},
+	{LIFE_POLICY, IS_ANY, 0, 0, STAYS, .also = on_ha_policy},
 	{LIFE_STATUS, IS_HERE, FAILED, 0, STAYS},
 	{LIFE_STATUS, IS(RUNNING) | IS(PAUSED), RUNS, 0, ACTUAL_RUNNING},
 	{LIFE_STATUS, IS(RUNNING) | IS(PAUSED), 0, 0, ACTUAL_PAUSED},
@@ -595,59 +595,59 @@ static const struct row table[] = {
 	{LIFE_GUEST_STOPS, IS(RUNNING), 0, 0, ACTUAL_PAUSED},
 	{LIFE_GUEST_STOPS, IS(OUTGOING), 0, 0, ACTUAL_OUTGOING_HELD},
 	{LIFE_GUEST_RESUMES, IS(PAUSED), 0, 0, ACTUAL_RUNNING},
-	{LIFE_GUEST_RESUMES, IS(STARTING), ACTIVATING, 0, STAYS, .also = on_goes_on},
+	{LIFE_GUEST_RESUMES, IS(STARTING), ACTIVATING, 0, STAYS, .also = on_destination_resume},
 	{LIFE_GUEST_RESUMES, IS(OUTGOING_HELD), 0, SETTLING | OFFERED | ADOPTED, ACTUAL_OUTGOING},
 	{LIFE_GUEST_RESUMES, IS(OUTGOING_HELD), 0, SETTLING, STAYS, {DO_STOP_AGAIN}},
 	{LIFE_GUEST_RESUMES, IS(SERVING), 0, 0, STAYS, .end = END_GONE,
 	 .reason = "QEMU resumed a guest that belongs to another host"},
 
 	/* the source of a migration; after ABORT it settles, after COMMIT it may have to serve its memory */
-	{LIFE_LEAVES, IS(RUNNING), 0, 0, ACTUAL_OUTGOING, .also = on_leaves},
-	{LIFE_LEAVES, IS(PAUSED), 0, 0, ACTUAL_OUTGOING_HELD, .also = on_leaves},
-	{LIFE_STAYS, IS(OUTGOING), 0, 0, ACTUAL_RUNNING, .also = on_stays},
-	{LIFE_STAYS, IS(OUTGOING_HELD), 0, 0, ACTUAL_PAUSED, .also = on_stays},
-	{LIFE_HANDS_OVER, IS(OUTGOING), 0, 0, ACTUAL_OUTGOING_HELD, .also = on_hands_over},
-	{LIFE_HANDS_OVER, IS_HERE, 0, 0, STAYS, .also = on_hands_over},
-	{LIFE_SETTLE, IS(OUTGOING) | IS(OUTGOING_HELD), DUE | IDLE, 0, ACTUAL_STARTING, .also = on_settle},
-	{LIFE_LEASED_BACK, IS_HERE, FAILED, 0, STAYS, .also = leases_not_back},
-	{LIFE_LEASED_BACK, IS_HERE, 0, 0, STAYS, .also = undo},
-	{LIFE_UNDONE, IS_HERE, FAILED, 0, STAYS, .also = not_undone},
-	{LIFE_UNDONE, IS_HERE, 0, 0, ACTUAL_PAUSED, .also = on_undone},
-	{LIFE_SERVE, IS(OUTGOING_HELD) | IS(PAUSED), 0, 0, ACTUAL_SERVING, .also = on_serve},
+	{LIFE_LEAVES, IS(RUNNING), 0, 0, ACTUAL_OUTGOING, .also = on_migration_out_started},
+	{LIFE_LEAVES, IS(PAUSED), 0, 0, ACTUAL_OUTGOING_HELD, .also = on_migration_out_started},
+	{LIFE_STAYS, IS(OUTGOING), 0, 0, ACTUAL_RUNNING, .also = on_migration_out_ended},
+	{LIFE_STAYS, IS(OUTGOING_HELD), 0, 0, ACTUAL_PAUSED, .also = on_migration_out_ended},
+	{LIFE_HANDS_OVER, IS(OUTGOING), 0, 0, ACTUAL_OUTGOING_HELD, .also = on_lease_handover},
+	{LIFE_HANDS_OVER, IS_HERE, 0, 0, STAYS, .also = on_lease_handover},
+	{LIFE_SETTLE, IS(OUTGOING) | IS(OUTGOING_HELD), DUE | IDLE, 0, ACTUAL_STARTING, .also = on_migration_aborted},
+	{LIFE_LEASED_BACK, IS_HERE, FAILED, 0, STAYS, .also = on_lease_reclaim_failed},
+	{LIFE_LEASED_BACK, IS_HERE, 0, 0, STAYS, .also = roll_back_migration},
+	{LIFE_UNDONE, IS_HERE, FAILED, 0, STAYS, .also = on_rollback_failed},
+	{LIFE_UNDONE, IS_HERE, 0, 0, ACTUAL_PAUSED, .also = on_rollback_done},
+	{LIFE_SERVE, IS(OUTGOING_HELD) | IS(PAUSED), 0, 0, ACTUAL_SERVING, .also = on_serve_post_copy},
 
 	/* the destination; after COMMIT it takes the leases and resumes the guest */
 	{LIFE_INCOMING_COMPLETE, IS(INCOMING), 0, 0, ACTUAL_COMPLETE, .also = on_incoming_complete},
 	{LIFE_ACTIVATE, IS(COMPLETE), DUE, 0, ACTUAL_STARTING, .also = on_activate},
-	{LIFE_LEASED_ACTIVATE, IS_HERE, FAILED, 0, STAYS, .also = activation_failed},
+	{LIFE_LEASED_ACTIVATE, IS_HERE, FAILED, 0, STAYS, .also = on_activation_failed},
 	{LIFE_LEASED_ACTIVATE, IS_HERE, PAUSED, 0, ACTUAL_PAUSED, {DO_PREPARE}, on_activated},
 	{LIFE_LEASED_ACTIVATE, IS_HERE, 0, 0, STAYS, {DO_PREPARE, DO_CONT}},
 
 	/* a save: the memory is written into an image */
 	{LIFE_SAVES, IS(RUNNING) | IS(PAUSED), 0, 0, ACTUAL_SAVING},
 	{LIFE_SAVE_MISSED, IS(SAVING), 0, 0, ACTUAL_RUNNING},
-	{LIFE_SAVE_OVER, IS(SAVING), 0, 0, ACTUAL_PAUSED, .also = on_save_over},
+	{LIFE_SAVE_OVER, IS(SAVING), 0, 0, ACTUAL_PAUSED, .also = on_save_finished},
 
 	/* end */
-	{LIFE_END, IS_ANY, 0, 0, STAYS, .also = on_end},
+	{LIFE_END, IS_ANY, 0, 0, STAYS, .also = on_terminate},
 	{LIFE_QUIT, IS_ANY, 0, 0, STAYS, .also = on_quit},
 	{LIFE_LEASE_LOST, IS_ANY, 0, OFFERED, STAYS, .end = END_CRASHED},
 	{LIFE_EXITED, IS_ANY, 0, 0, STAYS, .also = on_exited},
 	{LIFE_REAP, IS(STOPPING), IDLE, LIVES, ACTUAL_ENDED},
-	{LIFE_REAP, IS(STOPPING), LIVES | QUIT_DUE, 0, STAYS, {DO_KILL}, on_kill_late},
-	{LIFE_REAP, IS(STOPPING), LIVES, 0, STAYS, .also = on_lives},
+	{LIFE_REAP, IS(STOPPING), LIVES | QUIT_DUE, 0, STAYS, {DO_KILL}, on_kill_overdue},
+	{LIFE_REAP, IS(STOPPING), LIVES, 0, STAYS, .also = on_qemu_still_alive},
 	{LIFE_INCOMING_LOST, IS(ABSENT), 0, 0, STAYS, .also = on_incoming_lost},
 	/* The domain no longer belongs to this host: the records on the volumes are the next generation's. */
 	{LIFE_CLEAN, IS(ENDED), IDLE | DISOWNED, 0, ACTUAL_STOPPING, {DO_DETACH, DO_DROP_LEASES}},
 	{LIFE_CLEAN, IS(ENDED), IDLE, 0, ACTUAL_STOPPING, {DO_DETACH, DO_RELEASE_LEASES}},
-	{LIFE_RELEASED, IS(STOPPING), 0, 0, ACTUAL_ABSENT, {DO_REMOVE}, on_released},
+	{LIFE_RELEASED, IS(STOPPING), 0, 0, ACTUAL_ABSENT, {DO_REMOVE}, on_leases_released},
 };
 
-static unsigned facts_of(const struct domain_life *l, const struct life_event *e)
+static unsigned transition_conditions(const struct domain_life *l, const struct life_event *e)
 {
 	const struct life_run *run = &l->run;
 	bool paused = l->goal && l->goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_PAUSED;
 
-	return (e->rc < 0 ? FAILED : 0) | (e->answers ? ANSWERS : 0) | (l->not_before_ms <= e->now_ms ? DUE : 0) |
+	return (e->rc < 0 ? FAILED : 0) | (e->qmp_connected ? QMP_UP : 0) | (l->not_before_ms <= e->now_ms ? DUE : 0) |
 	       (e->runs ? RUNS : 0) | (e->held ? HELD : 0) | (paused ? PAUSED : 0) | (run->incoming ? DESTINATION : 0) |
 	       (run->activating ? ACTIVATING : 0) | (run->settling ? SETTLING : 0) | (run->has_run ? HAS_RUN : 0) |
 	       (run->adopted ? ADOPTED : 0) | (run->cut_short ? CUT_SHORT : 0) | (run->from_image ? IMAGE : 0) |
@@ -659,9 +659,9 @@ static unsigned facts_of(const struct domain_life *l, const struct life_event *e
 	       (run->disks_away ? DISKS_AWAY : 0);
 }
 
-static const struct row *row_for(const struct domain_life *l, const struct life_event *e)
+static const struct row *find_transition(const struct domain_life *l, const struct life_event *e)
 {
-	unsigned facts = facts_of(l, e);
+	unsigned facts = transition_conditions(l, e);
 
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
 		const struct row *r = &table[i];
@@ -673,7 +673,7 @@ static const struct row *row_for(const struct domain_life *l, const struct life_
 }
 
 /* Holds in every state: nothing that was taken or created may be forgotten. */
-static void take_down(struct domain_life *l, struct life_event *e)
+static void track_acquired_resources(struct domain_life *l, struct life_event *e)
 {
 	if (e->kind == LIFE_LAUNCHED && e->rc == 0)
 		l->run.lives = true;
@@ -686,7 +686,7 @@ static void take_down(struct domain_life *l, struct life_event *e)
 }
 
 /* Only a running guest is sure to have its disks. After a missed save QEMU is asked whether the guest runs. */
-static void see_disks(struct domain_life *l, const struct life_event *e)
+static void track_disk_activation(struct domain_life *l, const struct life_event *e)
 {
 	if ((1u << l->actual) & GIVES_DISKS_AWAY || (l->actual == ACTUAL_STARTING && l->run.from_image))
 		l->run.disks_away = true;
@@ -700,52 +700,53 @@ struct life_todo domain_life_step(struct domain_life *l, const struct life_event
 	struct life_event e = *event;
 	const struct row *r;
 
-	take_down(l, &e);
+	track_acquired_resources(l, &e);
 	if (MUTANT(memory_source_goes_on) && e.kind == LIFE_UNPAUSE && l->actual == ACTUAL_SERVING)
 		l->actual = ACTUAL_PAUSED;
-	if (MUTANT(found_not_asked) && e.kind == LIFE_READY && l->run.adopted)
+	if (MUTANT(adopted_not_queried) && e.kind == LIFE_READY && l->run.adopted)
 		return todo;
 	if (MUTANT(crash_not_noticed) && e.kind == LIFE_EXITED && l->actual == ACTUAL_RUNNING)
 		return todo;
-	r = row_for(l, &e);
+	r = find_transition(l, &e);
 	if (!r)
 		return todo;
 	if (r->to != STAYS)
 		l->actual = r->to;
 	for (size_t i = 0; i < sizeof(r->todo) / sizeof(r->todo[0]); i++)
-		add(&todo, r->todo[i]);
+		add_action(&todo, r->todo[i]);
 	if (r->end != END_NONE)
-		end(l, r->end, r->reason ? r->reason : e.text, &todo);
+		terminate_domain(l, r->end, r->reason ? r->reason : e.text, &todo);
 	if (r->also)
 		r->also(l, &e, &todo);
-	see_disks(l, &e);
+	track_disk_activation(l, &e);
 	return todo;
 }
 
-static uint64_t earlier(uint64_t at, uint64_t other, uint64_t now)
+static uint64_t earlier_deadline(uint64_t at, uint64_t other, uint64_t now)
 {
 	return other > now && other < at ? other : at;
 }
 
-uint64_t domain_life_next_ms(const struct domain_life *l, uint64_t now_ms)
+uint64_t domain_life_next_deadline_ms(const struct domain_life *l, uint64_t now_ms)
 {
 	const struct life_run *run = &l->run;
-	uint64_t at = earlier(UINT64_MAX, l->not_before_ms, now_ms);
+	uint64_t at = earlier_deadline(UINT64_MAX, l->not_before_ms, now_ms);
 
-	at = earlier(at, run->quit_at_ms, now_ms);
-	at = earlier(at, run->lease_retry_ms, now_ms);
-	at = earlier(at, run->cont_at_ms + CONT_EVERY_MS, now_ms);
-	return earlier(at, run->powerdown_at_ms + POWERDOWN_EVERY_MS, now_ms);
+	at = earlier_deadline(at, run->quit_at_ms, now_ms);
+	at = earlier_deadline(at, run->lease_retry_ms, now_ms);
+	at = earlier_deadline(at, run->cont_at_ms + CONT_EVERY_MS, now_ms);
+	return earlier_deadline(at, run->powerdown_at_ms + POWERDOWN_EVERY_MS, now_ms);
 }
 
 /* ---- once per pass ---- */
 
-static void step(struct domain_life *l, const struct life_host *host, struct life_event e, struct life_todo *todo)
+static void apply_event(struct domain_life *l, const struct life_host *host, struct life_event e,
+			struct life_todo *todo)
 {
 	struct life_todo more;
 
 	e.now_ms = host->now_ms;
-	e.answers = host->answers;
+	e.qmp_connected = host->qmp_connected;
 	e.held = host->held;
 	e.disowned = host->knows_goals && !l->goal;
 	more = domain_life_step(l, &e);
@@ -756,7 +757,7 @@ static void step(struct domain_life *l, const struct life_host *host, struct lif
 
 /* Until the agent has received goals it knows only which domains run: they continue, unless the self-fence ends them. A
  * guest that belongs to another host does not run here, but its memory may still be needed there. */
-static struct life_event without_goals(const struct domain_life *l, const struct life_host *host)
+static struct life_event reconcile_without_goals(const struct domain_life *l, const struct life_host *host)
 {
 	bool process = !((1u << l->actual) & (IS(ABSENT) | IS(STOPPING) | IS(ENDED) | IS(SERVING)));
 
@@ -771,7 +772,7 @@ static struct life_event without_goals(const struct domain_life *l, const struct
 
 /* A destination QEMU in progress, and a source that has not settled yet, take part in their own task only: a newer one
  * waits until they have ended. */
-static bool of_older_task(const struct domain_life *l, const Gantry__MigrationGoal *migration)
+static bool is_in_older_migration(const struct domain_life *l, const Gantry__MigrationGoal *migration)
 {
 	bool source = l->actual == ACTUAL_OUTGOING || l->actual == ACTUAL_OUTGOING_HELD;
 
@@ -780,14 +781,14 @@ static bool of_older_task(const struct domain_life *l, const Gantry__MigrationGo
 }
 
 /* Another job may have paused the guest. It is resumed, instead of staying paused for the whole migration. */
-static bool waits_for_slot(const struct domain_life *l, const Gantry__MigrationGoal *migration)
+static bool waits_for_job_slot(const struct domain_life *l, const Gantry__MigrationGoal *migration)
 {
 	return migration && !migration->incoming && !migration->task->committed && l->actual == ACTUAL_PAUSED &&
 	       !l->run.jobs.active[JOB_MIGRATION];
 }
 
-static struct life_event killed(const struct reconcile_input *in, const char *reason, const struct life_host *host,
-				char **owned)
+static struct life_event make_kill_event(const struct reconcile_input *in, const char *reason,
+					 const struct life_host *host, char **owned)
 {
 	struct domain_kill kill = domain_outcome_of_kill(in);
 
@@ -797,8 +798,8 @@ static struct life_event killed(const struct reconcile_input *in, const char *re
 	return (struct life_event){.kind = kill.quit ? LIFE_QUIT : LIFE_END, .end = kill.end, .text = reason};
 }
 
-static struct life_event wanted(struct domain_life *l, const struct life_host *host, char **owned,
-				struct life_todo *todo)
+static struct life_event event_toward_goal(struct domain_life *l, const struct life_host *host, char **owned,
+					   struct life_todo *todo)
 {
 	static const enum life_event_kind kinds[] = {
 		[OP_NONE] = LIFE_NOTHING,      [OP_START] = LIFE_START,		[OP_PAUSE] = LIFE_PAUSE,
@@ -817,52 +818,52 @@ static struct life_event wanted(struct domain_life *l, const struct life_host *h
 	struct reconcile_decision decision;
 
 	if (domain_outcome_image_lost(&in, ended)) {
-		step(l, host,
-		     (struct life_event){
-			     .kind = LIFE_INCOMING_LOST,
-			     .text = "the guest was lost on its new host after the migration was committed"},
-		     todo);
+		apply_event(l, host,
+			    (struct life_event){
+				    .kind = LIFE_INCOMING_LOST,
+				    .text = "the guest was lost on its new host after the migration was committed"},
+			    todo);
 		ended = true;
 	}
-	if (of_older_task(l, host->migration) || waits_for_slot(l, host->migration))
+	if (is_in_older_migration(l, host->migration) || waits_for_job_slot(l, host->migration))
 		in.migration = NULL;
 	in.failed_this_generation = ended;
 	decision = reconcile_domain(&in);
 	if (decision.op == OP_KILL)
-		return killed(&in, decision.reason, host, owned);
+		return make_kill_event(&in, decision.reason, host, owned);
 	if (decision.op == OP_START && !host->may_start)
 		return (struct life_event){0};
 	return (struct life_event){.kind = kinds[decision.op]};
 }
 
-struct life_todo domain_life_pass(struct domain_life *l, const struct life_host *host)
+struct life_todo domain_life_reconcile(struct domain_life *l, const struct life_host *host)
 {
 	bool current = l->goal && l->goal->generation == l->generation;
 	_cleanup_free_ char *owned = NULL;
 	struct life_todo todo = {0};
 
 	if (!host->knows_goals) {
-		step(l, host, without_goals(l, host), &todo);
+		apply_event(l, host, reconcile_without_goals(l, host), &todo);
 		return todo;
 	}
 	if (current && l->actual != ACTUAL_ABSENT)
-		step(l, host, (struct life_event){.kind = LIFE_POLICY}, &todo);
-	step(l, host, wanted(l, host, &owned, &todo), &todo);
+		apply_event(l, host, (struct life_event){.kind = LIFE_POLICY}, &todo);
+	apply_event(l, host, event_toward_goal(l, host, &owned, &todo), &todo);
 	if (l->goal && l->goal->generation == l->generation)
-		step(l, host, (struct life_event){.kind = LIFE_LEASE_AGAIN}, &todo);
+		apply_event(l, host, (struct life_event){.kind = LIFE_LEASE_AGAIN}, &todo);
 	if (l->run.leases == LEASES_HELD)
-		step(l, host, (struct life_event){.kind = LIFE_DISKS_AWAY}, &todo);
+		apply_event(l, host, (struct life_event){.kind = LIFE_DISKS_AWAY}, &todo);
 	return todo;
 }
 
-bool domain_life_is_ready_for(const struct domain_life *l, enum job_kind job, bool qmp_connected, bool io_error)
+bool domain_life_is_ready_for_job(const struct domain_life *l, enum job_kind job, bool qmp_connected, bool io_error)
 {
 	bool guest = l->goal && l->goal->generation == l->generation && qmp_connected &&
 		     (l->actual == ACTUAL_RUNNING || (l->actual == ACTUAL_PAUSED && !l->run.disks_away));
 	unsigned has = (guest ? JOB_NEEDS_GUEST : 0) | (l->pending == 0 ? JOB_NEEDS_IDLE : 0) |
 		       (l->run.leases == LEASES_HELD ? JOB_NEEDS_LEASES : 0) | (io_error ? 0 : JOB_NEEDS_STORAGE);
 
-	return (job_needs(job) & ~has) == 0;
+	return (job_prerequisites(job) & ~has) == 0;
 }
 
 /* ---- a new agent ---- */
@@ -874,7 +875,7 @@ void domain_life_adopt(struct domain_life *l, enum record_stage stage, bool live
 		[END_RETRY] = "the start was cut short by the end of the agent",
 		[END_CRASHED] = "QEMU ended while the agent was away",
 	};
-	enum domain_end outcome = domain_outcome_unseen(stage);
+	enum domain_end outcome = domain_outcome_of_missed_exit(stage);
 
 	l->stage = stage;
 	l->run.incoming = stage == RECORD_INCOMING || stage == RECORD_COMPLETE;
@@ -884,7 +885,7 @@ void domain_life_adopt(struct domain_life *l, enum record_stage stage, bool live
 	l->run.jobs.active[JOB_MIGRATION] = stage == RECORD_OUTGOING;
 	l->run.jobs.active[JOB_CLEANUP] = true;
 	l->run.disks_away = true; /* perhaps */
-	l->actual = domain_outcome_adopted(stage);
+	l->actual = domain_outcome_of_adoption(stage);
 	/* Ends through the ordinary steps, as if the QEMU had just ended. */
 	if (!lives)
 		domain_life_step(l, &(struct life_event){.kind = LIFE_END, .end = outcome, .text = texts[outcome]});

@@ -9,7 +9,7 @@
 
 enum life_event_kind {
 	LIFE_NOTHING,
-	/* Requests of the goals (reconcile.h), sent by domain_life_pass() only. */
+	/* Requests of the goals (reconcile.h), sent by domain_life_reconcile() only. */
 	LIFE_START,
 	LIFE_PAUSE,
 	LIFE_UNPAUSE,
@@ -32,8 +32,8 @@ enum life_event_kind {
 	LIFE_STOPPED,	   /* DO_STOP */
 	LIFE_UNDONE,	   /* DO_UNDO_MIGRATION: the guest may run here again */
 	LIFE_RELEASED,	   /* DO_RELEASE_LEASES and DO_DROP_LEASES */
-	LIFE_STATUS,	   /* DO_ASK_STATUS; `runs` */
-	LIFE_FOUND,	   /* DO_ASK_FOUND; `runs` */
+	LIFE_STATUS,	   /* DO_QUERY_STATUS; `runs` */
+	LIFE_FOUND,	   /* DO_QUERY_ADOPTED; `runs` */
 	LIFE_DISKS_TAKEN,  /* DO_TAKE_DISKS */
 	/* What QEMU reports or does by itself. */
 	LIFE_READY, /* QMP answers for the first time */
@@ -41,7 +41,7 @@ enum life_event_kind {
 	LIFE_GUEST_RESUMES,
 	LIFE_EXITED, /* text: how it exited */
 	/* Migrations and images. */
-	LIFE_INCOMING_WANTED,	/* reserves room for a destination QEMU: generation, task_id */
+	LIFE_INCOMING_WANTED,	/* reserves capacity for a destination QEMU: generation, task_id */
 	LIFE_INCOMING_COMPLETE, /* the destination QEMU is complete and verified: generation is kept; post_copy */
 	LIFE_LEAVES,		/* the migration task_id begins with this domain as its source */
 	LIFE_STAYS,		/* that migration could not begin */
@@ -79,18 +79,18 @@ enum life_action {
 	DO_POWERDOWN,
 	DO_QUIT,
 	DO_KILL,
-	DO_ASK_STATUS,
-	DO_ASK_FOUND,  /* as DO_ASK_STATUS, for a QEMU that this agent has found */
-	DO_TAKE_DISKS, /* QEMU opens its disks again, and the guest stays paused */
-	DO_ARRIVED,    /* the guest runs, or is paused as requested: does what could wait until then */
-	DO_RECORD,     /* life->stage */
+	DO_QUERY_STATUS,
+	DO_QUERY_ADOPTED, /* as DO_QUERY_STATUS, for a QEMU that this agent has found */
+	DO_TAKE_DISKS,	  /* QEMU opens its disks again, and the guest stays paused */
+	DO_ARRIVED,	  /* the guest runs, or is paused as requested: does what could wait until then */
+	DO_RECORD,	  /* life->stage */
 	DO_RECORD_END,
 	DO_DETACH, /* QEMU has ended: clients of its consoles are disconnected */
 	DO_REMOVE, /* removes what was created for this QEMU */
 	/* Actions for this host's side of the migration: */
-	DO_TELL_RESERVED, /* rc of the event */
-	DO_TELL_ACTIVATING,
-	DO_TELL_ACTIVATED,
+	DO_REPORT_RESERVED, /* rc of the event */
+	DO_REPORT_ACTIVATING,
+	DO_REPORT_ACTIVATED,
 	DO_UNDO_MIGRATION,
 	DO_LEAVE, /* the domain runs elsewhere, and this QEMU stays because of its memory */
 	LIFE_ACTIONS
@@ -106,7 +106,7 @@ struct life_event {
 	int rc;
 	const char *text;    /* borrowed */
 	uint64_t now_ms;     /* monotonic */
-	bool answers;	     /* QMP is connected */
+	bool qmp_connected;  /* QMP is connected */
 	bool runs;	     /* LIFE_STATUS */
 	bool held;	     /* LIFE_UNPAUSE: the guest must not continue now */
 	bool disowned;	     /* LIFE_CLEAN: the domain no longer belongs to this host */
@@ -137,7 +137,7 @@ struct life_run {
 	bool disks_away;  /* QEMU releases its disks together with its memory, until `cont`. An operation on them would
 			     abort it */
 	bool memory_sent; /* into an image: QEMU can send the memory again only after the guest has run */
-	bool stop_asked, guest_shutdown, guest_reboot, guest_panicked;
+	bool stop_requested, guest_shutdown, guest_reboot, guest_panicked;
 	struct job_slot jobs;
 	enum life_leases leases;
 	enum life_event_kind leases_for; /* the event for the leases that are being taken; LIFE_NOTHING: none */
@@ -179,16 +179,17 @@ struct life_host {
 	bool knows_goals; /* the agent has received goals since its start */
 	bool may_start;	  /* the agent knows what works on this host */
 	bool fenced, guarded;
-	bool answers, held; /* as in struct life_event */
+	bool qmp_connected, held; /* as in struct life_event */
 	const Gantry__MigrationGoal *migration;
 };
 /* After LIFE_REAP: compares goal and state (reconcile.h), and takes one step. */
-struct life_todo domain_life_pass(struct domain_life *l, const struct life_host *host);
+struct life_todo domain_life_reconcile(struct domain_life *l, const struct life_host *host);
 /* When a pass may have something to do even if nothing has happened; UINT64_MAX: never. */
-uint64_t domain_life_next_ms(const struct domain_life *l, uint64_t now_ms);
+uint64_t domain_life_next_deadline_ms(const struct domain_life *l, uint64_t now_ms);
 
-/* Returns whether the domain has all that such a job needs (job_needs()); job_blocker() decides about the slot. */
-bool domain_life_is_ready_for(const struct domain_life *l, enum job_kind job, bool qmp_connected, bool io_error);
+/* Returns whether the domain has all that such a job needs (job_prerequisites()); job_find_blocker() decides about the
+ * slot. */
+bool domain_life_is_ready_for_job(const struct domain_life *l, enum job_kind job, bool qmp_connected, bool io_error);
 
 /* Adopts what a new agent finds on record. run: filled from the record; lives: the process still exists. */
 void domain_life_adopt(struct domain_life *l, enum record_stage stage, bool lives);

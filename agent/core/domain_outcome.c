@@ -29,7 +29,7 @@ struct domain_kill domain_outcome_of_kill(const struct reconcile_input *in)
 	return (struct domain_kill){.end = END_STOPPED, .quit = true};
 }
 
-enum actual_state domain_outcome_adopted(enum record_stage stage)
+enum actual_state domain_outcome_of_adoption(enum record_stage stage)
 {
 	switch (stage) {
 	case RECORD_INCOMING:
@@ -45,7 +45,7 @@ enum actual_state domain_outcome_adopted(enum record_stage stage)
 	}
 }
 
-enum domain_end domain_outcome_unseen(enum record_stage stage)
+enum domain_end domain_outcome_of_missed_exit(enum record_stage stage)
 {
 	if (stage == RECORD_INCOMING || stage == RECORD_COMPLETE || stage == RECORD_SERVING)
 		return END_GONE;

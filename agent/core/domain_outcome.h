@@ -42,9 +42,9 @@ struct domain_kill {
 struct domain_kill domain_outcome_of_kill(const struct reconcile_input *in);
 
 /* The state in which a restarted agent adopts a QEMU that still runs, until QMP tells more. */
-enum actual_state domain_outcome_adopted(enum record_stage stage);
+enum actual_state domain_outcome_of_adoption(enum record_stage stage);
 /* The reason for a QEMU that ended while no agent was there. */
-enum domain_end domain_outcome_unseen(enum record_stage stage);
+enum domain_end domain_outcome_of_missed_exit(enum record_stage stage);
 
 /* True if the image that was committed to this host is lost: the cluster must be told, because it cannot be recovered.
  * `ended`: the end of this generation is already on record. */

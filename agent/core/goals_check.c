@@ -18,7 +18,7 @@ bool goals_uuid_valid(const char *uuid)
 }
 
 /* Returns what is wrong with the goal, or NULL. Names are checked because they become parts of file names. */
-static const char *wrong_with(const Gantry__DomainSpec *spec)
+static const char *find_goal_error(const Gantry__DomainSpec *spec)
 {
 	if (!goals_uuid_valid(spec->uuid))
 		return "its uuid is invalid";
@@ -32,25 +32,25 @@ static const char *wrong_with(const Gantry__DomainSpec *spec)
 
 static void refuse_domain(const Gantry__DomainGoal *goal, const char *why, Gantry__AgentReport *refused)
 {
-	Gantry__DomainReport *said = PB_NEW(Gantry__DomainReport, gantry__domain_report__init);
+	Gantry__DomainReport *report = PB_NEW(Gantry__DomainReport, gantry__domain_report__init);
 	bool stop = goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED;
 
-	pb_set_string(&said->uuid, goal->spec->uuid);
-	pb_set_string(&said->reason, why);
-	said->generation = goal->generation;
-	said->state = stop ? GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED : GANTRY__DOMAIN_STATE__DOMAIN_STATE_FAILED;
-	PB_APPEND(refused, domains, said);
+	pb_set_string(&report->uuid, goal->spec->uuid);
+	pb_set_string(&report->reason, why);
+	report->generation = goal->generation;
+	report->state = stop ? GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED : GANTRY__DOMAIN_STATE__DOMAIN_STATE_FAILED;
+	PB_APPEND(refused, domains, report);
 }
 
 static void refuse_migration(const Gantry__MigrationGoal *goal, const char *why, Gantry__AgentReport *refused)
 {
-	Gantry__MigrationReport *said = PB_NEW(Gantry__MigrationReport, gantry__migration_report__init);
+	Gantry__MigrationReport *report = PB_NEW(Gantry__MigrationReport, gantry__migration_report__init);
 
-	said->task_id = goal->task->id;
-	said->incoming = goal->incoming;
-	said->failed = true;
-	pb_set_string(&said->reason, why);
-	PB_APPEND(refused, migrations, said);
+	report->task_id = goal->task->id;
+	report->incoming = goal->incoming;
+	report->failed = true;
+	pb_set_string(&report->reason, why);
+	PB_APPEND(refused, migrations, report);
 }
 
 /* Returns false if the uuid is invalid. */
@@ -58,7 +58,7 @@ static bool check_domain(Gantry__DomainGoal *goal, goals_running_cb running, voi
 {
 	const char *why = !goal->spec		  ? NULL
 			  : goal->generation == 0 ? "its goal has no generation"
-						  : wrong_with(goal->spec);
+						  : find_goal_error(goal->spec);
 	const Gantry__DomainSpec *own = why ? running(data, goal->spec->uuid) : NULL;
 
 	if (own) {
@@ -73,7 +73,7 @@ static bool check_domain(Gantry__DomainGoal *goal, goals_running_cb running, voi
 
 static bool check_migration(const Gantry__MigrationGoal *goal, Gantry__AgentReport *refused)
 {
-	const char *why = goal->spec ? wrong_with(goal->spec) : "it names no domain";
+	const char *why = goal->spec ? find_goal_error(goal->spec) : "it names no domain";
 
 	if (!goal->task || goal->task->id == 0)
 		return false;
@@ -84,7 +84,7 @@ static bool check_migration(const Gantry__MigrationGoal *goal, Gantry__AgentRepo
 	return !why;
 }
 
-void goals_check(Gantry__AgentGoals *goals, goals_running_cb running, void *data, Gantry__AgentReport *refused)
+void goals_validate(Gantry__AgentGoals *goals, goals_running_cb running, void *data, Gantry__AgentReport *refused)
 {
 	for (size_t i = goals->n_domains; i-- > 0;)
 		if (!check_domain(goals->domains[i], running, data, refused))

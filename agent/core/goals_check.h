@@ -6,10 +6,10 @@
 
 #include "proto/agent.pb-c.h"
 
-/* Checks a uuid: folders are named by it. */
+/* Checks a uuid: directories are named by it. */
 bool goals_uuid_valid(const char *uuid);
 /* Returns the specification of the domain's running QEMU; NULL: there is none. */
 typedef const Gantry__DomainSpec *(*goals_running_cb)(void *data, const char *uuid);
 /* Moves invalid goals out of `goals` and describes them in `refused`. A running domain keeps the specification that it
  * was started with, and is stopped or paused as its goal requests. */
-void goals_check(Gantry__AgentGoals *goals, goals_running_cb running, void *data, Gantry__AgentReport *refused);
+void goals_validate(Gantry__AgentGoals *goals, goals_running_cb running, void *data, Gantry__AgentReport *refused);

@@ -14,7 +14,7 @@ struct goals_order {
 };
 /* True if these goals come from a clusterd that is behind, and must not be applied. The same goals again are not
  * older. */
-bool goals_order_older(const struct goals_order *known, const Gantry__AgentGoals *goals);
+bool goals_order_is_stale(const struct goals_order *known, const Gantry__AgentGoals *goals);
 /* have_goals: this agent has applied goals since its start. A "quorate" of an older epoch than theirs does not come
  * from the cluster that decides now, and does not reset the self-fence. */
-bool goals_order_quorum_counts(const struct goals_order *known, bool have_goals, const Gantry__AgentQuorum *quorum);
+bool goals_order_is_quorum_current(const struct goals_order *known, bool have_goals, const Gantry__AgentQuorum *quorum);

@@ -4,16 +4,16 @@ void guest_restarts_tick(struct guest_restarts *r, uint64_t now_ms, uint64_t wal
 {
 	if (r->reported ? now_ms - r->reported_ms < r->stands_ms : !r->unreported)
 		return;
-	r->stands_ms = r->reported ? r->stands_ms * 2 : GUEST_RESTARTS_TELL_MS;
-	if (r->stands_ms > GUEST_RESTARTS_TELL_MOST_MS)
-		r->stands_ms = GUEST_RESTARTS_TELL_MOST_MS;
+	r->stands_ms = r->reported ? r->stands_ms * 2 : GUEST_RESTARTS_REPORT_MS;
+	if (r->stands_ms > GUEST_RESTARTS_REPORT_MOST_MS)
+		r->stands_ms = GUEST_RESTARTS_REPORT_MOST_MS;
 	r->reported = r->unreported;
 	r->unreported = 0;
 	r->reported_ms = now_ms;
 	r->reported_wall = r->reported ? wall_ms : 0;
 }
 
-void guest_restarts_reset(struct guest_restarts *r, bool by_guest, uint64_t now_ms, uint64_t wall_ms)
+void guest_restarts_count_reset(struct guest_restarts *r, bool by_guest, uint64_t now_ms, uint64_t wall_ms)
 {
 	if (r->reset_ms && now_ms - r->reset_ms < GUEST_RESTARTS_APART_MS)
 		return;

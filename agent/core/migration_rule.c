@@ -28,7 +28,7 @@ bool migration_rule_destination_is_lost(const Gantry__Task *task, Gantry__Migrat
 	return own < GANTRY__MIGRATION_STAGE__STAGE_PRE_COPY && task->stage >= GANTRY__MIGRATION_STAGE__STAGE_PRE_COPY;
 }
 
-static bool migration_rule_post_copy(const Gantry__MigrationGoal *goal)
+static bool is_post_copy_migration(const Gantry__MigrationGoal *goal)
 {
 	return goal && goal->task->committed && goal->task->post_copy;
 }
@@ -37,11 +37,11 @@ bool migration_rule_memory_is_lost(const Gantry__MigrationGoal *goal, bool whole
 {
 	bool source_lost = goal && goal->task->source_lost && goal->task->source_lost[0] != '\0';
 
-	return migration_rule_post_copy(goal) && !whole &&
+	return is_post_copy_migration(goal) && !whole &&
 	       (!goal->incoming || source_lost || silent_ms >= MIGRATION_RULE_SILENT_MS);
 }
 
 bool migration_rule_memory_is_awaited(const Gantry__MigrationGoal *goal)
 {
-	return migration_rule_post_copy(goal) && goal->incoming;
+	return is_post_copy_migration(goal) && goal->incoming;
 }

@@ -17,5 +17,5 @@ struct numa_node {
 /* Returns a bit mask of nodes: the fewest nodes with enough free memory and, among the processors that the domain may
  * use (NULL: all), one for each vCPU; of equal sets the one with the most free memory. 0: the domain may use any node,
  * because there is only one, or because no set is sufficient. */
-uint64_t numa_rule(const struct numa_node *nodes, size_t n, uint64_t memory_bytes, unsigned vcpus,
-		   const struct cpu_mask *allowed);
+uint64_t numa_choose_nodes(const struct numa_node *nodes, size_t n, uint64_t memory_bytes, unsigned vcpus,
+			   const struct cpu_mask *allowed);

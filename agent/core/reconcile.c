@@ -119,7 +119,7 @@ static const struct row table[] = {
 	{WANT_ANY, PART_ANY, IS_ANY, AGE_ANY, BAN_ANY, OP_NONE, "it matches its goal"},
 };
 
-static unsigned reconcile_want(const Gantry__DomainGoal *goal)
+static unsigned desired_state(const Gantry__DomainGoal *goal)
 {
 	if (!goal)
 		return WANT_NONE;
@@ -133,7 +133,7 @@ static unsigned reconcile_want(const Gantry__DomainGoal *goal)
 	}
 }
 
-static unsigned reconcile_part(const struct reconcile_input *in)
+static unsigned migration_role(const struct reconcile_input *in)
 {
 	const Gantry__MigrationGoal *migration = in->migration;
 	bool serves;
@@ -152,7 +152,7 @@ static unsigned reconcile_part(const struct reconcile_input *in)
 	return migration->incoming ? PART_DESTINATION : PART_SOURCE;
 }
 
-static unsigned reconcile_age(const struct reconcile_input *in)
+static unsigned compare_generation(const struct reconcile_input *in)
 {
 	if (MUTANT(generation_not_checked) || !in->goal || in->actual == ACTUAL_ABSENT ||
 	    in->actual_generation == in->goal->generation)
@@ -172,7 +172,7 @@ bool reconcile_is_fenced(const struct reconcile_input *in)
 	       !((1u << in->actual) & IS_LEFT);
 }
 
-static unsigned reconcile_ban(const struct reconcile_input *in)
+static unsigned start_ban_reason(const struct reconcile_input *in)
 {
 	if (reconcile_is_fenced(in))
 		return BAN_FENCED;
@@ -181,8 +181,8 @@ static unsigned reconcile_ban(const struct reconcile_input *in)
 
 struct reconcile_decision reconcile_domain(const struct reconcile_input *in)
 {
-	unsigned want = reconcile_want(in->goal), part = reconcile_part(in);
-	unsigned age = reconcile_age(in), ban = reconcile_ban(in);
+	unsigned want = desired_state(in->goal), part = migration_role(in);
+	unsigned age = compare_generation(in), ban = start_ban_reason(in);
 
 	if (MUTANT(destination_before_commit) && part == PART_DESTINATION && in->actual == ACTUAL_COMPLETE)
 		return (struct reconcile_decision){.op = OP_ACTIVATE, .reason = "mutant"};
@@ -204,26 +204,26 @@ struct reconcile_decision reconcile_domain(const struct reconcile_input *in)
 	return (struct reconcile_decision){.op = OP_NONE, .reason = ""};
 }
 
-const char *reconcile_state_word(enum actual_state state)
+const char *reconcile_state_to_string(enum actual_state state)
 {
-	static const char *const words[] = {
+	static const char *const names[] = {
 		[ACTUAL_ABSENT] = "absent",	[ACTUAL_STARTING] = "starting",	 [ACTUAL_RUNNING] = "running",
 		[ACTUAL_PAUSED] = "paused",	[ACTUAL_INCOMING] = "incoming",	 [ACTUAL_COMPLETE] = "complete",
 		[ACTUAL_OUTGOING] = "outgoing", [ACTUAL_OUTGOING_HELD] = "held", [ACTUAL_ENDED] = "ended",
 		[ACTUAL_STOPPING] = "stopping", [ACTUAL_SAVING] = "saving",	 [ACTUAL_SERVING] = "serving",
 	};
-	assert((size_t)state < sizeof(words) / sizeof(words[0]));
-	return words[state];
+	assert((size_t)state < sizeof(names) / sizeof(names[0]));
+	return names[state];
 }
 
-const char *reconcile_op_word(enum reconcile_op op)
+const char *reconcile_op_to_string(enum reconcile_op op)
 {
-	static const char *const words[] = {
+	static const char *const names[] = {
 		[OP_NONE] = "nothing",	  [OP_START] = "start",	      [OP_PAUSE] = "pause",
 		[OP_UNPAUSE] = "unpause", [OP_SHUTDOWN] = "shutdown", [OP_KILL] = "kill",
 		[OP_CLEAN] = "clean",	  [OP_ACTIVATE] = "activate", [OP_SETTLE_ABORT] = "settle the abort",
 		[OP_SERVE] = "serve",
 	};
-	assert((size_t)op < sizeof(words) / sizeof(words[0]));
-	return words[op];
+	assert((size_t)op < sizeof(names) / sizeof(names[0]));
+	return names[op];
 }

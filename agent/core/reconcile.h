@@ -54,5 +54,5 @@ struct reconcile_decision {
 };
 struct reconcile_decision reconcile_domain(const struct reconcile_input *in);
 /* Names for logs: "running", "start". Static. */
-const char *reconcile_state_word(enum actual_state state);
-const char *reconcile_op_word(enum reconcile_op op);
+const char *reconcile_state_to_string(enum actual_state state);
+const char *reconcile_op_to_string(enum reconcile_op op);

@@ -4,9 +4,9 @@
 
 #include "lib/base/mutant.h"
 
-static struct replica_step ask(Gantry__SecondaryState state)
+static struct replica_step request_replica_state(Gantry__SecondaryState state)
 {
-	return (struct replica_step){.asks = true, .state = state};
+	return (struct replica_step){.requests = true, .state = state};
 }
 
 /* There is no other replica that a domain could start from, or that could become one without a word of this host. */
@@ -15,7 +15,7 @@ static bool is_only_replica(const Gantry__Volume *v)
 	return !v->replica || (v->replica->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_NEW && !v->unwritten);
 }
 
-static struct replica_step lost(const Gantry__Volume *v, uint64_t round, struct replica_memory *memory)
+static struct replica_step decide_on_peer_loss(const Gantry__Volume *v, uint64_t round, struct replica_memory *memory)
 {
 	const Gantry__VolumeReplica *replica = v->replica;
 
@@ -25,34 +25,34 @@ static struct replica_step lost(const Gantry__Volume *v, uint64_t round, struct 
 		memory->round = round;
 		memory->index = replica->index;
 	}
-	if ((replica->index > memory->index || MUTANT(replica_alone_by_old_word)) &&
+	if ((replica->index > memory->index || MUTANT(replica_alone_by_stale_state)) &&
 	    replica->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_OLD)
 		return (struct replica_step){.order = REPLICA_GO_ALONE};
 	memory->index = replica->index;
-	return ask(GANTRY__SECONDARY_STATE__SECONDARY_STATE_OLD);
+	return request_replica_state(GANTRY__SECONDARY_STATE__SECONDARY_STATE_OLD);
 }
 
 /* Returns whether a migration waits for the other replica in vain. */
-static bool is_stuck(const Gantry__Volume *v, const Gantry__ReplicaReport *said, uint64_t now_ms,
-		     struct replica_memory *memory)
+static bool is_migration_stuck(const Gantry__Volume *v, const Gantry__ReplicaReport *report, uint64_t now_ms,
+			       struct replica_memory *memory)
 {
 	bool waits =
 		v->replica && v->replica->awaited && v->replica->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_OLD;
 
 	if (!waits)
 		memory->progress.since_ms = 0;
-	else if (!memory->progress.since_ms ||
-		 (said->round == memory->progress.round && said->remaining_bytes < memory->progress.remaining_bytes))
+	else if (!memory->progress.since_ms || (report->round == memory->progress.round &&
+						report->remaining_bytes < memory->progress.remaining_bytes))
 		memory->progress.since_ms = now_ms;
-	memory->progress.round = said->round;
-	memory->progress.remaining_bytes = said->remaining_bytes;
+	memory->progress.round = report->round;
+	memory->progress.remaining_bytes = report->remaining_bytes;
 	return waits && now_ms - memory->progress.since_ms > REPLICA_STUCK_MS;
 }
 
-struct replica_step replica_rule(const Gantry__Volume *v, const char *host, const Gantry__ReplicaReport *said,
-				 uint64_t now_ms, struct replica_memory *memory)
+struct replica_step replica_decide_step(const Gantry__Volume *v, const char *host, const Gantry__ReplicaReport *report,
+					uint64_t now_ms, struct replica_memory *memory)
 {
-	bool stuck = is_stuck(v, said, now_ms, memory);
+	bool stuck = is_migration_stuck(v, report, now_ms, memory);
 	bool current = v->replica && v->replica->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT;
 
 	if (strcmp(v->host, host) != 0)
@@ -63,26 +63,26 @@ struct replica_step replica_rule(const Gantry__Volume *v, const char *host, cons
 		memory->meeting.generation = v->replica->generation;
 		memory->meeting.until_ms = now_ms + REPLICA_MEETING_MS;
 	}
-	switch (said->state) {
+	switch (report->state) {
 	case GANTRY__REPLICA_STATE__REPLICA_STATE_NEW:
 	case GANTRY__REPLICA_STATE__REPLICA_STATE_SERVING:
 		if (!current)
-			return lost(v, said->round, memory);
+			return decide_on_peer_loss(v, report->round, memory);
 		break;
 	case GANTRY__REPLICA_STATE__REPLICA_STATE_LOST:
 		if (current && now_ms < memory->meeting.until_ms)
 			break;
-		return lost(v, said->round, memory);
+		return decide_on_peer_loss(v, report->round, memory);
 	case GANTRY__REPLICA_STATE__REPLICA_STATE_EQUAL:
 		if (!current)
-			return ask(GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT);
+			return request_replica_state(GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT);
 		break;
 	default:
 		/* Comparing the replicas may take long. */
-		if (said->needs_old)
-			return lost(v, said->round, memory);
+		if (report->needs_old)
+			return decide_on_peer_loss(v, report->round, memory);
 		if (stuck)
-			return (struct replica_step){.asks = true, .state = v->replica->state, .stuck = true};
+			return (struct replica_step){.requests = true, .state = v->replica->state, .stuck = true};
 		break;
 	}
 	return (struct replica_step){.order = v->replica ? REPLICA_CONNECT : REPLICA_NOTHING};

@@ -27,12 +27,12 @@ struct replica_memory {
 
 struct replica_step {
 	enum { REPLICA_NOTHING, REPLICA_GO_ALONE, REPLICA_CONNECT, REPLICA_SERVE } order;
-	bool asks; /* requests `state` from the cluster */
+	bool requests; /* requests `state` from the cluster */
 	Gantry__SecondaryState state;
 	bool stuck; /* SecondaryReport.stuck */
 };
 
 /* Decides the next step for this host's replica of a volume. v: in a replicated pool; it may have only one for now.
  * said: the newest report of its gantry-replica. */
-struct replica_step replica_rule(const Gantry__Volume *v, const char *host, const Gantry__ReplicaReport *said,
-				 uint64_t now_ms, struct replica_memory *memory);
+struct replica_step replica_decide_step(const Gantry__Volume *v, const char *host, const Gantry__ReplicaReport *report,
+					uint64_t now_ms, struct replica_memory *memory);

@@ -32,13 +32,13 @@ void selffence_init(struct selffence *sf, uint64_t now_ms)
 	*sf = (struct selffence){.last_quorate_ms = now_ms};
 }
 
-void selffence_be_strict(struct selffence *sf)
+void selffence_set_strict(struct selffence *sf)
 {
 	sf->strict = true;
 	sf->blind = false;
 }
 
-void selffence_clusterd(struct selffence *sf, bool present, uint64_t now_ms)
+void selffence_set_clusterd_present(struct selffence *sf, bool present, uint64_t now_ms)
 {
 	if (sf->strict)
 		return;

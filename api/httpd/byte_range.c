@@ -4,37 +4,38 @@
 
 #include "lib/base/buf.h"
 
-static bool take(const char **p, const char *word)
+static bool skip_prefix(const char **p, const char *prefix)
 {
-	bool there = strncmp(*p, word, strlen(word)) == 0;
+	bool there = strncmp(*p, prefix, strlen(prefix)) == 0;
 
-	*p += there ? strlen(word) : 0;
+	*p += there ? strlen(prefix) : 0;
 	return there;
 }
 
-static bool take_offset(const char **p, uint64_t *ret)
+static bool parse_offset(const char **p, uint64_t *ret)
 {
-	return str_take_number(p, ret) && *ret < INT64_MAX;
+	return str_parse_number(p, ret) && *ret < INT64_MAX;
 }
 
-bool byte_range_wanted(const char *text, uint64_t *ret_first, uint64_t *ret_end)
+bool byte_range_parse_range(const char *text, uint64_t *ret_first, uint64_t *ret_end)
 {
 	uint64_t first, last = UINT64_MAX - 1;
 
-	if (!take(&text, "bytes=") || !take_offset(&text, &first) || !take(&text, "-") ||
-	    (*text && !take_offset(&text, &last)) || *text || last < first)
+	if (!skip_prefix(&text, "bytes=") || !parse_offset(&text, &first) || !skip_prefix(&text, "-") ||
+	    (*text && !parse_offset(&text, &last)) || *text || last < first)
 		return false;
 	*ret_first = first;
 	*ret_end = last + 1;
 	return true;
 }
 
-bool byte_range_sent(const char *text, uint64_t len, uint64_t *ret_first)
+bool byte_range_parse_content_range(const char *text, uint64_t len, uint64_t *ret_first)
 {
 	uint64_t first, last, size;
 
-	if (!take(&text, "bytes ") || !take_offset(&text, &first) || !take(&text, "-") || !take_offset(&text, &last) ||
-	    !take(&text, "/") || !(take(&text, "*") || take_offset(&text, &size)) || *text || last < first ||
+	if (!skip_prefix(&text, "bytes ") || !parse_offset(&text, &first) || !skip_prefix(&text, "-") ||
+	    !parse_offset(&text, &last) || !skip_prefix(&text, "/") ||
+	    !(skip_prefix(&text, "*") || parse_offset(&text, &size)) || *text || last < first ||
 	    last - first + 1 != len)
 		return false;
 	*ret_first = first;

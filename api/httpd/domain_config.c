@@ -11,7 +11,7 @@
 
 #define NAME "config" /* of the file, in errors */
 
-/* Refuses relative paths: a request has no current folder. */
+/* Refuses relative paths: a request has no current directory. */
 static int check_paths(const Gantry__DomainSpec *spec, struct err *err)
 {
 	const char *bad = NULL;
@@ -58,7 +58,7 @@ int domain_config_read(const Gantry__CtlModel *m, json_t *body, json_t *warnings
 	}
 	rc = check_paths(spec, err);
 	if (rc == 0)
-		rc = domain_finish(spec, NULL, err);
+		rc = domain_finish_spec(spec, NULL, err);
 	if (rc == 0) {
 		bridge = view_bridge_warning(m, spec);
 		if (bridge)

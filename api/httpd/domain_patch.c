@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "lib/cluster/domain_tag.h"
+#include "lib/cluster/domain_etag.h"
 #include "lib/cluster/next_spec.h"
 #include "api/httpd/object_patch.h"
 #include "lib/base/cleanup.h"
@@ -12,16 +12,16 @@
 #include "lib/spec/cloud_init.h"
 #include "lib/spec/spec.h"
 
-json_t *domain_patch_spec(const Gantry__Domain *d)
+json_t *domain_patch_spec_to_json(const Gantry__Domain *d)
 {
-	Gantry__DomainSpec *spec = next_spec_of(d);
+	Gantry__DomainSpec *spec = next_spec_of_domain(d);
 	json_t *json = pbjson_from_message(&spec->base, true);
 
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return json;
 }
 
-json_t *domain_patch_policy(const Gantry__Domain *d)
+json_t *domain_patch_policy_to_json(const Gantry__Domain *d)
 {
 	return d->policy ? pbjson_from_message(&d->policy->base, true) : json_null();
 }
@@ -60,7 +60,7 @@ static int merge_message(json_t *is, const json_t *patch, const ProtobufCMessage
 }
 
 /* maxmem and maxvcpus that equal memory and vcpus were not set: they keep following them. */
-static void follow_limits(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
+static void update_implicit_maximums(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
 {
 	if (was->max_memory_bytes == was->memory_bytes && spec->max_memory_bytes == was->max_memory_bytes)
 		spec->max_memory_bytes = spec->memory_bytes;
@@ -72,22 +72,22 @@ static int patch_spec(const Gantry__Domain *d, const json_t *patch, Gantry__CmdD
 {
 	int rc;
 
-	edit->seen = next_spec_of(d);
+	edit->seen = next_spec_of_domain(d);
 	if (!patch) {
-		edit->spec = next_spec_of(d);
+		edit->spec = next_spec_of_domain(d);
 		return 0;
 	}
-	rc = merge_message(domain_patch_spec(d), patch, &gantry__domain_spec__descriptor, &edit->spec, err);
+	rc = merge_message(domain_patch_spec_to_json(d), patch, &gantry__domain_spec__descriptor, &edit->spec, err);
 	if (rc < 0)
 		return rc;
-	follow_limits(edit->spec, edit->seen);
-	cloud_init_renew(edit->spec, edit->seen);
+	update_implicit_maximums(edit->spec, edit->seen);
+	cloud_init_renew_instance_id(edit->spec, edit->seen);
 	if (strcmp(edit->spec->name, edit->seen->name) != 0)
 		return err_set(err, EINVAL, "domain '%s': to rename it, use POST .../rename", edit->seen->name);
 	return spec_check_edited(edit->spec, edit->seen, err);
 }
 
-static bool is_among(const json_t *labels, const char *label)
+static bool is_in_list(const json_t *labels, const char *label)
 {
 	const json_t *one;
 	size_t i;
@@ -107,19 +107,20 @@ static int patch_labels(const Gantry__Domain *d, const json_t *labels, Gantry__C
 	for (i = 0; i < d->n_labels; i++) {
 		_cleanup_free_ char *gone = str_printf("%.*s=", (int)strcspn(d->labels[i], "="), d->labels[i]);
 
-		if (!is_among(labels, d->labels[i]))
+		if (!is_in_list(labels, d->labels[i]))
 			pb_string_append(&edit->labels, &edit->n_labels, gone);
 	}
 	json_array_foreach (labels, i, one) {
 		if (!json_is_string(one) || json_string_length(one) == 0)
 			return err_set(err, EINVAL, "'labels' must be a list of strings, such as \"tier=db\"");
-		if (!pb_string_among(d->labels, d->n_labels, json_string_value(one)))
+		if (!pb_strings_contain(d->labels, d->n_labels, json_string_value(one)))
 			pb_string_append(&edit->labels, &edit->n_labels, json_string_value(one));
 	}
 	return 0;
 }
 
-static int patch_all(const Gantry__Domain *d, const json_t *patch, Gantry__CmdDomainEdit *edit, struct err *err)
+static int apply_domain_patch(const Gantry__Domain *d, const json_t *patch, Gantry__CmdDomainEdit *edit,
+			      struct err *err)
 {
 	static const char *const parts[] = {"spec", "policy", "labels"};
 	const json_t *policy = json_object_get(patch, "policy"), *labels = json_object_get(patch, "labels");
@@ -136,22 +137,23 @@ static int patch_all(const Gantry__Domain *d, const json_t *patch, Gantry__CmdDo
 			       d->spec->name);
 	rc = patch_spec(d, spec, edit, err);
 	if (rc == 0 && policy)
-		rc = merge_message(domain_patch_policy(d), policy, &gantry__ha_policy__descriptor, &edit->policy, err);
+		rc = merge_message(domain_patch_policy_to_json(d), policy, &gantry__ha_policy__descriptor,
+				   &edit->policy, err);
 	return rc == 0 && labels ? patch_labels(d, labels, edit, err) : rc;
 }
 
-int domain_patch_message(const Gantry__Domain *d, const json_t *patch, Gantry__CtlMessage **ret, struct err *err)
+int domain_patch_to_command(const Gantry__Domain *d, const json_t *patch, Gantry__CtlMessage **ret, struct err *err)
 {
 	Gantry__CmdDomainEdit *edit = PB_NEW(Gantry__CmdDomainEdit, gantry__cmd_domain_edit__init);
 	char tag[DOMAIN_TAG_CHARS];
-	int rc = patch_all(d, patch, edit, err);
+	int rc = apply_domain_patch(d, patch, edit, err);
 
 	if (rc < 0) {
 		gantry__cmd_domain_edit__free_unpacked(edit, NULL);
 		err->status = STATUS(BAD_DATA);
 		return rc;
 	}
-	domain_tag(d, tag);
+	domain_etag(d, tag);
 	pb_set_string(&edit->domain, d->spec->uuid);
 	pb_set_string(&edit->tag, tag);
 	*ret = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
@@ -166,22 +168,22 @@ int domain_patch_message(const Gantry__Domain *d, const json_t *patch, Gantry__C
 /* ---- struct object_patch ------------------------------------------------------------ */
 
 /* The model has only this domain: it was requested by name, uuid or ID. */
-static const void *find(const Gantry__ClusterModel *m, const char *name)
+static const void *find_domain(const Gantry__ClusterModel *m, const char *name)
 {
 	return m->n_domains > 0 ? m->domains[0] : NULL;
 }
 
-static void tag_of(const void *object, char ret[DOMAIN_TAG_CHARS])
+static void compute_etag(const void *object, char ret[DOMAIN_TAG_CHARS])
 {
-	domain_tag(object, ret);
+	domain_etag(object, ret);
 }
 
-static int message_of(const Gantry__ClusterModel *m, const void *object, const json_t *patch, Gantry__CtlMessage **ret,
-		      struct err *err)
+static int patch_to_command(const Gantry__ClusterModel *m, const void *object, const json_t *patch,
+			    Gantry__CtlMessage **ret, struct err *err)
 {
-	return domain_patch_message(object, patch, ret, err);
+	return domain_patch_to_command(object, patch, ret, err);
 }
 
 const struct object_patch patch_domain = {
-	"domain", "list", KIND(DOMAIN), &gantry__domain__descriptor, {"spec", "policy", "labels"},
-	find,	  tag_of, message_of};
+	"domain",    "list",	   KIND(DOMAIN),    &gantry__domain__descriptor, {"spec", "policy", "labels"},
+	find_domain, compute_etag, patch_to_command};

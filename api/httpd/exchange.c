@@ -40,7 +40,7 @@ struct exchange {
 	bool outstanding; /* a question has no answer yet */
 	bool lasting;	  /* a question may have more answers, or may have left something open in clusterd */
 	unsigned handles; /* still open */
-	bool over, answered, is_stream;
+	bool over, replied, is_stream;
 	bool begun; /* a part of the stream was sent */
 	struct route_match match;
 	struct item_filter filter;
@@ -51,41 +51,41 @@ struct exchange {
 	json_t *status; /* of the cluster, without its settings */
 	bool dry_run;
 	uint64_t wait_s;
-	Gantry__CtlMessage *question;
+	Gantry__CtlMessage *query;
 	Gantry__CtlModel *model;	       /* the pages so far */
 	void (*use_model)(struct exchange *x); /* called when all pages are there */
 	struct verify_steps *verify;
 	json_t *found;		  /* what the repositories, or the fence devices, have answered */
-	size_t asked;		  /* the repository that answers, in `found` */
+	size_t repository_index;  /* the repository that answers, in `found` */
 	Gantry__CtlMessage *next; /* sent when the repository or the pool has answered */
 	Gantry__Backup *backup;	  /* that is restored */
-	unsigned answer_ms;	  /* how long clusterd may take for an answer, or a part of it */
-	struct exchange_answer answer;
+	unsigned reply_ms;	  /* how long clusterd may take for an answer, or a part of it */
+	struct exchange_reply reply;
 };
 
 #define WAIT_MAX_S 600
 #define ALL_KINDS /* except events */                                                                                  \
 	(KIND(SETTINGS) | KIND(HOST) | KIND(POOL) | KIND(TASK) | KIND(DOMAIN) | KIND(IMAGE) | KIND(SNAPSHOT) |         \
 	 KIND(VOLUME))
-#define ANSWER_MS 30000
+#define REPLY_MS 30000
 #define HEARTBEAT_MS 15000 /* of a stream: proxies close idle connections */
 #define JSON_TYPE "application/json"
 
 /* ---- the end ------------------------------------------------------------------- */
 
-static void maybe_free(struct exchange *x)
+static void free_if_closed(struct exchange *x)
 {
 	if (--x->handles > 0)
 		return;
-	if (x->question)
-		gantry__ctl_message__free_unpacked(x->question, NULL);
+	if (x->query)
+		gantry__ctl_message__free_unpacked(x->query, NULL);
 	if (x->model)
 		gantry__ctl_model__free_unpacked(x->model, NULL);
 	verify_steps_free(x->verify);
 	route_match_clear(&x->match);
 	item_filter_clear(&x->filter);
-	buf_free(&x->answer.body);
-	free(x->answer.set_token);
+	buf_free(&x->reply.body);
+	free(x->reply.set_token);
 	free(x->token);
 	free(x->address);
 	free(x->if_match);
@@ -103,15 +103,15 @@ static void maybe_free(struct exchange *x)
 
 static void on_timer_closed(uv_handle_t *handle)
 {
-	maybe_free(handle->data);
+	free_if_closed(handle->data);
 }
 
-void exchange_drop(struct exchange *x)
+void exchange_cancel(struct exchange *x)
 {
 	if (!x || x->over)
 		return;
 	x->over = true;
-	if (x->conn && x->answer.accepted && !x->outstanding && !x->lasting) {
+	if (x->conn && x->reply.accepted && !x->outstanding && !x->lasting) {
 		idle_conns_put(&x->upstream->idle, x->conn, x->token);
 		x->handles--;
 	} else if (x->conn) {
@@ -122,94 +122,94 @@ void exchange_drop(struct exchange *x)
 
 /* ---- answers --------------------------------------------------------------------- */
 
-static void deliver(uv_timer_t *timer)
+static void deliver_response(uv_timer_t *timer)
 {
 	struct exchange *x = timer->data;
 
-	x->callbacks.on_answer(x->data, &x->answer);
-	exchange_drop(x);
+	x->callbacks.on_reply(x->data, &x->reply);
+	exchange_cancel(x);
 }
 
 /* Delivers x->answer from the loop, so that no caller is called back from within its own call. */
-static void answer(struct exchange *x, int status, const char *type)
+static void schedule_response(struct exchange *x, int status, const char *type)
 {
-	if (x->answered || x->over)
+	if (x->replied || x->over)
 		return;
-	x->answered = true;
-	x->answer.status = status;
-	x->answer.type = type;
-	uv_timer_start(&x->timer, deliver, 0, 0);
+	x->replied = true;
+	x->reply.status = status;
+	x->reply.type = type;
+	uv_timer_start(&x->timer, deliver_response, 0, 0);
 }
 
-static void answer_json(struct exchange *x, int status, json_t *json)
+static void respond_json(struct exchange *x, int status, json_t *json)
 {
 	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15));
 
 	json_decref(json);
-	x->answer.body.len = 0;
-	buf_printf(&x->answer.body, "%s\n", text ? text : "null");
-	answer(x, status, JSON_TYPE);
+	x->reply.body.len = 0;
+	buf_printf(&x->reply.body, "%s\n", text ? text : "null");
+	schedule_response(x, status, JSON_TYPE);
 }
 
 /* The same with this HTTP status code. */
-static void answer_code(struct exchange *x, int code, Gantry__Status status, const char *text)
+static void respond_error_code(struct exchange *x, int code, Gantry__Status status, const char *text)
 {
 	if (x->begun) {
 		/* In a stream the error is an event. */
-		buf_printf(&x->answer.body, "event: end\ndata: ");
-		problem_text(code, status, text, &x->answer.body);
-		buf_printf(&x->answer.body, "\n");
-		x->callbacks.on_part(x->data, x->answer.body.data, x->answer.body.len);
+		buf_printf(&x->reply.body, "event: end\ndata: ");
+		problem_append_json(code, status, text, &x->reply.body);
+		buf_printf(&x->reply.body, "\n");
+		x->callbacks.on_part(x->data, x->reply.body.data, x->reply.body.len);
 		x->callbacks.on_end(x->data);
-		exchange_drop(x);
+		exchange_cancel(x);
 		return;
 	}
-	x->answer.body.len = 0;
-	problem_text(code, status, text, &x->answer.body);
-	answer(x, code, "application/problem+json");
+	x->reply.body.len = 0;
+	problem_append_json(code, status, text, &x->reply.body);
+	schedule_response(x, code, "application/problem+json");
 }
 
-static void answer_problem(struct exchange *x, Gantry__Status status, bool nobody, const char *text)
+static void respond_error(struct exchange *x, Gantry__Status status, bool nobody, const char *text)
 {
-	answer_code(x, problem_code(status, nobody), status, text);
+	respond_error_code(x, problem_http_status(status, nobody), status, text);
 }
 
 /* Answers with an ETag, or with 304 if the client already has this version. setup: the tag of the object's
  * configuration, or "" if it cannot be changed. The ETag begins with it, and If-Match compares only this part: a
  * domain's state changes all the time. */
-static void answer_tagged(struct exchange *x, const char *setup, json_t *json)
+static void respond_with_etag(struct exchange *x, const char *setup, json_t *json)
 {
-	answer_json(x, 200, json);
-	snprintf(x->answer.etag, sizeof(x->answer.etag), "\"%s%s%08x%08zx\"", setup, *setup ? "-" : "",
-		 str_hash(buf_str(&x->answer.body)), x->answer.body.len);
-	if (strcmp(x->if_none_match, x->answer.etag) == 0) {
-		x->answer.status = 304;
-		x->answer.body.len = 0;
+	respond_json(x, 200, json);
+	snprintf(x->reply.etag, sizeof(x->reply.etag), "\"%s%s%08x%08zx\"", setup, *setup ? "-" : "",
+		 str_hash(buf_str(&x->reply.body)), x->reply.body.len);
+	if (strcmp(x->if_none_match, x->reply.etag) == 0) {
+		x->reply.status = 304;
+		x->reply.body.len = 0;
 	}
 }
 
-static void send_question(struct exchange *x)
+static void send_query(struct exchange *x)
 {
 	x->outstanding = true;
-	x->lasting |= x->question->body_case != GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST &&
-		      x->question->body_case != GANTRY__CTL_MESSAGE__BODY_PROPOSE;
-	pb_set_string(&x->question->address, x->address);
-	x->question->credential = x->token;
-	ctl_send_message(x->conn, x->question);
-	x->question->credential = (char *)protobuf_c_empty_string;
+	x->lasting |= x->query->body_case != GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST &&
+		      x->query->body_case != GANTRY__CTL_MESSAGE__BODY_PROPOSE;
+	pb_set_string(&x->query->address, x->address);
+	x->query->credential = x->token;
+	ctl_send_message(x->conn, x->query);
+	x->query->credential = (char *)protobuf_c_empty_string;
 }
 
 /* Makes x->next the question, and sends it. */
-static void send_next(struct exchange *x)
+static void send_next_query(struct exchange *x)
 {
-	gantry__ctl_message__free_unpacked(x->question, NULL);
-	x->question = x->next;
+	gantry__ctl_message__free_unpacked(x->query, NULL);
+	x->query = x->next;
 	x->next = NULL;
-	send_question(x);
+	send_query(x);
 }
 
 /* Asks clusterd for these kinds of objects. `use` is called when all of them are there. */
-static void ask_model(struct exchange *x, unsigned kinds, void (*use)(struct exchange *x))
+static void query_model(struct exchange *x, unsigned kinds, void (*use)(struct exchange *x))
 {
 	Gantry__CtlModelRequest *r = PB_NEW(Gantry__CtlModelRequest, gantry__ctl_model_request__init);
 	const struct collection *c = x->match.collection;
@@ -228,53 +228,53 @@ static void ask_model(struct exchange *x, unsigned kinds, void (*use)(struct exc
 	r->access_lists = c && c->access_lists;
 	if (domain && x->match.n_names == 1)
 		pb_string_append(&r->domains, &r->n_domains, x->match.names[0]);
-	x->question = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
-	x->question->body_case = GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST;
-	x->question->model_request = r;
+	x->query = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
+	x->query->body_case = GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST;
+	x->query->model_request = r;
 	x->use_model = use;
 }
 
-static void answer_metrics(struct exchange *x)
+static void respond_metrics(struct exchange *x)
 {
-	metrics_text(x->model, &x->answer.body);
-	answer(x, 200, "application/openmetrics-text; version=1.0.0; charset=utf-8");
+	metrics_render_prometheus(x->model, &x->reply.body);
+	schedule_response(x, 200, "application/openmetrics-text; version=1.0.0; charset=utf-8");
 }
 
 /* 'cluster verify' asks for the cluster's status, its whole state, and the effect of losing each host. */
-static void verify_next(struct exchange *x)
+static void run_next_verify_step(struct exchange *x)
 {
-	Gantry__CtlMessage *next = x->model ? verify_steps_ask(x->verify, x->model) : NULL;
+	Gantry__CtlMessage *next = x->model ? verify_steps_next_query(x->verify, x->model) : NULL;
 
 	if (x->model && !next) {
-		answer_tagged(x, "", verify_steps_json(x->verify, x->model));
+		respond_with_etag(x, "", verify_steps_to_json(x->verify, x->model));
 		return;
 	}
-	gantry__ctl_message__free_unpacked(x->question, NULL);
-	x->question = next;
+	gantry__ctl_message__free_unpacked(x->query, NULL);
+	x->query = next;
 	if (!next)
-		ask_model(x, ALL_KINDS, verify_next);
-	send_question(x);
+		query_model(x, ALL_KINDS, run_next_verify_step);
+	send_query(x);
 }
 
-static void answer_items(struct exchange *x)
+static void respond_items(struct exchange *x)
 {
 	const struct collection *c = x->match.collection;
 	json_t *(*items)(const Gantry__CtlModel *) = x->match.n_names > 0 && c->in_full ? c->in_full : c->items;
 	struct err err = {0};
 	json_t *found = item_filter_apply(&x->filter, items(x->model), &err);
-	const struct object_patch *patch = x->match.n_names > 0 ? route_patch_of(c) : NULL;
+	const struct object_patch *patch = x->match.n_names > 0 ? route_patch_handler(c) : NULL;
 	char setup[DOMAIN_TAG_CHARS] = "";
 
 	if (found && patch)
 		patch->tag(patch->find(x->model->model, x->match.names[0]), setup);
 	if (found)
-		answer_tagged(x, setup, found);
+		respond_with_etag(x, setup, found);
 	else
-		answer_problem(x, (Gantry__Status)err.status, false, err.text);
+		respond_error(x, (Gantry__Status)err.status, false, err.text);
 }
 
 /* Adds the warnings that 'clusterctl create' would print. */
-static json_t *with_warnings(const struct exchange *x, json_t *json)
+static json_t *add_create_warnings(const struct exchange *x, json_t *json)
 {
 	if (json_array_size(x->warnings) > 0)
 		json_object_set(json, "warnings", x->warnings);
@@ -288,27 +288,28 @@ static void create_domain(struct exchange *x)
 	int rc = domain_config_read(x->model, x->body, x->warnings, &err);
 
 	if (rc == 0)
-		rc = route_message(&x->match, x->body, &create, &err);
+		rc = route_build_message(&x->match, x->body, &create, &err);
 	if (rc < 0) {
-		answer_problem(x, (Gantry__Status)err.status, false, err.text);
+		respond_error(x, (Gantry__Status)err.status, false, err.text);
 		return;
 	}
-	gantry__ctl_message__free_unpacked(x->question, NULL);
-	x->question = create;
+	gantry__ctl_message__free_unpacked(x->query, NULL);
+	x->query = create;
 	if (x->dry_run)
-		answer_json(x, 200, with_warnings(x, json_pack("{s:O}", "spec", json_object_get(x->body, "spec"))));
+		respond_json(x, 200,
+			     add_create_warnings(x, json_pack("{s:O}", "spec", json_object_get(x->body, "spec"))));
 	else
-		send_question(x);
+		send_query(x);
 }
 
-static void answer_status(struct exchange *x)
+static void respond_cluster_status(struct exchange *x)
 {
 	const Gantry__ClusterModel *m = x->model->model;
 	char setup[DOMAIN_TAG_CHARS];
 
-	json_object_set_new(x->status, "settings", cluster_patch_settings(m));
+	json_object_set_new(x->status, "settings", cluster_patch_settings_json(m));
 	patch_cluster.tag(m, setup);
-	answer_tagged(x, setup, json_incref(x->status));
+	respond_with_etag(x, setup, json_incref(x->status));
 }
 
 static void on_model(struct exchange *x, Gantry__CtlMessage *m)
@@ -322,10 +323,10 @@ static void on_model(struct exchange *x, Gantry__CtlMessage *m)
 	else
 		model_pages_add(x->model, page);
 	if (x->model->last) {
-		if (x->question->model_request->after)
-			gantry__model_place__free_unpacked(x->question->model_request->after, NULL);
-		x->question->model_request->after = pb_clone(x->model->last);
-		send_question(x);
+		if (x->query->model_request->after)
+			gantry__model_place__free_unpacked(x->query->model_request->after, NULL);
+		x->query->model_request->after = pb_clone(x->model->last);
+		send_query(x);
 		return;
 	}
 	x->use_model(x);
@@ -338,39 +339,39 @@ static void watch_task(struct exchange *x, uint64_t task_id)
 	m->body_case = GANTRY__CTL_MESSAGE__BODY_WATCH_TASK;
 	m->watch_task = PB_NEW(Gantry__CtlWatchTask, gantry__ctl_watch_task__init);
 	m->watch_task->task_id = task_id;
-	gantry__ctl_message__free_unpacked(x->question, NULL);
-	x->question = m;
-	send_question(x);
+	gantry__ctl_message__free_unpacked(x->query, NULL);
+	x->query = m;
+	send_query(x);
 }
 
 /* The client's time to wait is over, and the task still runs. */
-static void on_waited(uv_timer_t *timer)
+static void on_task_wait_timeout(uv_timer_t *timer)
 {
 	struct exchange *x = timer->data;
 
-	answer(x, 202, JSON_TYPE);
+	schedule_response(x, 202, JSON_TYPE);
 }
 
 /* ---- Logins and logouts. The token of a session goes into a cookie. */
 
-static int ask_login(struct exchange *x, const char *address, struct err *err)
+static int build_login_request(struct exchange *x, const char *address, struct err *err)
 {
 	json_t *whole = json_pack("{s:O}", "login", x->body ? x->body : json_null());
 	ProtobufCMessage *message = NULL;
 	int rc = pbjson_to_message(whole, &gantry__ctl_message__descriptor, &message, err);
 
 	json_decref(whole);
-	x->question = (Gantry__CtlMessage *)message;
-	if (rc == 0 && !x->question->login)
+	x->query = (Gantry__CtlMessage *)message;
+	if (rc == 0 && !x->query->login)
 		rc = -EINVAL;
 	if (rc < 0)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "a login needs 'user' and 'password'");
-	pb_set_string(&x->question->login->address, address);
+	pb_set_string(&x->query->login->address, address);
 	return 0;
 }
 
 /* Ends the session of the client's token. */
-static void ask_logout(struct exchange *x)
+static void build_logout_request(struct exchange *x)
 {
 	Gantry__CmdTokenDelete *end = PB_NEW(Gantry__CmdTokenDelete, gantry__cmd_token_delete__init);
 	Gantry__Command *command = PB_NEW(Gantry__Command, gantry__command__init);
@@ -380,18 +381,18 @@ static void ask_logout(struct exchange *x)
 	pb_set_string(&end->name, name);
 	command->body_case = GANTRY__COMMAND__BODY_TOKEN_DELETE;
 	command->token_delete = end;
-	x->question = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
-	x->question->body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
-	x->question->propose = PB_NEW(Gantry__CtlPropose, gantry__ctl_propose__init);
-	x->question->propose->command = command;
-	x->answer.set_token = str_dup("");
+	x->query = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
+	x->query->body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
+	x->query->propose = PB_NEW(Gantry__CtlPropose, gantry__ctl_propose__init);
+	x->query->propose->command = command;
+	x->reply.set_token = str_dup("");
 }
 
 static void on_logged_in(struct exchange *x, const Gantry__CtlLoggedIn *in)
 {
-	x->answer.set_token = str_dup(in->token);
-	x->answer.set_token_s = (unsigned)(in->valid_ms / 1000);
-	answer_json(x, 200, json_pack("{s:I, s:s}", "valid_s", (json_int_t)(in->valid_ms / 1000), "user", in->user));
+	x->reply.set_token = str_dup(in->token);
+	x->reply.set_token_s = (unsigned)(in->valid_ms / 1000);
+	respond_json(x, 200, json_pack("{s:I, s:s}", "valid_s", (json_int_t)(in->valid_ms / 1000), "user", in->user));
 }
 
 /* ---- PATCH of an object: reads it, and sends the change. */
@@ -399,7 +400,7 @@ static void on_logged_in(struct exchange *x, const Gantry__CtlLoggedIn *in)
 #define PATCH_TRIES 10 /* when others keep changing the same object */
 
 /* Returns whether the object still has the tag that the client sent in If-Match; true without If-Match. */
-static bool matches(const struct exchange *x, const void *object)
+static bool etag_matches(const struct exchange *x, const void *object)
 {
 	char tag[DOMAIN_TAG_CHARS];
 
@@ -408,13 +409,13 @@ static bool matches(const struct exchange *x, const void *object)
 	       (x->if_match[0] == '"' && strncmp(x->if_match + 1, tag, DOMAIN_TAG_CHARS - 1) == 0);
 }
 
-static void answer_overtaken(struct exchange *x)
+static void respond_edit_conflict(struct exchange *x)
 {
 	_cleanup_free_ char *text =
 		str_printf("the %s has been changed in the meantime: read it again and repeat your change",
 			   x->match.route->patch->what);
 
-	answer_code(x, 412, STATUS(RETRY), text);
+	respond_error_code(x, 412, STATUS(RETRY), text);
 }
 
 /* Changes the object that was read. clusterd refuses if it has changed since. */
@@ -426,63 +427,63 @@ static void patch_object(struct exchange *x)
 	struct err err = {0};
 
 	if (!object && x->match.n_names == 0) {
-		answer_problem(x, STATUS(PERMISSION), false,
-			       "the right 'view' on the cluster is missing; 'clusterctl grant' gives it");
+		respond_error(x, STATUS(PERMISSION), false,
+			      "the right 'view' on the cluster is missing; 'clusterctl grant' gives it");
 	} else if (!object) {
 		err_set(&err, ENOENT, "no %s '%s'; see 'clusterctl %s'", patch->what, x->match.names[0], patch->list);
-		answer_problem(x, STATUS(NO_SUCH), false, err.text);
-	} else if (!matches(x, object)) {
-		answer_overtaken(x);
+		respond_error(x, STATUS(NO_SUCH), false, err.text);
+	} else if (!etag_matches(x, object)) {
+		respond_edit_conflict(x);
 	} else if (patch->message_of(x->model->model, object, x->body, &change, &err) < 0) {
-		answer_problem(x, (Gantry__Status)err.status, false, err.text);
+		respond_error(x, (Gantry__Status)err.status, false, err.text);
 	} else if (!change) {
-		answer_json(x, 200,
-			    json_pack("{s:o}", "text",
-				      json_sprintf("%s is unchanged",
-						   x->match.n_names > 0 ? x->match.names[0] : "the cluster")));
+		respond_json(x, 200,
+			     json_pack("{s:o}", "text",
+				       json_sprintf("%s is unchanged",
+						    x->match.n_names > 0 ? x->match.names[0] : "the cluster")));
 	} else {
-		gantry__ctl_message__free_unpacked(x->question, NULL);
-		x->question = change;
-		send_question(x);
+		gantry__ctl_message__free_unpacked(x->query, NULL);
+		x->query = change;
+		send_query(x);
 	}
 }
 
 /* Makes the first question of a route with a patch. */
-static void ask_patch(struct exchange *x)
+static void build_patch_query(struct exchange *x)
 {
-	ask_model(x, x->match.route->patch->kinds, patch_object);
+	query_model(x, x->match.route->patch->kinds, patch_object);
 }
 
 /* Reads the object again and applies the PATCH to it, because another change came in between. Returns false if the
  * request is not a PATCH.
  * If the other change has changed this object, a client that sent If-Match gets an error then. */
-static bool patch_again(struct exchange *x)
+static bool retry_patch(struct exchange *x)
 {
 	if (x->use_model != patch_object)
 		return false;
 	if (++x->tries == PATCH_TRIES) {
-		answer_overtaken(x);
+		respond_edit_conflict(x);
 		return true;
 	}
 	gantry__ctl_model__free_unpacked(x->model, NULL);
 	x->model = NULL;
-	gantry__ctl_message__free_unpacked(x->question, NULL);
-	ask_patch(x);
-	send_question(x);
+	gantry__ctl_message__free_unpacked(x->query, NULL);
+	build_patch_query(x);
+	send_query(x);
 	return true;
 }
 
 /* ---- The stream of events. */
 
-static void ask_stream(struct exchange *x, const struct exchange_request *request)
+static void build_event_stream_request(struct exchange *x, const struct exchange_request *request)
 {
 	x->is_stream = true;
-	x->question = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
-	x->question->body_case = GANTRY__CTL_MESSAGE__BODY_WATCH_EVENTS;
-	x->question->watch_events = PB_NEW(Gantry__CtlWatchEvents, gantry__ctl_watch_events__init);
-	x->question->watch_events->after_id =
+	x->query = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
+	x->query->body_case = GANTRY__CTL_MESSAGE__BODY_WATCH_EVENTS;
+	x->query->watch_events = PB_NEW(Gantry__CtlWatchEvents, gantry__ctl_watch_events__init);
+	x->query->watch_events->after_id =
 		strtoull(*request->last_event_id ? request->last_event_id : request->after, NULL, 10);
-	x->question->watch_events->follow = true;
+	x->query->watch_events->follow = true;
 }
 
 /* Sends events in the format of EventSource, which reconnects with the last id that it received. The events have no
@@ -508,10 +509,10 @@ static void on_events(struct exchange *x, const Gantry__CtlEvents *events)
  * must not belong to another cluster. */
 
 /* Makes the first question of POST /pools. */
-static int ask_pool(struct exchange *x, struct err *err)
+static int build_pool_check_request(struct exchange *x, struct err *err)
 {
 	const Gantry__Pool *pool;
-	int rc = route_message(&x->match, x->body, &x->next, err);
+	int rc = route_build_message(&x->match, x->body, &x->next, err);
 
 	if (rc < 0)
 		return rc;
@@ -519,11 +520,11 @@ static int ask_pool(struct exchange *x, struct err *err)
 	if (!pool)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "the body needs a 'pool' with 'name', 'type' and 'target'");
-	x->answer_ms = LIMIT_POOL_CHECK_MS;
-	x->question = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
-	x->question->body_case = GANTRY__CTL_MESSAGE__BODY_POOL_CHECK;
-	x->question->pool_check = PB_NEW(Gantry__PoolCheck, gantry__pool_check__init);
-	x->question->pool_check->pool = pb_clone(pool);
+	x->reply_ms = LIMIT_POOL_CHECK_MS;
+	x->query = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
+	x->query->body_case = GANTRY__CTL_MESSAGE__BODY_POOL_CHECK;
+	x->query->pool_check = PB_NEW(Gantry__PoolCheck, gantry__pool_check__init);
+	x->query->pool_check->pool = pb_clone(pool);
 	return 0;
 }
 
@@ -534,17 +535,17 @@ static void on_pool_checked(struct exchange *x, const Gantry__PoolReport *report
 	if (!report->ok) {
 		_cleanup_free_ char *text = str_printf("%s; the pool is not added", report->reason);
 
-		answer_problem(x, report->facts ? STATUS(EXISTS) : STATUS(CONSTRAINT), false, text);
+		respond_error(x, report->facts ? STATUS(EXISTS) : STATUS(CONSTRAINT), false, text);
 		return;
 	}
 	pb_set_string(&pool->wwid, report->wwid);
 	pb_set_string(&pool->mark, report->mark);
-	send_next(x);
+	send_next_query(x);
 }
 
 /* ---- The test of a host's fence devices. clusterd answers it step by step; the client gets a FenceTestResult. */
 
-static void exchange_wait(struct exchange *x);
+static void restart_reply_timer(struct exchange *x);
 
 /* Collects the steps of a test of fence devices, and answers with all of them after the last one. */
 static void on_fence_tested(struct exchange *x, const Gantry__CtlFenceTested *step)
@@ -552,78 +553,78 @@ static void on_fence_tested(struct exchange *x, const Gantry__CtlFenceTested *st
 	if (!x->found)
 		x->found = json_array();
 	if (step->ended) {
-		answer_json(x, 200, json_pack("{s:b, s:O}", "ok", step->ok, "steps", x->found));
+		respond_json(x, 200, json_pack("{s:b, s:O}", "ok", step->ok, "steps", x->found));
 		return;
 	}
 	json_array_append_new(x->found, pbjson_from_message(&step->base, true));
-	exchange_wait(x);
+	restart_reply_timer(x);
 }
 
 /* ---- Requests about uploads and exports. An exchange carries one part of their data; server.c makes as many as a
  * request needs. */
 
-/* Makes the question for a request of which route_has_data() is true. */
-static int ask_data(struct exchange *x, const struct exchange_request *request, struct err *err)
+/* Makes the question for a request of which route_is_file_transfer() is true. */
+static int build_transfer_request(struct exchange *x, const struct exchange_request *request, struct err *err)
 {
 	int rc;
 
 	route_find(request->method, request->path, &x->match);
-	rc = x->dry_run ? route_dry_message(&x->match, NULL, &x->question, err)
-			: route_message(&x->match, NULL, &x->question, err);
+	rc = x->dry_run ? route_build_dry_run_message(&x->match, NULL, &x->query, err)
+			: route_build_message(&x->match, NULL, &x->query, err);
 	if (rc < 0)
 		return rc;
-	x->question->transfer_ask->offset = request->offset;
+	x->query->transfer_request->offset = request->offset;
 	if (request->body_len > 0)
-		pb_set_bytes(&x->question->transfer_ask->data, request->body, request->body_len);
+		pb_set_bytes(&x->query->transfer_request->data, request->body, request->body_len);
 	return 0;
 }
 
-static void answer_list(struct exchange *x, const Gantry__CtlTransfers *list)
+static void respond_list(struct exchange *x, const Gantry__CtlTransfers *list)
 {
 	json_t *json = json_array();
 
 	for (size_t i = 0; i < list->n_transfers; i++)
 		json_array_append_new(json, pbjson_from_message(&list->transfers[i]->base, true));
-	answer_json(x, 200, json);
+	respond_json(x, 200, json);
 }
 
-static void answer_part(struct exchange *x, const Gantry__CtlTransferPart *part)
+static void respond_transfer_part(struct exchange *x, const Gantry__CtlTransferPart *part)
 {
 	/* The answer is delivered later, so its body can still be replaced. */
-	answer_json(x, 200, json_null());
-	x->answer.type = "application/octet-stream";
-	x->answer.body.len = 0;
+	respond_json(x, 200, json_null());
+	x->reply.type = "application/octet-stream";
+	x->reply.body.len = 0;
 	if (part->data.len > 0)
-		buf_append(&x->answer.body, part->data.data, part->data.len);
-	x->answer.file_bytes = part->transfer->size_bytes;
-	snprintf(x->answer.file, sizeof(x->answer.file), "%s", part->transfer->file);
+		buf_append(&x->reply.body, part->data.data, part->data.len);
+	x->reply.file_bytes = part->transfer->size_bytes;
+	snprintf(x->reply.file, sizeof(x->reply.file), "%s", part->transfer->file);
 	/* Browsers resume only what has a tag. An export never changes. */
-	snprintf(x->answer.etag, sizeof(x->answer.etag), "\"%s\"", part->transfer->id);
+	snprintf(x->reply.etag, sizeof(x->reply.etag), "\"%s\"", part->transfer->id);
 }
 
 /* Returns false if the message is not one that this file answers with. */
 static bool on_transfer(struct exchange *x, const Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFERS)
-		answer_list(x, m->transfers);
+		respond_list(x, m->transfers);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFER_PART)
-		answer_part(x, m->transfer_part);
-	return x->answered;
+		respond_transfer_part(x, m->transfer_part);
+	return x->replied;
 }
 
 /* ---- Requests for the usage history of a domain or a host, and for the totals of all. */
 
-/* Makes the question of a route whose target is usage_ask. since: of the query. */
-static int ask_usage(struct exchange *x, const char *since, struct err *err)
+/* Makes the question of a route whose target is usage_request. since: of the query. */
+static int build_usage_query(struct exchange *x, const char *since, struct err *err)
 {
-	int rc = route_message(&x->match, NULL, &x->question, err);
+	int rc = route_build_message(&x->match, NULL, &x->query, err);
 
-	return rc == 0 && *since ? usage_view_since("since", since, &x->question->usage_ask->last_s, err) : rc;
+	return rc == 0 && *since ? usage_view_parse_since("since", since, &x->query->usage_request->last_s, err) : rc;
 }
 
 static void on_usage(struct exchange *x, const Gantry__CtlUsage *usage)
 {
-	answer_json(x, 200, x->match.n_names > 0 ? usage_view_history(usage) : usage_view_totals(usage));
+	respond_json(x, 200, x->match.n_names > 0 ? usage_view_history(usage) : usage_view_totals(usage));
 }
 
 /* ---- Requests about backups. They are in repositories, which answer clusterd in several steps; a domain may have some
@@ -633,20 +634,20 @@ static void on_usage(struct exchange *x, const Gantry__CtlUsage *usage)
 #define REPOSITORY_MS 300000 /* it may be far away, and has to be mounted */
 
 /* Returns whether the route asks a repository, or adds one. */
-static bool is_about_backups(const struct route *r)
+static bool is_backup_route(const struct route *r)
 {
-	return strcmp(r->target, "repository_ask") == 0 || strcmp(r->target, "repository_add") == 0;
+	return strcmp(r->target, "repository_request") == 0 || strcmp(r->target, "repository_add") == 0;
 }
 
-static Gantry__CtlRepositoryAsk *new_question(struct exchange *x, Gantry__BackupVerb verb)
+static Gantry__CtlRepositoryRequest *new_query(struct exchange *x, Gantry__BackupVerb verb)
 {
-	if (x->question)
-		gantry__ctl_message__free_unpacked(x->question, NULL);
-	x->question = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
-	x->question->body_case = GANTRY__CTL_MESSAGE__BODY_REPOSITORY_ASK;
-	x->question->repository_ask = PB_NEW(Gantry__CtlRepositoryAsk, gantry__ctl_repository_ask__init);
-	x->question->repository_ask->verb = verb;
-	return x->question->repository_ask;
+	if (x->query)
+		gantry__ctl_message__free_unpacked(x->query, NULL);
+	x->query = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
+	x->query->body_case = GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST;
+	x->query->repository_request = PB_NEW(Gantry__CtlRepositoryRequest, gantry__ctl_repository_request__init);
+	x->query->repository_request->verb = verb;
+	return x->query->repository_request;
 }
 
 /* ---- lists ------------------------------------------------------------------------ */
@@ -662,74 +663,75 @@ static void add_repository(json_t *found, const char *name)
 	json_array_append_new(found, json_pack("{s:s, s:s, s:[]}", "repository", name, "error", "", "backups"));
 }
 
-static void ask_next(struct exchange *x)
+static void query_next_repository(struct exchange *x)
 {
-	const json_t *one = json_array_get(x->found, x->asked);
-	Gantry__CtlRepositoryAsk *ask;
+	const json_t *one = json_array_get(x->found, x->repository_index);
+	Gantry__CtlRepositoryRequest *request;
 
 	if (!one) {
-		answer_json(x, 200, json_incref(x->found));
+		respond_json(x, 200, json_incref(x->found));
 		return;
 	}
-	ask = new_question(x, VERB(LIST));
-	pb_set_string(&ask->repository, json_string_value(json_object_get(one, "repository")));
-	pb_set_string(&ask->domain, x->match.names[0]);
-	exchange_wait(x);
-	send_question(x);
+	request = new_query(x, VERB(LIST));
+	pb_set_string(&request->repository, json_string_value(json_object_get(one, "repository")));
+	pb_set_string(&request->domain, x->match.names[0]);
+	restart_reply_timer(x);
+	send_query(x);
 }
 
 /* A user who may only see this domain learns of the repositories from the domain. */
-static void ask_all(struct exchange *x)
+static void query_all_repositories(struct exchange *x)
 {
-	const Gantry__Domain *d = view_domain(x->model, x->match.names[0]);
+	const Gantry__Domain *d = view_find_domain(x->model, x->match.names[0]);
 	const Gantry__ClusterModel *m = x->model->model;
 	struct err err;
 
 	if (!d) {
 		err_set(&err, ENOENT, "no domain '%.60s'; see 'clusterctl list'", x->match.names[0]);
-		answer_problem(x, STATUS(NO_SUCH), false, err.text);
+		respond_error(x, STATUS(NO_SUCH), false, err.text);
 		return;
 	}
 	for (size_t i = 0; i < m->n_repositories; i++)
 		add_repository(x->found, m->repositories[i]->name);
 	for (size_t i = 0; i < d->n_backups; i++)
 		add_repository(x->found, d->backups[i]->repository);
-	ask_next(x);
+	query_next_repository(x);
 }
 
 /* Labels decide who may do what, so restoring them needs more rights than the rest. */
-static bool leaves_out_labels(struct exchange *x, const Gantry__CtlError *error)
+static bool retry_restore_without_labels(struct exchange *x, const Gantry__CtlError *error)
 {
-	Gantry__CmdBackupRestore *c = x->warnings ? x->question->propose->command->backup_restore : NULL;
+	Gantry__CmdBackupRestore *c = x->warnings ? x->query->propose->command->backup_restore : NULL;
 
 	if (!c || !c->n_labels || error->status != STATUS(PERMISSION))
 		return false;
 	pb_strings_set(&c->labels, &c->n_labels, NULL, 0);
 	json_array_append_new(x->warnings, json_string("its labels are not restored: that needs the right 'cluster'"));
-	send_question(x);
+	send_query(x);
 	return true;
 }
 
 /* Returns false if the error ends the exchange. */
-static bool take_error(struct exchange *x, const Gantry__CtlError *error)
+static bool handle_backup_error(struct exchange *x, const Gantry__CtlError *error)
 {
-	json_t *one = json_array_get(x->found, x->asked);
+	json_t *one = json_array_get(x->found, x->repository_index);
 
-	if (leaves_out_labels(x, error))
+	if (retry_restore_without_labels(x, error))
 		return true;
 	/* A repository that cannot be read hides no other one. */
 	if (x->match.n_names != 1 || !x->model || error->status != STATUS(FAILED))
 		return false;
 	json_object_set_new(one, "error", json_string(error->text));
-	x->asked++;
-	ask_next(x);
+	x->repository_index++;
+	query_next_repository(x);
 	return true;
 }
 
-static void on_listed(struct exchange *x, const Gantry__BackupStep *step)
+static void on_backups_listed(struct exchange *x, const Gantry__BackupStep *step)
 {
-	json_t *one = json_array_get(x->found, x->asked), *list = x->model ? json_object_get(one, "backups") : x->found;
-	const char *repository = x->question->repository_ask->repository;
+	json_t *one = json_array_get(x->found, x->repository_index),
+	       *list = x->model ? json_object_get(one, "backups") : x->found;
+	const char *repository = x->query->repository_request->repository;
 
 	if (step->backup)
 		json_array_append_new(
@@ -737,16 +739,16 @@ static void on_listed(struct exchange *x, const Gantry__BackupStep *step)
 	if (!step->ended)
 		return;
 	if (!x->model) {
-		answer_json(x, 200, json_incref(x->found));
+		respond_json(x, 200, json_incref(x->found));
 		return;
 	}
-	x->asked++;
-	ask_next(x);
+	x->repository_index++;
+	query_next_repository(x);
 }
 
 /* ---- verifying, which can take hours ---------------------------------------------------- */
 
-static void on_verified(struct exchange *x, const Gantry__BackupStep *step)
+static void on_backup_verified(struct exchange *x, const Gantry__BackupStep *step)
 {
 	struct buf part = {0};
 	json_t *json;
@@ -766,18 +768,18 @@ static void on_verified(struct exchange *x, const Gantry__BackupStep *step)
 	if (!step->ended)
 		return;
 	x->callbacks.on_end(x->data);
-	exchange_drop(x);
+	exchange_cancel(x);
 }
 
 /* ---- restoring ------------------------------------------------------------------------ */
 
-static bool restores(const struct route *r)
+static bool is_restore_route(const struct route *r)
 {
 	return strstr(r->path, "/restore") != NULL;
 }
 
 /* The texts are borrowed from the client's request. */
-static int read_wish(const struct exchange *x, struct restore_wish *wish, struct err *err)
+static int read_restore_options(const struct exchange *x, struct restore_options *options, struct err *err)
 {
 	const char *as = "", *pool = "";
 	json_error_t why;
@@ -788,12 +790,13 @@ static int read_wish(const struct exchange *x, struct restore_wish *wish, struct
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "a restore takes 'as', 'pool', 'start' and 'live' (both true or false): %s",
 				      why.text);
-	*wish = (struct restore_wish){.as = *as ? as : NULL, .pool = *pool ? pool : NULL, .start = start, .live = live};
+	*options = (struct restore_options){
+		.as = *as ? as : NULL, .pool = *pool ? pool : NULL, .start = start, .live = live};
 	return 0;
 }
 
-/* Only root on a host gets a backup with its passwords. A screen must not be open to everybody without its own. */
-static void close_screens(struct exchange *x, Gantry__DomainSpec *spec)
+/* Only root on a host gets a backup with its passwords. A display must not be open to everybody without its own. */
+static void secure_restored_displays(struct exchange *x, Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_displays; i++) {
 		if (!*spec->displays[i]->vnc_listen)
@@ -802,58 +805,58 @@ static void close_screens(struct exchange *x, Gantry__DomainSpec *spec)
 		json_array_append_new(
 			x->warnings,
 			json_string("its VNC password is not restored: set 'vnclisten' and 'vncpasswd' again "
-				    "with 'clusterctl edit'; until then its screen can only be reached over "
+				    "with 'clusterctl edit'; until then its display can only be reached over "
 				    "the console, and from its host"));
 	}
 }
 
-static void restore(struct exchange *x)
+static void restore_backup(struct exchange *x)
 {
 	Gantry__CtlMessage *m = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
 	Gantry__Command *command = PB_NEW(Gantry__Command, gantry__command__init);
-	struct restore_wish wish;
+	struct restore_options options;
 	struct err err = {0};
 	uint8_t random[64];
-	int rc = read_wish(x, &wish, &err);
+	int rc = read_restore_options(x, &options, &err);
 
-	wish.repository = x->next->repository_ask->repository;
+	options.repository = x->next->repository_request->repository;
 	if (rc == 0 && getrandom(random, sizeof(random), 0) != sizeof(random))
 		rc = err_set(&err, EIO, "the host has no random numbers");
 	if (rc == 0)
-		rc = backup_restore_plan(x->model->model, x->backup, &wish, random, &command->backup_restore, &err);
+		rc = backup_restore_plan(x->model->model, x->backup, &options, random, &command->backup_restore, &err);
 	if (rc == 0) {
 		command->body_case = GANTRY__COMMAND__BODY_BACKUP_RESTORE;
 		x->warnings = json_array();
-		close_screens(x, command->backup_restore->spec);
+		secure_restored_displays(x, command->backup_restore->spec);
 	}
 	m->body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	m->propose = PB_NEW(Gantry__CtlPropose, gantry__ctl_propose__init);
 	m->propose->command = command;
-	gantry__ctl_message__free_unpacked(x->question, NULL);
-	x->question = m;
+	gantry__ctl_message__free_unpacked(x->query, NULL);
+	x->query = m;
 	if (rc < 0)
-		answer_problem(x, (Gantry__Status)err.status, false, err.text);
+		respond_error(x, (Gantry__Status)err.status, false, err.text);
 	else
-		send_question(x);
+		send_query(x);
 }
 
 /* The names of the new volumes must be free. */
-static void on_shown(struct exchange *x, const Gantry__BackupStep *step)
+static void on_backup_details(struct exchange *x, const Gantry__BackupStep *step)
 {
 	if (!step->backup) {
-		answer_problem(x, STATUS(NO_SUCH), false, "there is no such backup");
+		respond_error(x, STATUS(NO_SUCH), false, "there is no such backup");
 		return;
 	}
 	x->backup = pb_clone(step->backup);
-	x->next = x->question;
-	ask_model(x, KIND(DOMAIN) | KIND(VOLUME), restore);
-	send_question(x);
+	x->next = x->query;
+	query_model(x, KIND(DOMAIN) | KIND(VOLUME), restore_backup);
+	send_query(x);
 }
 
 /* ---- all of them ------------------------------------------------------------------------- */
 
 /* The repository was opened or created. */
-static void add_it(struct exchange *x, const Gantry__BackupStep *step)
+static void register_repository(struct exchange *x, const Gantry__BackupStep *step)
 {
 	Gantry__Repository *r = x->next->propose->command->repository_add->repository;
 
@@ -861,60 +864,59 @@ static void add_it(struct exchange *x, const Gantry__BackupStep *step)
 		pb_set_string(&r->id, step->mark->id);
 		r->lock_days = step->mark->lock_days;
 	}
-	send_next(x);
+	send_next_query(x);
 }
 
 static void on_backup_step(struct exchange *x, const Gantry__BackupStep *step)
 {
-	Gantry__BackupVerb verb = x->question->repository_ask->verb;
+	Gantry__BackupVerb verb = x->query->repository_request->verb;
 
 	if (!x->is_stream)
-		exchange_wait(x);
+		restart_reply_timer(x);
 	if (verb == VERB(LIST))
-		on_listed(x, step);
+		on_backups_listed(x, step);
 	else if (verb == VERB(VERIFY))
-		on_verified(x, step);
+		on_backup_verified(x, step);
 	else if (step->ended && verb == VERB(SHOW))
-		on_shown(x, step);
+		on_backup_details(x, step);
 	else if (step->ended && verb == VERB(PROBE))
-		add_it(x, step);
+		register_repository(x, step);
 	else if (step->ended)
-		answer_json(
-			x, 200,
-			json_pack(
-				"{s:s}", "text",
-				"the backup is deleted; the next garbage collection of the repository frees its room"));
+		respond_json(x, 200,
+			     json_pack("{s:s}", "text",
+				       "the backup is deleted; the next garbage collection of the repository frees its "
+				       "space"));
 }
 
 /* Makes its first question. */
-static int ask_backups(struct exchange *x, struct err *err)
+static int build_backup_request(struct exchange *x, struct err *err)
 {
 	const Gantry__Repository *added;
-	bool is_restore = restores(x->match.route);
-	struct restore_wish wish;
-	int rc = is_restore ? read_wish(x, &wish, err) : 0;
+	bool is_restore = is_restore_route(x->match.route);
+	struct restore_options options;
+	int rc = is_restore ? read_restore_options(x, &options, err) : 0;
 
 	if (rc == 0)
-		rc = route_message(&x->match, is_restore ? NULL : x->body, &x->question, err);
+		rc = route_build_message(&x->match, is_restore ? NULL : x->body, &x->query, err);
 	if (rc < 0)
 		return rc;
-	x->answer_ms = REPOSITORY_MS;
+	x->reply_ms = REPOSITORY_MS;
 	x->found = json_array();
-	if (x->question->body_case == GANTRY__CTL_MESSAGE__BODY_REPOSITORY_ASK) {
-		x->is_stream = x->question->repository_ask->verb == VERB(VERIFY);
-		if (*x->question->repository_ask->domain && x->match.n_names == 1) {
-			gantry__ctl_message__free_unpacked(x->question, NULL);
-			ask_model(x, KIND(DOMAIN), ask_all);
+	if (x->query->body_case == GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST) {
+		x->is_stream = x->query->repository_request->verb == VERB(VERIFY);
+		if (*x->query->repository_request->domain && x->match.n_names == 1) {
+			gantry__ctl_message__free_unpacked(x->query, NULL);
+			query_model(x, KIND(DOMAIN), query_all_repositories);
 		}
 		return 0;
 	}
-	added = x->question->propose->command->repository_add->repository;
+	added = x->query->propose->command->repository_add->repository;
 	if (!added)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "the body needs a 'repository' with 'name', 'url' and 'key'");
-	x->next = x->question;
-	x->question = NULL;
-	new_question(x, VERB(PROBE))->probe = pb_clone(added);
+	x->next = x->query;
+	x->query = NULL;
+	new_query(x, VERB(PROBE))->probe = pb_clone(added);
 	return 0;
 }
 
@@ -924,11 +926,11 @@ static void on_result(struct exchange *x, const Gantry__CommandResult *result)
 {
 	json_t *json;
 
-	if (result && result->overtaken && patch_again(x))
+	if (result && result->overtaken && retry_patch(x))
 		return;
 	if (!result || result->status != STATUS(OK)) {
-		answer_problem(x, result ? result->status : STATUS(FAILED), false,
-			       result ? result->text : "clusterd sent no result");
+		respond_error(x, result ? result->status : STATUS(FAILED), false,
+			      result ? result->text : "clusterd sent no result");
 		return;
 	}
 	json = json_object();
@@ -939,17 +941,16 @@ static void on_result(struct exchange *x, const Gantry__CommandResult *result)
 	if (*result->text != '\0')
 		json_object_set_new(json, "text", json_string(result->text));
 	if (result->task_id != 0)
-		snprintf(x->answer.location, sizeof(x->answer.location), ROUTE_PREFIX "tasks/%" PRIu64,
-			 result->task_id);
-	with_warnings(x, json);
+		snprintf(x->reply.location, sizeof(x->reply.location), ROUTE_PREFIX "tasks/%" PRIu64, result->task_id);
+	add_create_warnings(x, json);
 	if (result->task_id == 0 || x->wait_s == 0) {
-		answer_json(x, result->task_id != 0 ? 202 : 200, json);
+		respond_json(x, result->task_id != 0 ? 202 : 200, json);
 		return;
 	}
 	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
 	json_decref(json);
-	buf_printf(&x->answer.body, "%s\n", text);
-	uv_timer_start(&x->timer, on_waited, x->wait_s * 1000, 0);
+	buf_printf(&x->reply.body, "%s\n", text);
+	uv_timer_start(&x->timer, on_task_wait_timeout, x->wait_s * 1000, 0);
 	watch_task(x, result->task_id);
 }
 
@@ -958,21 +959,21 @@ static void on_task(struct exchange *x, const Gantry__CtlTask *now)
 	if (!now->ended)
 		return;
 	if (now->task->state == GANTRY__TASK_STATE__TASK_STATE_DONE)
-		answer_json(x, 200, with_warnings(x, view_task_json(NULL, now->task, false)));
+		respond_json(x, 200, add_create_warnings(x, view_task_json(NULL, now->task, false)));
 	else
-		answer_problem(x, STATUS(FAILED), false, now->task->reason);
+		respond_error(x, STATUS(FAILED), false, now->task->reason);
 }
 
 static void on_status(struct exchange *x, const Gantry__CtlStatus *status)
 {
 	x->status = pbjson_from_message(&status->base, true);
-	gantry__ctl_message__free_unpacked(x->question, NULL);
-	ask_model(x, patch_cluster.kinds, answer_status);
-	send_question(x);
+	gantry__ctl_message__free_unpacked(x->query, NULL);
+	query_model(x, patch_cluster.kinds, respond_cluster_status);
+	send_query(x);
 }
 
 /* Answers with any other message as it is. Secrets are left out: they are bytes, which JSON does not have. */
-static void on_other(struct exchange *x, const Gantry__CtlMessage *m)
+static void on_other_reply(struct exchange *x, const Gantry__CtlMessage *m)
 {
 	const ProtobufCFieldDescriptor *f =
 		protobuf_c_message_descriptor_get_field(&gantry__ctl_message__descriptor, (unsigned)m->body_case);
@@ -980,15 +981,15 @@ static void on_other(struct exchange *x, const Gantry__CtlMessage *m)
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACTED && !m->domain_acted->ended)
 		return;
 	if (!f)
-		answer_problem(x, STATUS(FAILED), false,
-			       "clusterd sent an answer that this gantry-httpd does not understand");
+		respond_error(x, STATUS(FAILED), false,
+			      "clusterd sent an answer that this gantry-httpd does not understand");
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_FENCE_TESTED)
 		on_fence_tested(x, m->fence_tested);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_ME)
-		answer_tagged(x, "", pbjson_from_message(&m->me->base, true));
+		respond_with_etag(x, "", pbjson_from_message(&m->me->base, true));
 	else
-		answer_json(x, m->body_case == GANTRY__CTL_MESSAGE__BODY_FACTOR_NEEDED ? 401 : 200,
-			    pbjson_from_message(&m->result->base, true));
+		respond_json(x, m->body_case == GANTRY__CTL_MESSAGE__BODY_FACTOR_NEEDED ? 401 : 200,
+			     pbjson_from_message(&m->result->base, true));
 }
 
 /* ---- the connection to clusterd ---------------------------------------------------- */
@@ -997,24 +998,25 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 {
 	struct exchange *x = data;
 	Gantry__CtlMessage *m =
-		x->over || x->answered ? NULL : gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
+		x->over || x->replied ? NULL : gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
 
 	if (!m)
 		return;
 	x->outstanding = x->repeatable = false;
-	x->answer.accepted = *x->token && (m->body_case != GANTRY__CTL_MESSAGE__BODY_ERROR || !m->error->nobody);
+	x->reply.accepted = *x->token && (m->body_case != GANTRY__CTL_MESSAGE__BODY_ERROR || !m->error->nobody);
 	if (x->verify && m->body_case != GANTRY__CTL_MESSAGE__BODY_ERROR &&
 	    m->body_case != GANTRY__CTL_MESSAGE__BODY_MODEL) {
-		verify_steps_take(x->verify, m);
-		verify_next(x);
+		verify_steps_add_reply(x->verify, m);
+		run_next_verify_step(x);
 		return;
 	}
 	switch (m->body_case) {
 	case GANTRY__CTL_MESSAGE__BODY_ERROR:
-		if (x->found && take_error(x, m->error))
+		if (x->found && handle_backup_error(x, m->error))
 			break;
-		answer_code(x, m->error->too_many ? 429 : problem_code(m->error->status, m->error->nobody),
-			    m->error->status, m->error->text);
+		respond_error_code(x,
+				   m->error->too_many ? 429 : problem_http_status(m->error->status, m->error->nobody),
+				   m->error->status, m->error->text);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_MODEL:
 		on_model(x, m);
@@ -1045,20 +1047,20 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		break;
 	default:
 		if (!on_transfer(x, m))
-			on_other(x, m);
+			on_other_reply(x, m);
 	}
 	gantry__ctl_message__free_unpacked(m, NULL);
 }
 
-static void on_late(uv_timer_t *timer)
+static void on_reply_timeout(uv_timer_t *timer)
 {
-	answer_problem(timer->data, STATUS(TIMEOUT), false, "clusterd has not answered in time");
+	respond_error(timer->data, STATUS(TIMEOUT), false, "clusterd has not answered in time");
 }
 
-/* Gives clusterd x->answer_ms from now. */
-static void exchange_wait(struct exchange *x)
+/* Gives clusterd x->reply_ms from now. */
+static void restart_reply_timer(struct exchange *x)
 {
-	uv_timer_start(&x->timer, on_late, route_answer_ms(x->match.route, x->answer_ms), 0);
+	uv_timer_start(&x->timer, on_reply_timeout, route_timeout_ms(x->match.route, x->reply_ms), 0);
 }
 
 static void on_heartbeat(uv_timer_t *timer)
@@ -1075,7 +1077,7 @@ static void on_open(struct rpc_conn *conn, void *data)
 
 	if (x->over)
 		return;
-	send_question(x);
+	send_query(x);
 	if (x->is_stream)
 		uv_timer_start(&x->timer, on_heartbeat, HEARTBEAT_MS, HEARTBEAT_MS);
 }
@@ -1085,16 +1087,16 @@ static void connect_upstream(struct exchange *x, struct rpc_conn *idle);
 static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct exchange *x = data;
-	bool waits = !x->over && !x->answered;
+	bool waits = !x->over && !x->replied;
 
 	x->conn = NULL;
 	/* clusterd may have ended the connection while it was idle, for example with its token. */
 	if (waits && x->repeatable)
 		connect_upstream(x, NULL);
 	else if (waits)
-		answer_problem(x, STATUS(UNAVAILABLE), false,
-			       "clusterd on this host does not answer: try again, or use another host");
-	maybe_free(x);
+		respond_error(x, STATUS(UNAVAILABLE), false,
+			      "clusterd on this host does not answer: try again, or use another host");
+	free_if_closed(x);
 }
 
 /* Sends the first question on the idle connection, or (NULL) on a new one. */
@@ -1107,11 +1109,11 @@ static void connect_upstream(struct exchange *x, struct rpc_conn *idle)
 	x->repeatable &= idle != NULL;
 	if (!idle &&
 	    rpc_connect_unix(x->upstream->loop, x->upstream->socket, 1u << FRAME_CTL, &rpc, x, &x->conn, &err) < 0) {
-		answer_problem(x, STATUS(UNAVAILABLE), false, "clusterd does not run on this host: use another host");
+		respond_error(x, STATUS(UNAVAILABLE), false, "clusterd does not run on this host: use another host");
 		return;
 	}
 	x->handles++;
-	exchange_wait(x);
+	restart_reply_timer(x);
 	if (!idle)
 		return;
 	rpc_conn_set_callbacks(idle, &rpc, x);
@@ -1130,7 +1132,7 @@ static json_t *read_body(const struct exchange_request *request, struct err *err
 	return json;
 }
 
-static int not_found(const struct exchange *x, const struct exchange_request *request, struct err *err)
+static int fail_not_found(const struct exchange *x, const struct exchange_request *request, struct err *err)
 {
 	if (x->match.other_method)
 		return err_set_status(err, EOPNOTSUPP, STATUS(USAGE),
@@ -1140,13 +1142,13 @@ static int not_found(const struct exchange *x, const struct exchange_request *re
 			      "there is no " ROUTE_PREFIX "%.100s; see " ROUTE_PREFIX "openapi.json", request->path);
 }
 
-static int ask_route(struct exchange *x, const struct exchange_request *request, struct err *err)
+static int build_route_request(struct exchange *x, const struct exchange_request *request, struct err *err)
 {
 	const struct route *r = x->match.route;
 
 	if (r->patch && !x->dry_run) {
 		x->body = x->body ? x->body : json_object();
-		ask_patch(x);
+		build_patch_query(x);
 		return 0;
 	}
 	if (*request->if_match)
@@ -1155,19 +1157,19 @@ static int ask_route(struct exchange *x, const struct exchange_request *request,
 			"If-Match only works with PATCH of the cluster, a domain, pool, network or rule: leave it out");
 	if (strcmp(r->target, "domain_create") == 0 && (x->dry_run || json_object_get(x->body, "config"))) {
 		x->warnings = json_array();
-		ask_model(x, KIND(HOST), create_domain);
+		query_model(x, KIND(HOST), create_domain);
 		return 0;
 	}
-	if (strcmp(r->target, "usage_ask") == 0)
-		return ask_usage(x, request->since, err);
-	if (is_about_backups(r) && !x->dry_run)
-		return ask_backups(x, err);
+	if (strcmp(r->target, "usage_request") == 0)
+		return build_usage_query(x, request->since, err);
+	if (is_backup_route(r) && !x->dry_run)
+		return build_backup_request(x, err);
 	if (strcmp(r->target, "pool_add") == 0 && !x->dry_run)
-		return ask_pool(x, err);
+		return build_pool_check_request(x, err);
 	if (strcmp(r->path, "cluster/verify") == 0)
 		x->verify = verify_steps_new();
-	return x->dry_run ? route_dry_message(&x->match, x->body, &x->question, err)
-			  : route_message(&x->match, x->body, &x->question, err);
+	return x->dry_run ? route_build_dry_run_message(&x->match, x->body, &x->query, err)
+			  : route_build_message(&x->match, x->body, &x->query, err);
 }
 
 /* A misspelt dry run must not be carried out. */
@@ -1184,41 +1186,41 @@ static int check_query(const struct exchange_request *request, struct err *err)
 }
 
 /* Makes the question to clusterd. */
-static int prepare(struct exchange *x, const struct exchange_request *request, struct err *err)
+static int build_clusterd_request(struct exchange *x, const struct exchange_request *request, struct err *err)
 {
 	bool get = strcmp(request->method, "GET") == 0;
 	int rc = check_query(request, err);
 
-	if (rc == 0 && route_has_data(request->method, request->path))
-		return ask_data(x, request, err);
+	if (rc == 0 && route_is_file_transfer(request->method, request->path))
+		return build_transfer_request(x, request, err);
 	if (rc == 0 && request->body_len)
 		x->body = read_body(request, err);
 	if (rc < 0 || (request->body_len && !x->body))
 		return -EINVAL;
 	if (get && strcmp(request->path, "metrics") == 0) {
-		ask_model(x, ALL_KINDS, answer_metrics);
-		x->question->model_request->metrics = true;
+		query_model(x, ALL_KINDS, respond_metrics);
+		x->query->model_request->metrics = true;
 	} else if (get && strcmp(request->path, "stream") == 0) {
-		ask_stream(x, request);
+		build_event_stream_request(x, request);
 	} else if (strcmp(request->method, "POST") == 0 && strcmp(request->path, "login") == 0) {
-		rc = ask_login(x, request->address, err);
+		rc = build_login_request(x, request->address, err);
 	} else if (strcmp(request->method, "POST") == 0 && strcmp(request->path, "logout") == 0) {
-		ask_logout(x);
+		build_logout_request(x);
 	} else if (!route_find(request->method, request->path, &x->match)) {
-		rc = not_found(x, request, err);
+		rc = fail_not_found(x, request, err);
 	} else if (x->match.collection) {
 		const struct item_query query = {request->fields, request->after, request->limit, request->order};
 
 		rc = item_filter_set(&x->filter, x->match.collection->keys, x->match.names, x->match.n_names, &query,
 				     err);
-		ask_model(x, x->match.collection->kinds, answer_items);
+		query_model(x, x->match.collection->kinds, respond_items);
 	} else {
-		rc = ask_route(x, request, err);
+		rc = build_route_request(x, request, err);
 	}
 	return rc;
 }
 
-static bool is_description(const struct exchange_request *request)
+static bool is_openapi_request(const struct exchange_request *request)
 {
 	return strcmp(request->method, "GET") == 0 && strcmp(request->path, "openapi.json") == 0;
 }
@@ -1243,14 +1245,15 @@ struct exchange *exchange_begin(struct exchange_upstream *upstream, const struct
 	uv_timer_init(upstream->loop, &x->timer);
 	x->timer.data = x;
 	x->handles = 1;
-	x->answer_ms = ANSWER_MS;
-	if (is_description(request)) {
-		answer_json(x, 200, openapi_document());
+	x->reply_ms = REPLY_MS;
+	if (is_openapi_request(request)) {
+		respond_json(x, 200, openapi_document());
 		return x;
 	}
-	rc = prepare(x, request, &err);
+	rc = build_clusterd_request(x, request, &err);
 	if (rc < 0) {
-		answer_code(x, rc == -EOPNOTSUPP ? 405 : problem_code(err.status, false), err.status, err.text);
+		respond_error_code(x, rc == -EOPNOTSUPP ? 405 : problem_http_status(err.status, false), err.status,
+				   err.text);
 		return x;
 	}
 	x->repeatable = strcmp(request->method, "GET") == 0;

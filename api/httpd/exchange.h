@@ -30,7 +30,7 @@ struct exchange_request {
 	const char *if_match, *if_none_match, *last_event_id;
 };
 
-struct exchange_answer {
+struct exchange_reply {
 	int status;
 	const char *type;
 	struct buf body;
@@ -46,16 +46,16 @@ struct exchange_answer {
 
 struct exchange_callbacks {
 	/* Called once, unless the exchange is dropped; the exchange ends with it. The callback may take the body. */
-	void (*on_answer)(void *data, struct exchange_answer *answer);
-	/* Called for each part of the stream of events, in place of on_answer. The first part may be empty. */
+	void (*on_reply)(void *data, struct exchange_reply *reply);
+	/* Called for each part of the stream of events, in place of on_reply. The first part may be empty. */
 	void (*on_part)(void *data, const void *part, size_t len);
 	/* Called when the stream has ended; the exchange ends with it. */
 	void (*on_end)(void *data);
 };
 
-/* Callbacks are called from the loop, never from within this function. Owner: caller, until on_answer or on_end
+/* Callbacks are called from the loop, never from within this function. Owner: caller, until on_reply or on_end
  * returns. */
 struct exchange *exchange_begin(struct exchange_upstream *upstream, const struct exchange_request *request,
 				const struct exchange_callbacks *callbacks, void *data);
 /* Cancels the request: no callback is called after this. NULL is allowed. */
-void exchange_drop(struct exchange *x);
+void exchange_cancel(struct exchange *x);

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-static void empty(struct idle_conn *place)
+static void close_slot(struct idle_conn *place)
 {
 	if (place->conn)
 		rpc_conn_close(place->conn, NULL);
@@ -12,7 +12,7 @@ static void empty(struct idle_conn *place)
 /* Nobody has asked for this frame, and the next request would take it for its answer. */
 static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
-	empty(data);
+	close_slot(data);
 }
 
 /* The place may have another connection by now. */
@@ -34,7 +34,7 @@ void idle_conns_put(struct idle_conns *idle, struct rpc_conn *conn, const char *
 			place = &idle->all[i];
 	if (!place)
 		place = &idle->all[idle->next++ % IDLE_CONNS_MAX];
-	empty(place);
+	close_slot(place);
 	place->conn = conn;
 	credential_hash(token, place->token_hash);
 	rpc_conn_set_callbacks(conn, &callbacks, place);
@@ -59,5 +59,5 @@ struct rpc_conn *idle_conns_take(struct idle_conns *idle, const char *token)
 void idle_conns_close(struct idle_conns *idle)
 {
 	for (size_t i = 0; i < IDLE_CONNS_MAX; i++)
-		empty(&idle->all[i]);
+		close_slot(&idle->all[i]);
 }

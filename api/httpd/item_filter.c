@@ -11,10 +11,10 @@
 
 static bool is_number(const char *text, uint64_t *ret)
 {
-	return str_take_number(&text, ret) && *text == '\0';
+	return str_parse_number(&text, ret) && *text == '\0';
 }
 
-static bool has_numbers(const struct item_filter *f)
+static bool has_numeric_keys(const struct item_filter *f)
 {
 	return strcmp(f->keys[0], "id") == 0;
 }
@@ -37,7 +37,7 @@ int item_filter_set(struct item_filter *f, const char *const *keys, char *const 
 	if (*query->order && !f->descending && strcmp(query->order, "asc") != 0)
 		return err_set_status(err, EINVAL, STATUS(USAGE), "order must be asc or desc, not '%.40s'",
 				      query->order);
-	if (f->after && has_numbers(f) && !is_number(f->after, &number))
+	if (f->after && has_numeric_keys(f) && !is_number(f->after, &number))
 		return err_set_status(err, EINVAL, STATUS(USAGE), "after must be an id, not '%.40s'", f->after);
 	return 0;
 }
@@ -51,7 +51,7 @@ void item_filter_clear(struct item_filter *f)
 }
 
 /* Owner: caller. */
-static char *value_text(const json_t *item, const char *key)
+static char *value_to_string(const json_t *item, const char *key)
 {
 	const json_t *value = json_object_get(item, key);
 
@@ -62,10 +62,10 @@ static char *value_text(const json_t *item, const char *key)
 				      : str_dup(json_is_string(value) ? json_string_value(value) : "");
 }
 
-static bool is_called(const struct item_filter *f, const json_t *item, const char *name)
+static bool item_has_name(const struct item_filter *f, const json_t *item, const char *name)
 {
 	for (size_t i = 0; i < 3 && f->keys[i]; i++) {
-		_cleanup_free_ char *text = value_text(item, f->keys[i]);
+		_cleanup_free_ char *text = value_to_string(item, f->keys[i]);
 
 		if (strcmp(text, name) == 0)
 			return true;
@@ -86,7 +86,7 @@ static bool is_field(const char *fields, const char *key)
 }
 
 /* A new reference. */
-static json_t *chosen(const struct item_filter *f, json_t *item)
+static json_t *select_fields(const struct item_filter *f, json_t *item)
 {
 	json_t *out, *value;
 	const char *key;
@@ -119,14 +119,14 @@ static int check_fields(const struct item_filter *f, const json_t *list, struct 
 	return 0;
 }
 
-static json_t *one_item(const struct item_filter *f, json_t *list, struct err *err)
+static json_t *find_named_item(const struct item_filter *f, json_t *list, struct err *err)
 {
 	json_t *item;
 	size_t i;
 
 	json_array_foreach (list, i, item)
-		if (is_called(f, item, f->name))
-			return chosen(f, item);
+		if (item_has_name(f, item, f->name))
+			return select_fields(f, item);
 	err_set_status(err, ENOENT, STATUS(NO_SUCH), "there is no '%.200s'", f->name);
 	return NULL;
 }
@@ -138,8 +138,9 @@ struct entry {
 
 static int compare_keys(const struct item_filter *f, const char *a, const char *b)
 {
-	uint64_t x = has_numbers(f) ? strtoull(a, NULL, 10) : 0, y = has_numbers(f) ? strtoull(b, NULL, 10) : 0;
-	int order = has_numbers(f) ? (x > y) - (x < y) : strcmp(a, b);
+	uint64_t x = has_numeric_keys(f) ? strtoull(a, NULL, 10) : 0,
+		 y = has_numeric_keys(f) ? strtoull(b, NULL, 10) : 0;
+	int order = has_numeric_keys(f) ? (x > y) - (x < y) : strcmp(a, b);
 
 	return f->descending ? -order : order;
 }
@@ -149,7 +150,7 @@ static int compare_entries(const void *a, const void *b, void *f)
 	return compare_keys(f, ((const struct entry *)a)->key, ((const struct entry *)b)->key);
 }
 
-static json_t *page(const struct item_filter *f, json_t *list)
+static json_t *paginate_items(const struct item_filter *f, json_t *list)
 {
 	size_t n = json_array_size(list);
 	_cleanup_free_ struct entry *entries = mem_alloc((n + 1) * sizeof(*entries));
@@ -157,14 +158,14 @@ static json_t *page(const struct item_filter *f, json_t *list)
 
 	for (size_t i = 0; i < n; i++) {
 		entries[i].item = json_array_get(list, i);
-		entries[i].key = f->sorted ? value_text(entries[i].item, f->keys[0]) : NULL;
+		entries[i].key = f->sorted ? value_to_string(entries[i].item, f->keys[0]) : NULL;
 	}
 	if (f->sorted)
 		qsort_r(entries, n, sizeof(*entries), compare_entries, (void *)f);
 	for (size_t i = 0; i < n; i++) {
 		if ((!f->limit || json_array_size(out) < f->limit) &&
 		    (!f->after || compare_keys(f, entries[i].key, f->after) > 0))
-			json_array_append_new(out, chosen(f, entries[i].item));
+			json_array_append_new(out, select_fields(f, entries[i].item));
 		free(entries[i].key);
 	}
 	return out;
@@ -172,7 +173,9 @@ static json_t *page(const struct item_filter *f, json_t *list)
 
 json_t *item_filter_apply(const struct item_filter *f, json_t *list, struct err *err)
 {
-	json_t *out = check_fields(f, list, err) < 0 ? NULL : f->name ? one_item(f, list, err) : page(f, list);
+	json_t *out = check_fields(f, list, err) < 0 ? NULL
+		      : f->name			     ? find_named_item(f, list, err)
+						     : paginate_items(f, list);
 
 	json_decref(list);
 	return out;

@@ -1,12 +1,12 @@
 # All but main, so that tests can link it. What is pure is apart: the fuzzers need no server.
 dep_websockets = dependency('libwebsockets')
 lib_httpd_words = static_library('httpd_words', ['cluster_patch.c', 'cookie.c', 'domain_config.c', 'domain_patch.c',
-  'answer_shapes.c', 'byte_range.c',
+  'response_schemas.c', 'byte_range.c',
   'item_filter.c', 'object_lists.c', 'openapi.c', 'problem.c', 'routes.c', 'settings_patch.c', 'verify_steps.c',
-  'visitors.c'], include_directories : root_inc, dependencies : [dep_cluster_view, dep_finish])
+  'http_clients.c'], include_directories : root_inc, dependencies : [dep_cluster_view, dep_finish])
 dep_httpd_words = declare_dependency(link_with : lib_httpd_words, dependencies : [dep_cluster_view, dep_finish])
 lib_httpd = static_library('httpd', ['exchange.c',
-  'idle_conns.c', 'screen_relay.c', 'server.c'],
+  'idle_conns.c', 'display_relay.c', 'server.c'],
   include_directories : root_inc,
   dependencies : [dep_httpd_words, dep_rpc, dep_daemon, dep_websockets])
 dep_httpd = declare_dependency(link_with : lib_httpd, dependencies : [dep_httpd_words, dep_rpc, dep_daemon])

@@ -24,30 +24,30 @@
 	}
 
 /* A snapshot without the specification that it has saved, which is long. */
-static json_t *snapshot_json(const Gantry__Snapshot *s)
+static json_t *snapshot_to_json(const Gantry__Snapshot *s)
 {
 	return json_pack("{s:s, s:s, s:s, s:I, s:b}", "name", s->name, "state",
-			 pbjson_enum_word(&gantry__snapshot_state__descriptor, s->state), "reason", s->reason,
+			 pbjson_enum_to_string(&gantry__snapshot_state__descriptor, s->state), "reason", s->reason,
 			 "created_ms", (json_int_t)s->created_ms, "memory", *s->image != '\0');
 }
 
-static json_t *in_full(const Gantry__CtlModel *m, const Gantry__Domain *d)
+static json_t *domain_details_to_json(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
 	json_t *json = d->is_template ? view_template_json(m, d) : view_domain_json(m, d, false);
 	json_t *snapshots = json_array();
 
 	for (size_t i = 0; i < m->model->n_snapshots; i++)
 		if (strcmp(m->model->snapshots[i]->domain_uuid, d->spec->uuid) == 0)
-			json_array_append_new(snapshots, snapshot_json(m->model->snapshots[i]));
+			json_array_append_new(snapshots, snapshot_to_json(m->model->snapshots[i]));
 	json_object_set_new(json, "snapshots", snapshots);
 	if (d->is_template) {
 		json_object_set_new(json, "spec", pbjson_from_message(&d->spec->base, false));
 		return json;
 	}
 	/* The specification as PATCH takes it, with changes that wait for the next start. */
-	json_object_set_new(json, "spec", domain_patch_spec(d));
-	json_object_set_new(json, "policy", domain_patch_policy(d));
-	json_object_set_new(json, "pending", d->next_spec ? view_pending_json(d) : json_object());
+	json_object_set_new(json, "spec", domain_patch_spec_to_json(d));
+	json_object_set_new(json, "policy", domain_patch_policy_to_json(d));
+	json_object_set_new(json, "pending", d->next_spec ? view_pending_changes_json(d) : json_object());
 	return json;
 }
 
@@ -84,8 +84,8 @@ ACCESS_LIST(list_users, users)
 ACCESS_LIST(list_roles, roles)
 ACCESS_LIST(list_tokens, tokens)
 LIST(list_fence_devices, hosts, true, fence_devices_of(x))
-LIST(list_domains_in_full, domains, !x->is_template, in_full(m, x))
-LIST(list_templates_in_full, domains, x->is_template, in_full(m, x))
+LIST(list_domains_in_full, domains, !x->is_template, domain_details_to_json(m, x))
+LIST(list_templates_in_full, domains, x->is_template, domain_details_to_json(m, x))
 LIST(list_domains, domains, !x->is_template, view_domain_json(m, x, false))
 LIST(list_templates, domains, x->is_template, view_template_json(m, x))
 LIST(list_hosts, hosts, true, view_host_json(m, x, false))
@@ -101,5 +101,5 @@ LIST(list_backup_plans, plans, true, pbjson_from_message(&x->base, true))
 LIST(list_objectives, objectives, true, view_objective_json(m->model, x, (uint64_t)time(NULL) * 1000))
 LIST(list_peers, peers, true, pbjson_from_message(&x->base, true))
 LIST(list_notify, notify_targets, true, pbjson_from_message(&x->base, true))
-LIST(list_devices, devices, true, device_view(m->model, x))
+LIST(list_devices, devices, true, device_view_to_json(m->model, x))
 LIST(list_host_devices, hosts, true, devices_of_host(m->model, x))

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "lib/cluster/domain_tag.h"
+#include "lib/cluster/domain_etag.h"
 #include "lib/base/err.h"
 #include "proto/ctl.pb-c.h"
 

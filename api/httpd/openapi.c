@@ -6,7 +6,7 @@
 #include "lib/cluster/image_location.h"
 #include "lib/cluster/settings.h"
 #include "lib/view/usage_view.h"
-#include "api/httpd/answer_shapes.h"
+#include "api/httpd/response_schemas.h"
 #include "api/httpd/object_patch.h"
 #include "api/httpd/routes.h"
 #include "lib/base/buf.h"
@@ -18,18 +18,18 @@
 
 static json_t *message_schema(json_t *schemas, const ProtobufCMessageDescriptor *d);
 
-static json_t *or_null(json_t *schema)
+static json_t *nullable_schema(json_t *schema)
 {
 	return json_pack("{s:[o, {s:s}]}", "anyOf", schema, "type", "null");
 }
 
 static json_t *enum_schema(const ProtobufCEnumDescriptor *d)
 {
-	json_t *words = json_array();
+	json_t *names = json_array();
 
 	for (unsigned i = 0; i < d->n_values; i++)
-		json_array_append_new(words, json_string(pbjson_enum_word(d, d->values[i].value)));
-	return json_pack("{s:s, s:o}", "type", "string", "enum", words);
+		json_array_append_new(names, json_string(pbjson_enum_to_string(d, d->values[i].value)));
+	return json_pack("{s:s, s:o}", "type", "string", "enum", names);
 }
 
 static json_t *value_schema(json_t *schemas, const ProtobufCFieldDescriptor *f)
@@ -63,9 +63,10 @@ static json_t *field_schema(json_t *schemas, const ProtobufCMessageDescriptor *m
 	if (f->label == PROTOBUF_C_LABEL_REPEATED)
 		value = json_pack("{s:s, s:o}", "type", "array", "items", value);
 	else if (f->type == PROTOBUF_C_TYPE_MESSAGE)
-		value = or_null(value);
-	if (field && field->says)
-		json_object_set_new(value, "description", json_sprintf("%s (xl.cfg: %s)", field->says, field->key));
+		value = nullable_schema(value);
+	if (field && field->description)
+		json_object_set_new(value, "description",
+				    json_sprintf("%s (xl.cfg: %s)", field->description, field->key));
 	return value;
 }
 
@@ -86,7 +87,7 @@ static json_t *message_schema(json_t *schemas, const ProtobufCMessageDescriptor 
 				    json_pack("{s:s, s:o, s:b}", "type", "object", "properties", properties,
 					      "additionalProperties", 0));
 	}
-	return answer_shape(d->short_name);
+	return response_schema_of_type(d->short_name);
 }
 
 /* ---- the objects of docs/admin/json.md ------------------------------------------ */
@@ -115,7 +116,7 @@ static const struct {
 	[STABLE_NETWORK_MEMBER] = {"NetworkMemberView", &gantry__nic__descriptor},
 };
 
-/* The keys that lib/view/view_json.c computes, and their types for answer_shape(). */
+/* The keys that lib/view/view_json.c computes, and their types for response_schema_of_type(). */
 static const struct {
 	enum stable_kind kind;
 	const char *key, *type;
@@ -145,7 +146,7 @@ static const struct {
 	{STABLE_NETWORK_MEMBER, "domain", "string"},
 };
 
-static const char *computed_type(enum stable_kind kind, const char *key)
+static const char *computed_field_type(enum stable_kind kind, const char *key)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(computed); i++)
 		if (computed[i].kind == kind && strcmp(computed[i].key, key) == 0)
@@ -154,13 +155,13 @@ static const char *computed_type(enum stable_kind kind, const char *key)
 }
 
 /* Returns the field at a path such as "spec.vcpus", or NULL. */
-static const ProtobufCFieldDescriptor *field_at(const ProtobufCMessageDescriptor *d, const char *path)
+static const ProtobufCFieldDescriptor *find_field_by_path(const ProtobufCMessageDescriptor *d, const char *path)
 {
 	int len = (int)strcspn(path, ".");
 	_cleanup_free_ char *name = str_printf("%.*s", len, path);
 	const ProtobufCFieldDescriptor *f = protobuf_c_message_descriptor_get_field_by_name(d, name);
 
-	return f && path[len] ? field_at(f->descriptor, path + len + 1) : f;
+	return f && path[len] ? find_field_by_path(f->descriptor, path + len + 1) : f;
 }
 
 static json_t *view_schema(json_t *schemas, enum stable_kind kind);
@@ -175,18 +176,18 @@ static bool is_nullable(const char *path, const ProtobufCFieldDescriptor *f)
 /* Returns NULL if neither table has the key. */
 static json_t *key_schema(json_t *schemas, enum stable_kind kind, const struct stable_key *k)
 {
-	const char *type = computed_type(kind, k->key), *path = k->from ? k->from : k->key;
-	const ProtobufCFieldDescriptor *f = type ? NULL : field_at(views[kind].message, path);
+	const char *type = computed_field_type(kind, k->key), *path = k->from ? k->from : k->key;
+	const ProtobufCFieldDescriptor *f = type ? NULL : find_field_by_path(views[kind].message, path);
 	json_t *value = k->inner != STABLE_DOMAIN ? view_schema(schemas, k->inner) : NULL;
 
 	if (!f) {
 		json_decref(value);
-		return type ? answer_shape(type) : NULL;
+		return type ? response_schema_of_type(type) : NULL;
 	}
 	value = value ?: value_schema(schemas, f);
 	if (f->label == PROTOBUF_C_LABEL_REPEATED)
 		value = json_pack("{s:s, s:o}", "type", "array", "items", value);
-	return is_nullable(path, f) ? or_null(value) : value;
+	return is_nullable(path, f) ? nullable_schema(value) : value;
 }
 
 static json_t *view_schema(json_t *schemas, enum stable_kind kind)
@@ -201,28 +202,28 @@ static json_t *view_schema(json_t *schemas, enum stable_kind kind)
 				    json_pack("{s:s, s:s, s:o}", "type", "object", "description",
 					      stable_objects[kind].title, "properties", properties));
 	}
-	return answer_shape(views[kind].name);
+	return response_schema_of_type(views[kind].name);
 }
 
 /* ---- the usage history ------------------------------------------------------- */
 
-static json_t *list_of(json_t *item)
+static json_t *array_schema(json_t *item)
 {
 	return json_pack("{s:s, s:o}", "type", "array", "items", item);
 }
 
 /* Adds a schema that has these properties and the figures: in a history lists of them. */
-static json_t *figures_schema(json_t *schemas, const char *name, json_t *properties, bool lists)
+static json_t *add_usage_metrics_schema(json_t *schemas, const char *name, json_t *properties, bool lists)
 {
 	for (const struct usage_figure *f = usage_figures; f->key; f++) {
 		json_t *value = json_pack("{s:[{s:s}, {s:s}]}", "anyOf", "type", "number", "type", "null");
 
-		value = lists ? list_of(value) : value;
-		json_object_set_new(value, "description", json_string(f->says));
+		value = lists ? array_schema(value) : value;
+		json_object_set_new(value, "description", json_string(f->description));
 		json_object_set_new(properties, f->key, value);
 	}
 	json_object_set_new(schemas, name, json_pack("{s:s, s:o}", "type", "object", "properties", properties));
-	return answer_shape(name);
+	return response_schema_of_type(name);
 }
 
 static json_t *usage_schema(json_t *schemas, bool of_one)
@@ -233,21 +234,21 @@ static json_t *usage_schema(json_t *schemas, bool of_one)
 
 	json_object_set_new(properties, of_one ? "step_s" : "since_ms", json_pack("{s:s}", "type", "integer"));
 	if (of_one) {
-		json_object_set_new(properties, "time_ms", list_of(json_pack("{s:s}", "type", "integer")));
-		return figures_schema(schemas, "UsageHistory", properties, true);
+		json_object_set_new(properties, "time_ms", array_schema(json_pack("{s:s}", "type", "integer")));
+		return add_usage_metrics_schema(schemas, "UsageHistory", properties, true);
 	}
-	totals =
-		list_of(figures_schema(schemas, "UsageTotal", json_pack("{s:{s:s}}", "name", "type", "string"), false));
+	totals = array_schema(add_usage_metrics_schema(schemas, "UsageTotal",
+						       json_pack("{s:{s:s}}", "name", "type", "string"), false));
 	json_object_set(properties, "hosts", totals);
 	json_object_set_new(properties, "domains", totals);
 	json_object_set_new(schemas, "UsageTotals",
 			    json_pack("{s:s, s:o}", "type", "object", "properties", properties));
-	return answer_shape("UsageTotals");
+	return response_schema_of_type("UsageTotals");
 }
 
 /* ---- paths ------------------------------------------------------------------- */
 
-static json_t *answers(const char *status, const char *text, json_t *schema)
+static json_t *describe_responses(const char *status, const char *text, json_t *schema)
 {
 	return json_pack("{s:{s:s, s:{s:{s:o}}}, s:{s:s, s:{s:{s:{s:s}}}}}", status, "description", text, "content",
 			 "application/json", "schema", schema, "default", "description", "an error and its remedy",
@@ -260,7 +261,7 @@ static json_t *path_parameter(const char *name)
 			 "string");
 }
 
-static json_t *query(const char *name, const char *type, const char *description)
+static json_t *query_parameter(const char *name, const char *type, const char *description)
 {
 	return json_pack("{s:s, s:s, s:s, s:{s:s}}", "name", name, "in", "query", "description", description, "schema",
 			 "type", type);
@@ -268,7 +269,7 @@ static json_t *query(const char *name, const char *type, const char *description
 
 /* Replaces each {} in a path such as "domains/{}/start" by the next of the names, or (NULL) by one made of the word
  * before it ("{domain}"), and adds it to the parameters. Owner: caller. */
-static char *path_text(const char *pattern, const char *const *names, json_t *parameters)
+static char *expand_path_template(const char *pattern, const char *const *names, json_t *parameters)
 {
 	struct buf text = {0};
 	char before[32] = "";
@@ -367,7 +368,7 @@ static json_t *patch_schema(json_t *schemas, const struct object_patch *patch)
 /* Finishing an upload and restoring a backup begin with a question, and end with a command. */
 static bool is_command(const struct route *r)
 {
-	return !r->question || strcmp(r->path, "transfers/{}/finish") == 0 || strstr(r->path, "/restore");
+	return !r->query || strcmp(r->path, "transfers/{}/finish") == 0 || strstr(r->path, "/restore");
 }
 
 /* A domain can also be created from an xl.cfg (domain_config.h). */
@@ -377,7 +378,7 @@ static json_t *body_schema(json_t *schemas, const struct route *r)
 
 	if (r->patch)
 		return patch_schema(schemas, r->patch);
-	if (strcmp(r->target, "repository_ask") == 0)
+	if (strcmp(r->target, "repository_request") == 0)
 		return strstr(r->path, "/restore")
 			       ? json_pack(
 					 "{s:s, s:{s:{s:s, s:s}, s:{s:s, s:s}, s:{s:s}, s:{s:s, s:s}}}", "type",
@@ -388,10 +389,10 @@ static json_t *body_schema(json_t *schemas, const struct route *r)
 					 "live", "type", "boolean", "description",
 					 "start it at once, and restore its disks while it runs")
 			       : json_pack("{s:s}", "type", "object");
-	if (strcmp(r->target, "transfer_ask") == 0)
+	if (strcmp(r->target, "transfer_request") == 0)
 		return json_pack("{s:s, s:{s:{s:s, s:s}}}", "type", "object", "properties", "format", "type", "string",
 				 "description", "of a disk image: " IMAGE_FILE_FORMATS "; all but raw are detected");
-	message = message_schema(schemas, route_target(r));
+	message = message_schema(schemas, route_message_type(r));
 	return strcmp(r->target, "domain_create") != 0
 		       ? message
 		       : json_pack("{s:[o, {s:s, s:[s], s:{s:{s:s, s:s}}}]}", "anyOf", message, "type", "object",
@@ -400,64 +401,65 @@ static json_t *body_schema(json_t *schemas, const struct route *r)
 }
 
 /* A command is answered with its result, or after `wait` with its task. */
-static json_t *answer_schema(json_t *schemas, const struct route *r)
+static json_t *response_schema(json_t *schemas, const struct route *r)
 {
 	static const struct {
-		const char *question;
-		const ProtobufCMessageDescriptor *answer; /* NULL: a Result */
-	} answered[] = {{"domain_act", &gantry__domain_acted__descriptor},
-			{"migrate_check", &gantry__ctl_migrate_checked__descriptor},
-			{"peer_allow_token", &gantry__ctl_token_made__descriptor},
-			{"who_am_i", &gantry__ctl_me__descriptor},
-			{"setup_ask", &gantry__ctl_setup__descriptor},
-			{"user_add", NULL},
-			{"password_set", NULL},
-			{"own_password", NULL},
-			{"token_make", &gantry__ctl_token_made__descriptor},
-			{"own_token", &gantry__ctl_token_made__descriptor},
-			{"token", &gantry__ctl_token_is__descriptor},
-			{"fence_test", &gantry__fence_test_result__descriptor},
-			{"firewall_status", &gantry__ctl_firewall_sets__descriptor},
-			{"firewall_log", &gantry__ctl_firewall_flows__descriptor},
-			{"firewall_test", &gantry__ctl_firewall_tested__descriptor},
-			{"audit_query", &gantry__audit_page__descriptor},
-			{"audit_verify", &gantry__audit_verified__descriptor},
-			{"what_if", &gantry__ctl_plan__descriptor},
-			{"notify_test", &gantry__ctl_notify_tested__descriptor},
-			{"oidc_ask", &gantry__ctl_oidc_is__descriptor},
-			{"plan_ask", &gantry__ctl_planned__descriptor},
-			{"upload_begin", &gantry__transfer__descriptor},
-			{"export_begin", &gantry__transfer__descriptor},
-			{"transfer_ask", &gantry__transfer__descriptor},
-			{"cpu_baseline", &gantry__ctl_cpu_baseline_is__descriptor}};
+		const char *query;
+		const ProtobufCMessageDescriptor *reply; /* NULL: a Result */
+	} reply_types[] = {{"domain_act", &gantry__domain_acted__descriptor},
+			   {"migrate_check", &gantry__ctl_migrate_checked__descriptor},
+			   {"peer_allow_token", &gantry__ctl_token_made__descriptor},
+			   {"who_am_i", &gantry__ctl_me__descriptor},
+			   {"setup_request", &gantry__ctl_setup__descriptor},
+			   {"user_add", NULL},
+			   {"password_set", NULL},
+			   {"own_password", NULL},
+			   {"token_make", &gantry__ctl_token_made__descriptor},
+			   {"own_token", &gantry__ctl_token_made__descriptor},
+			   {"token", &gantry__ctl_token_is__descriptor},
+			   {"fence_test", &gantry__fence_test_result__descriptor},
+			   {"firewall_status", &gantry__ctl_firewall_sets__descriptor},
+			   {"firewall_log", &gantry__ctl_firewall_flows__descriptor},
+			   {"firewall_test", &gantry__ctl_firewall_tested__descriptor},
+			   {"audit_query", &gantry__audit_page__descriptor},
+			   {"audit_verify", &gantry__audit_verified__descriptor},
+			   {"what_if", &gantry__ctl_plan__descriptor},
+			   {"notify_test", &gantry__ctl_notify_tested__descriptor},
+			   {"oidc_request", &gantry__ctl_oidc_is__descriptor},
+			   {"plan_request", &gantry__ctl_planned__descriptor},
+			   {"upload_begin", &gantry__transfer__descriptor},
+			   {"export_begin", &gantry__transfer__descriptor},
+			   {"transfer_request", &gantry__transfer__descriptor},
+			   {"cpu_baseline", &gantry__ctl_cpu_baseline_is__descriptor}};
 
-	if (r->answer)
-		return answer_shape(r->answer);
-	if (route_dry(r) && strcmp(route_dry(r)->target, "firewall_try") == 0)
-		return json_pack("{s:[o, o]}", "anyOf", answer_shape("Result"),
+	if (r->reply)
+		return response_schema_of_type(r->reply);
+	if (route_find_dry_run(r) && strcmp(route_find_dry_run(r)->target, "firewall_try") == 0)
+		return json_pack("{s:[o, o]}", "anyOf", response_schema_of_type("Result"),
 				 message_schema(schemas, &gantry__ctl_firewall_flows__descriptor));
 	if (is_command(r))
-		return json_pack("{s:[o, o]}", "anyOf", answer_shape("Result"), view_schema(schemas, STABLE_TASK));
+		return json_pack("{s:[o, o]}", "anyOf", response_schema_of_type("Result"),
+				 view_schema(schemas, STABLE_TASK));
 	if (strcmp(r->target, "factors") == 0)
 		return strstr(r->fixed, "'list'")    ? message_schema(schemas, &gantry__ctl_factors_are__descriptor)
 		       : strstr(r->fixed, "'offer'") ? message_schema(schemas, &gantry__ctl_factor_offer__descriptor)
-						     : answer_shape("Result");
-	if (strcmp(r->target, "usage_ask") == 0)
+						     : response_schema_of_type("Result");
+	if (strcmp(r->target, "usage_request") == 0)
 		return usage_schema(schemas, r->names[0] != NULL);
-	for (size_t i = 0; i < ARRAY_SIZE(answered); i++)
-		if (strcmp(r->target, answered[i].question) == 0)
-			return answered[i].answer ? message_schema(schemas, answered[i].answer)
-						  : answer_shape("Result");
+	for (size_t i = 0; i < ARRAY_SIZE(reply_types); i++)
+		if (strcmp(r->target, reply_types[i].query) == 0)
+			return reply_types[i].reply ? message_schema(schemas, reply_types[i].reply)
+						    : response_schema_of_type("Result");
 	return json_object();
 }
 
 /* The data of a transfer are a file, of which a header can select a part. */
-static void describe_data(json_t *operation, bool upload)
+static void describe_file_transfer(json_t *operation, bool upload)
 {
 	json_t *file = json_pack("{s:s, s:{s:{s:{s:s, s:s}}}}", "description", "the file, or a part of it", "content",
 				 "application/octet-stream", "schema", "type", "string", "format", "binary");
-	json_t *range = upload ? query("Content-Range", "string", "bytes FIRST-LAST/SIZE")
-			       : query("Range", "string", "bytes=FIRST-");
+	json_t *range = upload ? query_parameter("Content-Range", "string", "bytes FIRST-LAST/SIZE")
+			       : query_parameter("Range", "string", "bytes=FIRST-");
 
 	json_object_set_new(range, "in", json_string("header"));
 	json_array_append_new(json_object_get(operation, "parameters"), range);
@@ -472,22 +474,25 @@ static void describe_data(json_t *operation, bool upload)
 static void add_route(json_t *paths, json_t *schemas, const struct route *r)
 {
 	json_t *parameters = json_array(), *operation;
-	_cleanup_free_ char *path =
-		path_text(r->path, strcmp(r->target, "repository_ask") == 0 ? r->names : NULL, parameters);
+	_cleanup_free_ char *path = expand_path_template(
+		r->path, strcmp(r->target, "repository_request") == 0 ? r->names : NULL, parameters);
 
 	if (is_command(r))
-		json_array_append_new(parameters, query("wait", "integer", "seconds to wait for the end of the task"));
-	for (unsigned i = 0; r->by_query && i < route_target(r)->n_fields; i++)
 		json_array_append_new(parameters,
-				      json_pack("{s:s, s:s, s:o}", "name", route_target(r)->fields[i].name, "in",
-						"query", "schema", value_schema(schemas, &route_target(r)->fields[i])));
-	if (strcmp(r->target, "usage_ask") == 0)
-		json_array_append_new(parameters, query("since", "string", "how far back, up to 366d; default: 1h"));
-	if (route_dry(r) || strcmp(r->target, "domain_create") == 0)
-		json_array_append_new(parameters, query("dry_run", "boolean", "only show what would happen"));
-	operation = json_pack(
-		"{s:o, s:o}", "parameters", parameters, "responses",
-		answers(is_command(r) ? "2XX" : "200", "done, or started as a task", answer_schema(schemas, r)));
+				      query_parameter("wait", "integer", "seconds to wait for the end of the task"));
+	for (unsigned i = 0; r->by_query && i < route_message_type(r)->n_fields; i++)
+		json_array_append_new(parameters,
+				      json_pack("{s:s, s:s, s:o}", "name", route_message_type(r)->fields[i].name, "in",
+						"query", "schema",
+						value_schema(schemas, &route_message_type(r)->fields[i])));
+	if (strcmp(r->target, "usage_request") == 0)
+		json_array_append_new(parameters,
+				      query_parameter("since", "string", "how far back, up to 366d; default: 1h"));
+	if (route_find_dry_run(r) || strcmp(r->target, "domain_create") == 0)
+		json_array_append_new(parameters, query_parameter("dry_run", "boolean", "only show what would happen"));
+	operation = json_pack("{s:o, s:o}", "parameters", parameters, "responses",
+			      describe_responses(is_command(r) ? "2XX" : "200", "done, or started as a task",
+						 response_schema(schemas, r)));
 	if (strcmp(r->path, ROUTE_SETUP) == 0)
 		json_object_set_new(operation, "security", json_array());
 	if (r->clusterctl)
@@ -497,12 +502,13 @@ static void add_route(json_t *paths, json_t *schemas, const struct route *r)
 			operation, "requestBody",
 			json_pack("{s:{s:{s:o}}}", "content", "application/json", "schema", body_schema(schemas, r)));
 	if (strcmp(r->path, ROUTE_DATA) == 0)
-		describe_data(operation, strcmp(r->method, "PUT") == 0);
+		describe_file_transfer(operation, strcmp(r->method, "PUT") == 0);
 	if (strstr(r->path, "{}/verify"))
 		json_object_set_new(json_object_get(operation, "responses"), "200",
 				    json_pack("{s:s, s:{s:{s:o}}}", "description",
 					      "events with done_bytes and total_bytes; the last one lists the damage",
-					      "content", "text/event-stream", "schema", answer_shape("string")));
+					      "content", "text/event-stream", "schema",
+					      response_schema_of_type("string")));
 	add_operation(paths, path, r->method, operation);
 }
 
@@ -510,28 +516,29 @@ static void add_collection(json_t *paths, json_t *schemas, const struct collecti
 {
 	json_t *of_list = json_array(), *of_one = json_array(), *item;
 	_cleanup_free_ char *pattern = str_printf(strchr(c->keys[0], '/') ? "%s/{}/{}" : "%s/{}", c->name);
-	_cleanup_free_ char *list = path_text(c->name, NULL, of_list), *one = path_text(pattern, NULL, of_one);
+	_cleanup_free_ char *list = expand_path_template(c->name, NULL, of_list),
+			    *one = expand_path_template(pattern, NULL, of_one);
 
 	item = c->stable != STABLE_KINDS ? view_schema(schemas, c->stable)
 	       : c->message		 ? message_schema(schemas, c->message)
-					 : answer_shape(c->answer);
-	json_array_append_new(of_list, query("fields", "string", "only these, separated by commas"));
-	json_array_append_new(of_list, query("limit", "integer", "at most so many, sorted by name or id"));
-	json_array_append_new(of_list, query("after", "string", "the last name or id of the page before"));
-	json_array_append_new(of_list, query("order", "string", "asc or desc"));
-	json_array_append_new(of_one, query("fields", "string", "only these, separated by commas"));
-	add_operation(
-		paths, list, "GET",
-		json_pack("{s:o, s:o, s:o}", "summary", json_sprintf("The %s that the client may see", c->name),
-			  "parameters", of_list, "responses",
-			  answers("200", "all of them", json_pack("{s:s, s:O}", "type", "array", "items", item))));
-	if (c->answer_in_full) {
+					 : response_schema_of_type(c->reply);
+	json_array_append_new(of_list, query_parameter("fields", "string", "only these, separated by commas"));
+	json_array_append_new(of_list, query_parameter("limit", "integer", "at most so many, sorted by name or id"));
+	json_array_append_new(of_list, query_parameter("after", "string", "the last name or id of the page before"));
+	json_array_append_new(of_list, query_parameter("order", "string", "asc or desc"));
+	json_array_append_new(of_one, query_parameter("fields", "string", "only these, separated by commas"));
+	add_operation(paths, list, "GET",
+		      json_pack("{s:o, s:o, s:o}", "summary", json_sprintf("The %s that the client may see", c->name),
+				"parameters", of_list, "responses",
+				describe_responses("200", "all of them",
+						   json_pack("{s:s, s:O}", "type", "array", "items", item))));
+	if (c->reply_in_full) {
 		json_decref(item);
-		item = answer_shape(c->answer_in_full);
+		item = response_schema_of_type(c->reply_in_full);
 	}
 	add_operation(paths, one, "GET",
 		      json_pack("{s:o, s:o, s:o}", "summary", json_sprintf("One of the %s", c->name), "parameters",
-				of_one, "responses", answers("200", "one", item)));
+				of_one, "responses", describe_responses("200", "one", item)));
 }
 
 json_t *openapi_document(void)
@@ -546,7 +553,7 @@ json_t *openapi_document(void)
 		add_route(paths, schemas, r);
 	for (size_t i = 0; i < ARRAY_SIZE(in_shapes); i++)
 		json_decref(message_schema(schemas, in_shapes[i]));
-	answer_shapes_add(schemas);
+	response_schemas_add(schemas);
 	return json_pack("{s:s, s:{s:s, s:s}, s:[{s:s}], s:[{s:[]}], s:o, s:{s:o, s:{s:{s:s, s:s}}}}", "openapi",
 			 "3.1.0", "info", "title", "Gantry", "version", GANTRY_VERSION, "servers", "url", "/api/v1",
 			 "security", "token", "paths", paths, "components", "schemas", schemas, "securitySchemes",

@@ -5,7 +5,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/err.h"
 
-int problem_code(Gantry__Status status, bool nobody)
+int problem_http_status(Gantry__Status status, bool nobody)
 {
 	switch (status) {
 	case STATUS(USAGE):
@@ -30,7 +30,7 @@ int problem_code(Gantry__Status status, bool nobody)
 	}
 }
 
-static const char *title_of(int code)
+static const char *http_status_title(int code)
 {
 	switch (code) {
 	case 400:
@@ -62,10 +62,10 @@ static const char *title_of(int code)
 	}
 }
 
-void problem_text(int code, Gantry__Status status, const char *text, struct buf *out)
+void problem_append_json(int code, Gantry__Status status, const char *text, struct buf *out)
 {
-	json_t *json = json_pack("{s:s, s:i, s:s, s:i}", "title", title_of(code), "status", code, "detail", text,
-				 "exit_status", (int)status);
+	json_t *json = json_pack("{s:s, s:i, s:s, s:i}", "title", http_status_title(code), "status", code, "detail",
+				 text, "exit_status", (int)status);
 	_cleanup_free_ char *line = json ? json_dumps(json, JSON_COMPACT) : NULL;
 
 	json_decref(json);

@@ -19,7 +19,7 @@ const struct collection collections[] = {
 	 {"name", "uuid", "id"},
 	 STABLE_DOMAIN,
 	 .in_full = list_domains_in_full,
-	 .answer_in_full = "DomainInFull"},
+	 .reply_in_full = "DomainInFull"},
 	{"hosts", KIND(HOST) | KIND(DOMAIN), list_hosts, {"name"}, STABLE_HOST, .brief = true},
 	{"volumes", KIND(VOLUME) | KIND(DOMAIN), list_volumes, {"pool/name"}, STABLE_VOLUME},
 	{"pools", KIND(HOST) | KIND(POOL) | KIND(VOLUME), list_pools, {"name"}, STABLE_POOL},
@@ -30,11 +30,11 @@ const struct collection collections[] = {
 	 {"name", "uuid"},
 	 STABLE_KINDS,
 	 .in_full = list_templates_in_full,
-	 .answer = "TemplateView",
-	 .answer_in_full = "TemplateInFull"},
+	 .reply = "TemplateView",
+	 .reply_in_full = "TemplateInFull"},
 	{"tasks", KIND(TASK), list_tasks, {"id"}, STABLE_TASK},
 	{"events", KIND(EVENT), list_events, {"id"}, STABLE_EVENT},
-	{"rules", KIND(SETTINGS), list_rules, {"name"}, STABLE_KINDS, .answer = "RuleView"},
+	{"rules", KIND(SETTINGS), list_rules, {"name"}, STABLE_KINDS, .reply = "RuleView"},
 	{"rule-sets", KIND(SETTINGS), list_rule_sets, {"name"}, STABLE_KINDS, &gantry__firewall_set__descriptor},
 	{"repositories", KIND(SETTINGS), list_repositories, {"name"}, STABLE_KINDS, &gantry__repository__descriptor},
 	{"backup-plans", KIND(SETTINGS), list_backup_plans, {"name"}, STABLE_KINDS, &gantry__backup_plan__descriptor},
@@ -66,20 +66,15 @@ const struct collection collections[] = {
 	 {"name"},
 	 STABLE_KINDS,
 	 .host_facts = true,
-	 .answer = "DeviceView"},
+	 .reply = "DeviceView"},
 	{"host-devices",
 	 KIND(HOST) | KIND(DOMAIN),
 	 list_host_devices,
 	 {"name"},
 	 STABLE_KINDS,
 	 .host_facts = true,
-	 .answer = "HostDevicesView"},
-	{"objectives",
-	 KIND(SETTINGS) | KIND(DOMAIN),
-	 list_objectives,
-	 {"who"},
-	 STABLE_KINDS,
-	 .answer = "ObjectiveView"},
+	 .reply = "HostDevicesView"},
+	{"objectives", KIND(SETTINGS) | KIND(DOMAIN), list_objectives, {"who"}, STABLE_KINDS, .reply = "ObjectiveView"},
 	{"peers", KIND(SETTINGS), list_peers, {"name"}, STABLE_KINDS, &gantry__peer__descriptor},
 	{"notifications", KIND(SETTINGS), list_notify, {"name"}, STABLE_KINDS, &gantry__notify_target__descriptor},
 	{NULL},
@@ -100,18 +95,18 @@ const struct route routes[] = {
 	{"POST",   "domains/{}/pause",          "domain_goal",      {"domain"}, "{'goal': 'paused'}",  "pause"},
 	{"POST",   "domains/{}/unpause",        "domain_goal",      {"domain"}, "{'goal': 'running'}", "unpause"},
 	{"POST",   "domains/{}/reboot",         "domain_act",       {"domain"}, "{'guest_command': 'reboot'}", "reboot",
-	 .question = true},
+	 .query = true},
 	{"POST",   "domains/{}/reset",          "domain_act",       {"domain"}, "{'guest_command': 'reset'}",
-	 "trigger reset", .question = true},
+	 "trigger reset", .query = true},
 	{"POST",   "domains/{}/keys",           "domain_act",       {"domain"}, "{'guest_command': 'keys'}", "send-key",
-	 .question = true},
+	 .query = true},
 	{"POST",   "domains/{}/migrate",        "migrate_start",    {"domain"},         NULL, "migrate"},
 	{"POST",   "domains/{}/migrate/check",  "migrate_check",    {"domain"},         NULL, "migrate --dry-run",
-	 .question = true},
+	 .query = true},
 	{"POST",   "domains/{}/migrate/resolve", "peer_resolve",    {"domain"},         NULL, "peer resolve"},
 	{"POST",   "peers",                     "peer_add",         {0},                NULL, "peer create"},
 	{"POST",   "peers/{}/allow",            "peer_allow_token", {"name"},           NULL, "peer allow",
-	 .question = true},
+	 .query = true},
 	{"DELETE", "peers/{}",                  "peer_delete",      {"name"},           NULL, "peer delete"},
 	{"POST",   "domains/{}/next-host",      "domain_next_host", {"domain"},         NULL, "migrate --cold"},
 	{"POST",   "domains/{}/rename",         "domain_rename",    {"domain"},         NULL, "rename"},
@@ -120,8 +115,8 @@ const struct route routes[] = {
 	{"POST",   "domains/{}/sched",          "domain_sched",     {"domain"},         NULL, "sched"},
 	{"POST",   "domains/{}/ha",             "ha_set",           {"domain"},         NULL, "ha set",
 	 .patch = &patch_domain},
-	{"GET",    "domains/{}/usage",          "usage_ask",        {"domain"},         NULL, "top --since",
-	 .question = true},
+	{"GET",    "domains/{}/usage",          "usage_request",        {"domain"},         NULL, "top --since",
+	 .query = true},
 	{"POST",   "domains/{}/data",           "data_set",         {"domain"},         NULL, "set-data"},
 	{"PUT",    "domains/{}/replication",    "replication_set",  {"domain"},         NULL, "replication set"},
 	{"DELETE", "domains/{}/replication",    "replication_delete", {"domain"},        NULL, "replication delete"},
@@ -134,21 +129,21 @@ const struct route routes[] = {
 	{"POST",   "domains/{}/snapshots",      "snapshot_create",  {"domain"},         NULL, "snapshot create"},
 	{"DELETE", "domains/{}/snapshots/{}",   "snapshot_delete",  {"domain", "name"}, NULL, "snapshot delete"},
 	{"POST",   "domains/{}/snapshots/{}/revert", "snapshot_revert", {"domain", "name"}, NULL, "snapshot revert"},
-	{"GET",    "domains/{}/backups",        "repository_ask",   {"domain"},         "{'verb': 'list'}",
-	 "backup list", .question = true, .answer = "[RepositoryBackups]"},
+	{"GET",    "domains/{}/backups",        "repository_request",   {"domain"},         "{'verb': 'list'}",
+	 "backup list", .query = true, .reply = "[RepositoryBackups]"},
 	{"POST",   "domains/{}/backups",        "backup_create",    {"domain"},         NULL, "backup create"},
-	{"DELETE", "domains/{}/backups/{}/{}",  "repository_ask",   {"domain", "repository", "time_ms"},
-	 "{'verb': 'delete'}", "backup delete", .question = true, .answer = "Result"},
-	{"POST",   "domains/{}/backups/{}/{}/verify", "repository_ask", {"domain", "repository", "time_ms"},
-	 "{'verb': 'verify'}", "backup verify", .question = true},
-	{"POST",   "domains/{}/backups/{}/{}/restore", "repository_ask", {"domain", "repository", "time_ms"},
-	 "{'verb': 'show'}", "restore", .question = true},
+	{"DELETE", "domains/{}/backups/{}/{}",  "repository_request",   {"domain", "repository", "time_ms"},
+	 "{'verb': 'delete'}", "backup delete", .query = true, .reply = "Result"},
+	{"POST",   "domains/{}/backups/{}/{}/verify", "repository_request", {"domain", "repository", "time_ms"},
+	 "{'verb': 'verify'}", "backup verify", .query = true},
+	{"POST",   "domains/{}/backups/{}/{}/restore", "repository_request", {"domain", "repository", "time_ms"},
+	 "{'verb': 'show'}", "restore", .query = true},
 	{"POST",   "images/remove",             "image_remove",     {0},                NULL, "image delete"},
 	{"POST",   "templates/{}/clone",        "domain_clone",     {"source"},         NULL, "clone"},
 	{"DELETE", "templates/{}",              "domain_undefine",  {"domain"},         NULL, "template delete"},
 	{"POST",   "hosts/{}/mode",             "host_mode",        {"host"},           NULL, "host drain"},
-	{"GET",    "hosts/{}/usage",            "usage_ask",        {"host"},           NULL, "top --of-host",
-	 .question = true},
+	{"GET",    "hosts/{}/usage",            "usage_request",        {"host"},           NULL, "top --of-host",
+	 .query = true},
 	{"POST",   "hosts/{}/labels",           "label_set",        {"host"},           NULL, "host label"},
 	{"POST",   "hosts/{}/promote",          "host_role",        {"name"},           "{'worker': false}",
 	 "host promote"},
@@ -159,7 +154,7 @@ const struct route routes[] = {
 	{"POST",   "hosts/{}/fence/confirm",    "fence_confirm",    {"host"},           NULL, "fence confirm"},
 	{"PUT",    "hosts/{}/fence/devices",    "fence_set",        {"host"},           NULL, "fence set"},
 	{"POST",   "hosts/{}/fence/test",       "fence_test",       {"host"},           NULL, "fence test",
-	 .question = true, .answer_ms = FENCE_STEP_MS},
+	 .query = true, .reply_ms = FENCE_STEP_MS},
 	{"POST",   "volumes",                   "volume_create",    {0},                NULL, "vol create"},
 	{"DELETE", "volumes/{}/{}",             "volume_delete",    {"pool", "name"},   NULL, "vol delete"},
 	{"POST",   "volumes/{}/{}/forget",      "volume_delete",    {"pool", "name"},   "{'forget': true}",
@@ -168,16 +163,16 @@ const struct route routes[] = {
 	{"POST",   "volumes/{}/{}/move",        "volume_move",      {"pool", "name"},   NULL, "vol move"},
 	{"POST",   "volumes/{}/{}/resize",      "volume_resize",    {"pool", "name"},   NULL, "vol resize"},
 	{"POST",   "volumes/{}/{}/export",      "export_begin",     {"pool", "name"},   NULL, "vol export",
-	 .question = true},
+	 .query = true},
 	{"POST",   "uploads",                   "upload_begin",     {0},                NULL, "vol import",
-	 .question = true},
-	{"GET",    "transfers",                 "transfer_ask",     {0},    "{'verb': 'list'}",   .question = true,
-	 .answer = "[Transfer]"},
-	{"GET",    "transfers/{}",              "transfer_ask",     {"id"}, "{'verb': 'show'}",   .question = true},
-	{"DELETE", "transfers/{}",              "transfer_ask",     {"id"}, "{'verb': 'delete'}", .question = true},
-	{"PUT",    ROUTE_DATA,                  "transfer_ask",     {"id"}, "{'verb': 'write'}",  .question = true},
-	{"GET",    ROUTE_DATA,                  "transfer_ask",     {"id"}, "{'verb': 'read'}",   .question = true},
-	{"POST",   "transfers/{}/finish",       "transfer_ask",     {"id"}, "{'verb': 'finish'}", .question = true},
+	 .query = true},
+	{"GET",    "transfers",                 "transfer_request",     {0},    "{'verb': 'list'}",   .query = true,
+	 .reply = "[Transfer]"},
+	{"GET",    "transfers/{}",              "transfer_request",     {"id"}, "{'verb': 'show'}",   .query = true},
+	{"DELETE", "transfers/{}",              "transfer_request",     {"id"}, "{'verb': 'delete'}", .query = true},
+	{"PUT",    ROUTE_DATA,                  "transfer_request",     {"id"}, "{'verb': 'write'}",  .query = true},
+	{"GET",    ROUTE_DATA,                  "transfer_request",     {"id"}, "{'verb': 'read'}",   .query = true},
+	{"POST",   "transfers/{}/finish",       "transfer_request",     {"id"}, "{'verb': 'finish'}", .query = true},
 	{"POST",   "pools",                     "pool_add",         {0},                NULL, "pool create"},
 	{"PATCH",  "pools/{}",                  "cluster_apply",    {0},                NULL, NULL,
 	 .patch = &patch_pool},
@@ -195,21 +190,21 @@ const struct route routes[] = {
 	{"POST",   "rule-sets/{}/use",          "firewall_use",     {"set"},   "{'stop': false}", "fw use"},
 	{"POST",   "rule-sets/{}/unuse",        "firewall_use",     {"set"},   "{'stop': true}",  "fw unuse"},
 	{"GET",    "rule-sets/{}/status",       "firewall_status",  {"set"},   "{'counters': true}", "fw show",
-	 .question = true},
+	 .query = true},
 	{"GET",    "firewall",                  "firewall_status",  {0},       "{'counters': true}", "fw show",
-	 .question = true},
+	 .query = true},
 	{"GET",    "firewall/log",              "firewall_log",     {0},                NULL, "fw log",
-	 .question = true},
+	 .query = true},
 	{"GET",    "domains/{}/firewall/log",   "firewall_log",     {"domain"},         NULL, "fw log",
-	 .question = true},
+	 .query = true},
 	{"POST",   "firewall/test",             "firewall_test",    {0},                NULL, "fw test",
-	 .question = true},
+	 .query = true},
 	{"POST",   "devices",                   "device_add",       {0},                NULL, "device create"},
 	{"DELETE", "devices/{}",                "device_remove",    {"name"},           NULL, "device delete"},
 	{"POST",   "notifications",             "notify_add",       {0},                NULL, "notify create"},
 	{"DELETE", "notifications/{}",          "notify_delete",    {"name"},           NULL, "notify delete"},
 	{"POST",   "notifications/{}/test",     "notify_test",      {"name"},           NULL, "notify test",
-	 .question = true},
+	 .query = true},
 	{"POST",   "backup-plans",              "backup_plan_set",  {0},                NULL, "backup-plan set"},
 	{"DELETE", "backup-plans/{}",           "backup_plan_delete", {"name"},         NULL, "backup-plan delete"},
 	{"POST",   "objectives",                "objective_set",    {0},                NULL, "objective set"},
@@ -218,10 +213,10 @@ const struct route routes[] = {
 	{"DELETE", "repositories/{}",           "repository_remove", {"name"},          NULL, "repo delete"},
 	{"POST",   "repositories/{}/sync",      "repository_sync_set", {"name"},        NULL, "repo sync"},
 	{"POST",   "repositories/{}/sync/now",  "repository_sync",  {"name"},           NULL, "repo sync"},
-	{"GET",    "repositories/{}/backups",   "repository_ask",   {"repository"},     "{'verb': 'list'}",
-	 "backup list", .question = true, .answer = "[BackupView]"},
-	{"POST",   "repositories/{}/backups/{}/{}/restore", "repository_ask", {"repository", "uuid", "time_ms"},
-	 "{'verb': 'show'}", "restore", .question = true},
+	{"GET",    "repositories/{}/backups",   "repository_request",   {"repository"},     "{'verb': 'list'}",
+	 "backup list", .query = true, .reply = "[BackupView]"},
+	{"POST",   "repositories/{}/backups/{}/{}/restore", "repository_request", {"repository", "uuid", "time_ms"},
+	 "{'verb': 'show'}", "restore", .query = true},
 	{"POST",   "rules",                     "rule_add",         {0},                NULL, "rule create"},
 	{"PATCH",  "rules/{}",                  "cluster_apply",    {0},                NULL, NULL,
 	 .patch = &patch_rule},
@@ -229,64 +224,64 @@ const struct route routes[] = {
 	{"POST",   "tasks/{}/cancel",           "task_cancel",      {"task_id"},        NULL, "task cancel"},
 	{"POST",   "events",                    "event_note",       {0},                NULL, NULL},
 	{"GET",    "audit",                     "audit_query",      {0},                NULL, "audit",
-	 .question = true, .by_query = true},
+	 .query = true, .by_query = true},
 	{"GET",    "audit/verify",              "audit_verify",     {0},                NULL, "audit",
-	 .question = true, .by_query = true},
+	 .query = true, .by_query = true},
 	{"GET",    "cluster",                   "status_request",   {0},                NULL, "cluster status",
-	 .question = true, .answer = "ClusterStatus"},
+	 .query = true, .reply = "ClusterStatus"},
 	{"GET",    "cluster/verify",            "status_request",   {0},                NULL, "cluster verify",
-	 .question = true, .answer = "Findings"},
-	{"GET",    "cluster/usage",             "usage_ask",        {0},                NULL, "top --since",
-	 .question = true},
+	 .query = true, .reply = "Findings"},
+	{"GET",    "cluster/usage",             "usage_request",        {0},                NULL, "top --since",
+	 .query = true},
 	{"GET",    "cluster/cpu-baseline",      "cpu_baseline",     {0},                NULL, "cpu-baseline",
-	 .question = true},
+	 .query = true},
 	{"PATCH",  "cluster",                   "cluster_set",      {0},                NULL, "cluster set",
 	 .patch = &patch_cluster},
 	{"POST",   "cluster/apply",             "cluster_apply",    {0},                NULL, "cluster apply"},
 	{"POST",   "cluster/join-token",        "token",            {0},                NULL, "cluster token",
-	 .question = true},
+	 .query = true},
 	{"POST",   "cluster/roll",              "roll_start",       {0},                NULL, "cluster roll"},
 	{"POST",   "cluster/roll/control",      "roll_control",     {0},                NULL, "cluster roll"},
 	{"POST",   "cluster/ha",                "ha_arm",           {0},                NULL, "ha arm"},
 	{"POST",   "cluster/whatif",            "what_if",          {0},                NULL, "whatif fail",
-	 .question = true},
-	{"POST",   "cluster/plan",              "plan_ask",         {0},                NULL, "plan start",
-	 .question = true},
-	{"GET",    ROUTE_SETUP,                 "setup_ask",        {0},                NULL, NULL, .question = true},
-	{"GET",    "me",                        "who_am_i",         {0},                NULL, NULL, .question = true},
-	{"PUT",    "me/password",               "own_password",     {0},                NULL, NULL, .question = true},
-	{"POST",   "me/tokens",                 "own_token",        {0},                NULL, NULL, .question = true},
+	 .query = true},
+	{"POST",   "cluster/plan",              "plan_request",         {0},                NULL, "plan start",
+	 .query = true},
+	{"GET",    ROUTE_SETUP,                 "setup_request",        {0},                NULL, NULL, .query = true},
+	{"GET",    "me",                        "who_am_i",         {0},                NULL, NULL, .query = true},
+	{"PUT",    "me/password",               "own_password",     {0},                NULL, NULL, .query = true},
+	{"POST",   "me/tokens",                 "own_token",        {0},                NULL, NULL, .query = true},
 	{"POST",   "users",                     "user_add",         {0},                NULL, "user create",
-	 .question = true},
+	 .query = true},
 	{"PUT",    "users/{}/password",         "password_set",     {"name"},           NULL, "user passwd",
-	 .question = true},
+	 .query = true},
 	{"DELETE", "users/{}",                  "user_delete",      {"name"},           NULL, "user delete"},
 	{"POST",   "users/{}/grants",           "grant_set",        {"user"},           NULL, "grant"},
 	{"GET",    "users/{}/factors",          "factors",          {"user"},           "{'verb': 'list'}",
-	 "mfa list", .question = true},
+	 "mfa list", .query = true},
 	{"DELETE", "users/{}/factors",          "factors",          {"user"},   "{'verb': 'delete', 'name': ''}",
-	 "mfa delete", .question = true},
+	 "mfa delete", .query = true},
 	{"DELETE", "users/{}/factors/{}",       "factors",          {"user", "name"},   "{'verb': 'delete'}",
-	 "mfa delete", .question = true},
+	 "mfa delete", .query = true},
 	{"GET",    "me/factors",                "factors",          {0},        "{'verb': 'list', 'user': ''}",
-	 "mfa list", .question = true},
+	 "mfa list", .query = true},
 	{"POST",   "me/factors/offer",          "factors",          {0},        "{'verb': 'offer', 'user': ''}",
-	 "mfa create", .question = true},
+	 "mfa create", .query = true},
 	{"POST",   "me/factors",                "factors",          {0},        "{'verb': 'add', 'user': ''}",
-	 "mfa create", .question = true},
+	 "mfa create", .query = true},
 	{"DELETE", "me/factors/{}",             "factors",          {"name"},   "{'verb': 'delete', 'user': ''}",
-	 "mfa delete", .question = true},
-	{"GET",    "oidc",                      "oidc_ask",         {0},                NULL, "oidc show",
-	 .question = true},
+	 "mfa delete", .query = true},
+	{"GET",    "oidc",                      "oidc_request",         {0},                NULL, "oidc show",
+	 .query = true},
 	{"PUT",    "oidc",                      "oidc_set",         {0},                NULL, "oidc set"},
 	{"DELETE", "oidc",                      "oidc_remove",      {0},                NULL, "oidc delete"},
-	{"POST",   "oidc/test",                 "oidc_ask",         {0},                "{'test': true}", "oidc test",
-	 .question = true},
+	{"POST",   "oidc/test",                 "oidc_request",         {0},                "{'test': true}", "oidc test",
+	 .query = true},
 	{"POST",   "oidc/grants",               "grant_set",        {0},                NULL, "grant --group"},
 	{"POST",   "roles",                     "role_add",         {0},                NULL, "role create"},
 	{"DELETE", "roles/{}",                  "role_delete",      {"name"},           NULL, "role delete"},
 	{"POST",   "tokens",                    "token_make",       {0},                NULL, "token create",
-	 .question = true},
+	 .query = true},
 	{"DELETE", "tokens/{}",                 "token_delete",     {"name"},           NULL, "token delete"},
 	{NULL},
 };
@@ -294,25 +289,25 @@ const struct route routes[] = {
 /* The dry run of creating a domain is in domain_config.h. */
 const struct route routes_dry[] = {
 	{"POST",   "domains/{}/migrate",        "migrate_check",    {"domain"}, "{'predict': true}",
-	 "migrate --dry-run", .question = true},
-	{"POST",   "hosts/{}/mode",             "plan_ask",         {"name"},   "{'question': 'mode'}",
-	 "host drain --dry-run", .question = true},
+	 "migrate --dry-run", .query = true},
+	{"POST",   "hosts/{}/mode",             "plan_request",         {"name"},   "{'query': 'mode'}",
+	 "host drain --dry-run", .query = true},
 	{"POST",   "cluster/roll",              "roll_start",       {0},        "{'dry_run': true}",
 	 "cluster roll --dry-run"},
 	{"POST",   "cluster/apply",             "cluster_apply",    {0},        "{'check': true}",
 	 "cluster apply --dry-run"},
 	{"PUT",    "rule-sets/{}",              "firewall_try",     {0},        NULL,
-	 NULL, .question = true},
+	 NULL, .query = true},
 	{"DELETE", "rule-sets/{}",              "firewall_try",     {0},        NULL,
-	 "fw delete --dry-run", .question = true},
+	 "fw delete --dry-run", .query = true},
 	{"POST",   "rule-sets/{}/rules",        "firewall_try",     {0},        NULL,
-	 "fw add --dry-run", .question = true},
+	 "fw add --dry-run", .query = true},
 	{"DELETE", "rule-sets/{}/rules/{}",     "firewall_try",     {0},        NULL,
-	 "fw remove --dry-run", .question = true},
+	 "fw remove --dry-run", .query = true},
 	{"POST",   "rule-sets/{}/use",          "firewall_try",     {0},        NULL,
-	 "fw use --dry-run", .question = true},
+	 "fw use --dry-run", .query = true},
 	{"POST",   "rule-sets/{}/unuse",        "firewall_try",     {0},        NULL,
-	 "fw unuse --dry-run", .question = true},
+	 "fw unuse --dry-run", .query = true},
 	{NULL},
 };
 /* clang-format on */
@@ -329,7 +324,7 @@ const struct route_missing routes_missing[] = {
 /* ---- finding ------------------------------------------------------------------- */
 
 /* Decodes percent-encoding: a name may contain '/', sent as %2F. Returns NULL if it is invalid. */
-static char *decode(const char *text, size_t len)
+static char *percent_decode(const char *text, size_t len)
 {
 	char *out = mem_alloc(len + 1), *to = out;
 
@@ -363,7 +358,7 @@ void route_match_clear(struct route_match *match)
 }
 
 /* Returns whether the path matches the pattern, and stores its names in match. */
-static bool fits(const char *pattern, const char *path, struct route_match *match)
+static bool match_path_pattern(const char *pattern, const char *path, struct route_match *match)
 {
 	route_match_clear(match);
 	for (;;) {
@@ -371,7 +366,7 @@ static bool fits(const char *pattern, const char *path, struct route_match *matc
 		bool is_name = want == 2 && strncmp(pattern, "{}", 2) == 0;
 
 		if (is_name && got > 0 && match->n_names < ROUTE_NAMES_MAX) {
-			match->names[match->n_names] = decode(path, got);
+			match->names[match->n_names] = percent_decode(path, got);
 			if (!match->names[match->n_names])
 				return false;
 			match->n_names++;
@@ -387,18 +382,18 @@ static bool fits(const char *pattern, const char *path, struct route_match *matc
 	}
 }
 
-static bool fits_collection(const struct collection *c, const char *path, struct route_match *match)
+static bool match_collection_path(const struct collection *c, const char *path, struct route_match *match)
 {
 	_cleanup_free_ char *one = str_printf(strchr(c->keys[0], '/') ? "%s/{}/{}" : "%s/{}", c->name);
 
-	return fits(c->name, path, match) || fits(one, path, match);
+	return match_path_pattern(c->name, path, match) || match_path_pattern(one, path, match);
 }
 
 bool route_find(const char *method, const char *path, struct route_match *match)
 {
 	*match = (struct route_match){0};
 	for (const struct collection *c = collections; c->name; c++) {
-		if (!fits_collection(c, path, match))
+		if (!match_collection_path(c, path, match))
 			continue;
 		match->collection = c;
 		if (strcmp(method, "GET") == 0)
@@ -407,7 +402,7 @@ bool route_find(const char *method, const char *path, struct route_match *match)
 		match->other_method = true;
 	}
 	for (const struct route *r = routes; r->method; r++) {
-		if (!fits(r->path, path, match))
+		if (!match_path_pattern(r->path, path, match))
 			continue;
 		match->route = r;
 		if (strcmp(method, r->method) == 0)
@@ -418,10 +413,11 @@ bool route_find(const char *method, const char *path, struct route_match *match)
 	return false;
 }
 
-bool route_has_data(const char *method, const char *path)
+bool route_is_file_transfer(const char *method, const char *path)
 {
 	struct route_match match = {0};
-	bool has = (strcmp(method, "GET") == 0 || strcmp(method, "PUT") == 0) && fits(ROUTE_DATA, path, &match);
+	bool has = (strcmp(method, "GET") == 0 || strcmp(method, "PUT") == 0) &&
+		   match_path_pattern(ROUTE_DATA, path, &match);
 
 	route_match_clear(&match);
 	return has;
@@ -430,7 +426,7 @@ bool route_has_data(const char *method, const char *path)
 /* ---- messages ------------------------------------------------------------------ */
 
 /* The table has ' in place of ", which is easier to read there. */
-static json_t *fixed_json(const struct route *r)
+static json_t *parse_fixed_fields(const struct route *r)
 {
 	_cleanup_free_ char *text = str_dup(r->fixed ? r->fixed : "{}");
 
@@ -441,22 +437,22 @@ static json_t *fixed_json(const struct route *r)
 }
 
 /* pbjson takes a number as a string only for fields of 64 bits. */
-static json_t *name_json(const struct route *r, size_t i, const char *name)
+static json_t *name_to_json(const struct route *r, size_t i, const char *name)
 {
 	const ProtobufCFieldDescriptor *f =
-		protobuf_c_message_descriptor_get_field_by_name(route_target(r), r->names[i]);
+		protobuf_c_message_descriptor_get_field_by_name(route_message_type(r), r->names[i]);
 	const char *end = name;
 	uint64_t number;
 
-	return f && f->type == PROTOBUF_C_TYPE_UINT32 && str_take_number(&end, &number) && !*end
+	return f && f->type == PROTOBUF_C_TYPE_UINT32 && str_parse_number(&end, &number) && !*end
 		       ? json_integer((json_int_t)number)
 		       : json_string(name);
 }
 
-int route_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err)
+int route_build_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err)
 {
 	const struct route *r = match->route;
-	json_t *fields = json_object(), *fixed = fixed_json(r), *whole;
+	json_t *fields = json_object(), *fixed = parse_fixed_fields(r), *whole;
 	ProtobufCMessage *message = NULL;
 	int rc;
 
@@ -468,9 +464,9 @@ int route_message(const struct route_match *match, const json_t *body, Gantry__C
 	json_object_update(fields, fixed);
 	json_decref(fixed);
 	for (size_t i = 0; i < match->n_names && r->names[i]; i++)
-		json_object_set_new(fields, r->names[i], name_json(r, i, match->names[i]));
+		json_object_set_new(fields, r->names[i], name_to_json(r, i, match->names[i]));
 	whole = json_pack("{s:o}", r->target, fields);
-	if (!r->question)
+	if (!r->query)
 		whole = json_pack("{s:{s:o}}", "propose", "command", whole);
 	rc = pbjson_to_message(whole, &gantry__ctl_message__descriptor, &message, err);
 	json_decref(whole);
@@ -482,7 +478,7 @@ int route_message(const struct route_match *match, const json_t *body, Gantry__C
 	return 0;
 }
 
-const struct object_patch *route_patch_of(const struct collection *c)
+const struct object_patch *route_patch_handler(const struct collection *c)
 {
 	_cleanup_free_ char *one = str_printf("%s/{}", c->name);
 
@@ -492,14 +488,14 @@ const struct object_patch *route_patch_of(const struct collection *c)
 	return NULL;
 }
 
-unsigned route_answer_ms(const struct route *r, unsigned usual_ms)
+unsigned route_timeout_ms(const struct route *r, unsigned usual_ms)
 {
-	return r && r->answer_ms ? r->answer_ms : usual_ms;
+	return r && r->reply_ms ? r->reply_ms : usual_ms;
 }
 
 /* ---- dry runs ---------------------------------------------------------------------- */
 
-const struct route *route_dry(const struct route *r)
+const struct route *route_find_dry_run(const struct route *r)
 {
 	for (const struct route *dry = routes_dry; dry->method; dry++)
 		if (strcmp(dry->method, r->method) == 0 && strcmp(dry->path, r->path) == 0)
@@ -507,15 +503,15 @@ const struct route *route_dry(const struct route *r)
 	return NULL;
 }
 
-const ProtobufCMessageDescriptor *route_target(const struct route *r)
+const ProtobufCMessageDescriptor *route_message_type(const struct route *r)
 {
 	return protobuf_c_message_descriptor_get_field_by_name(
-		       r->question ? &gantry__ctl_message__descriptor : &gantry__command__descriptor, r->target)
+		       r->query ? &gantry__ctl_message__descriptor : &gantry__command__descriptor, r->target)
 		->descriptor;
 }
 
 /* Turns the proposal of a command into the question what that command would do to the guests' connections. */
-static void try_in_firewall(Gantry__CtlMessage *m)
+static void make_firewall_dry_run(Gantry__CtlMessage *m)
 {
 	Gantry__CtlFirewallTry *try = PB_NEW(Gantry__CtlFirewallTry, gantry__ctl_firewall_try__init);
 
@@ -525,7 +521,8 @@ static void try_in_firewall(Gantry__CtlMessage *m)
 	m->firewall_try = try;
 }
 
-int route_dry_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err)
+int route_build_dry_run_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret,
+				struct err *err)
 {
 	struct route_match dry = *match;
 	json_t *known, *value;
@@ -533,27 +530,27 @@ int route_dry_message(const struct route_match *match, const json_t *body, Gantr
 	void *next;
 	int rc;
 
-	dry.route = route_dry(match->route);
+	dry.route = route_find_dry_run(match->route);
 	if (!dry.route)
 		return err_set_status(err, EINVAL, STATUS(USAGE),
 				      "%s " ROUTE_PREFIX "%s has no dry run; nothing was changed", match->route->method,
 				      match->route->path);
 	/* The dry run refuses what the route refuses, and ignores fields that only the route has. */
-	rc = route_message(match, body, ret, err);
+	rc = route_build_message(match, body, ret, err);
 	if (rc < 0)
 		return rc;
 	if (strcmp(dry.route->target, "firewall_try") == 0) {
-		try_in_firewall(*ret);
+		make_firewall_dry_run(*ret);
 		return 0;
 	}
 	gantry__ctl_message__free_unpacked(*ret, NULL);
 	known = body ? json_copy((json_t *)body) : json_object();
 	json_object_foreach_safe(known, next, key, value)
 	{
-		if (!protobuf_c_message_descriptor_get_field_by_name(route_target(dry.route), key))
+		if (!protobuf_c_message_descriptor_get_field_by_name(route_message_type(dry.route), key))
 			json_object_del(known, key);
 	}
-	rc = route_message(&dry, known, ret, err);
+	rc = route_build_message(&dry, known, ret, err);
 	json_decref(known);
 	return rc;
 }

@@ -28,8 +28,8 @@ struct collection {
 	bool host_facts;			       /* Host.facts are needed */
 	bool brief;				       /* of domains only the names and hosts are needed */
 	bool access_lists;			       /* CtlModel.access_lists are needed */
-	const char *answer;			       /* answer_shape() of an object that has no `message` */
-	const char *answer_in_full;		       /* the same for `in_full` */
+	const char *reply;	   /* response_schema_of_type() of an object that has no `message` */
+	const char *reply_in_full; /* the same for `in_full` */
 };
 
 /* A command to the cluster, or a question. */
@@ -39,11 +39,11 @@ struct route {
 	const char *names[ROUTE_NAMES_MAX]; /* the fields of its message that get the names in the path */
 	const char *fixed;		    /* JSON of further fields, with ' in place of "; NULL: none */
 	const char *clusterctl;		    /* the command of clusterctl that does the same */
-	bool question;
+	bool query;
 	const struct object_patch *patch; /* for PATCH; NULL: the body is the command */
-	unsigned answer_ms;		  /* how long clusterd may take for an answer, or a step; 0: as usual */
+	unsigned reply_ms;		  /* how long clusterd may take for an answer, or a step; 0: as usual */
 	bool by_query;			  /* the parameters of the query are the fields of its message */
-	const char *answer;		  /* answer_shape(); NULL: it follows from `target` (openapi.c) */
+	const char *reply;		  /* response_schema_of_type(); NULL: it follows from `target` (openapi.c) */
 };
 
 /* What ?dry_run=true asks in place of the route with the same method and path. */
@@ -71,18 +71,19 @@ struct route_match {
 bool route_find(const char *method, const char *path, struct route_match *match);
 void route_match_clear(struct route_match *match);
 /* Returns whether the request or its answer has a file of any size in place of JSON. */
-bool route_has_data(const char *method, const char *path);
+bool route_is_file_transfer(const char *method, const char *path);
 /* Makes the route's message from the client's JSON (NULL: no body). Owner of *ret: caller
  * (gantry__ctl_message__free_unpacked). -EINVAL: the body does not fit the message. -ERANGE: a number does not fit its
  * field. */
-int route_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err);
+int route_build_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err);
 /* Returns how PATCH changes these objects, or NULL if it cannot. */
-const struct object_patch *route_patch_of(const struct collection *c);
+const struct object_patch *route_patch_handler(const struct collection *c);
 /* Returns how long clusterd may take to answer the route. r may be NULL. */
-unsigned route_answer_ms(const struct route *r, unsigned usual_ms);
+unsigned route_timeout_ms(const struct route *r, unsigned usual_ms);
 /* Returns the route's dry run, or NULL. */
-const struct route *route_dry(const struct route *r);
+const struct route *route_find_dry_run(const struct route *r);
 /* The same for the dry run of the route, with the route's body. -EINVAL also if it has no dry run. */
-int route_dry_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err);
+int route_build_dry_run_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret,
+				struct err *err);
 /* Returns the type of the route's message. */
-const ProtobufCMessageDescriptor *route_target(const struct route *r);
+const ProtobufCMessageDescriptor *route_message_type(const struct route *r);

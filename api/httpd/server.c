@@ -15,9 +15,9 @@
 #include "api/httpd/exchange.h"
 #include "api/httpd/problem.h"
 #include "api/httpd/routes.h"
-#include "api/httpd/screen_relay.h"
+#include "api/httpd/display_relay.h"
 #include "api/httpd/server.h"
-#include "api/httpd/visitors.h"
+#include "api/httpd/http_clients.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/credential.h"
 #include "lib/base/limits.h"
@@ -56,12 +56,12 @@ struct http_session {
 	uint64_t late_ms; /* until when the body has to be complete */
 	struct buf out;	  /* the answer, of which `sent` bytes are sent */
 	size_t sent;
-	struct exchange_answer answer;
+	struct exchange_reply reply;
 	bool begun, ready, headers_sent, is_stream, ended, close_after;
 	struct http_file file;
 	char token[TOKEN_CHARS];
 	/* websocket */
-	struct screen_relay *relay;
+	struct display_relay *relay;
 	char domain[256];
 	bool vnc, read_only;
 	bool opened; /* the client has to be told that it is open, even without output */
@@ -71,7 +71,7 @@ struct http_session {
 
 #define FIELDS_CHARS 512 /* of a parameter with its name */
 #define AFTER_CHARS 256
-#define WORD_CHARS 32
+#define NAME_CHARS 32
 #define NAME_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
 #define PART_BYTES 32768
 #define NO_GROUP 65534
@@ -80,9 +80,9 @@ struct http_session {
 
 /* ---- reading the request --------------------------------------------------------- */
 
-static const char *method_of(struct lws *wsi)
+static const char *http_method_name(struct lws *wsi)
 {
-	static const char *const words[] = {[LWSHUMETH_GET] = "GET",
+	static const char *const names[] = {[LWSHUMETH_GET] = "GET",
 					    [LWSHUMETH_POST] = "POST",
 					    [LWSHUMETH_PUT] = "PUT",
 					    [LWSHUMETH_PATCH] = "PATCH",
@@ -90,26 +90,26 @@ static const char *method_of(struct lws *wsi)
 	char *uri;
 	int len, method = lws_http_get_uri_and_method(wsi, &uri, &len);
 
-	return method >= 0 && (size_t)method < ARRAY_SIZE(words) && words[method] ? words[method] : "?";
+	return method >= 0 && (size_t)method < ARRAY_SIZE(names) && names[method] ? names[method] : "?";
 }
 
 /* Reads a header. "" if it is missing or too long. */
-static void header(struct lws *wsi, enum lws_token_indexes token, char *ret, size_t size)
+static void read_header(struct lws *wsi, enum lws_token_indexes token, char *ret, size_t size)
 {
 	if (lws_hdr_copy(wsi, ret, (int)size, token) <= 0)
 		*ret = '\0';
 }
 
 /* A token that is too long is not one of ours, but must not count as missing. */
-static void if_match(struct lws *wsi, char *ret, size_t size)
+static void read_if_match_header(struct lws *wsi, char *ret, size_t size)
 {
-	header(wsi, WSI_TOKEN_HTTP_IF_MATCH, ret, size);
+	read_header(wsi, WSI_TOKEN_HTTP_IF_MATCH, ret, size);
 	if (!*ret && lws_hdr_total_length(wsi, WSI_TOKEN_HTTP_IF_MATCH) > 0)
 		lws_strncpy(ret, "?", size);
 }
 
 /* Reads an argument of the query, such as "limit=". "" if it is missing, or too long for size with its name. */
-static void server_argument(struct lws *wsi, const char *name, char *ret, size_t size)
+static void read_query_parameter(struct lws *wsi, const char *name, char *ret, size_t size)
 {
 	const char *value = lws_get_urlarg_by_name(wsi, name, ret, (int)size);
 
@@ -120,69 +120,69 @@ static void server_argument(struct lws *wsi, const char *name, char *ret, size_t
 }
 
 /* Reads the token of a request from its Authorization header or from the cookie (*ret_cookie). "" if it has none. */
-static void server_token(struct lws *wsi, char ret[TOKEN_CHARS], bool *ret_cookie)
+static void read_auth_token(struct lws *wsi, char ret[TOKEN_CHARS], bool *ret_cookie)
 {
 	char text[REQUEST_HEADERS_BYTES + 1];
 
 	*ret = '\0';
 	*ret_cookie = false;
-	header(wsi, WSI_TOKEN_HTTP_AUTHORIZATION, text, sizeof(text));
+	read_header(wsi, WSI_TOKEN_HTTP_AUTHORIZATION, text, sizeof(text));
 	if (strncasecmp(text, "Bearer ", 7) == 0) {
 		lws_strncpy(ret, text + 7, TOKEN_CHARS);
 		return;
 	}
-	header(wsi, WSI_TOKEN_HTTP_COOKIE, text, sizeof(text));
+	read_header(wsi, WSI_TOKEN_HTTP_COOKIE, text, sizeof(text));
 	*ret_cookie = cookie_find(text, TOKEN_COOKIE, ret, TOKEN_CHARS);
 }
 
 /* Returns whether the request comes from a page of this server, and not from another site open in the browser. */
-static bool same_origin(struct lws *wsi)
+static bool is_same_origin(struct lws *wsi)
 {
 	char origin[300], host[280], own[300];
 
-	header(wsi, WSI_TOKEN_ORIGIN, origin, sizeof(origin));
-	header(wsi, WSI_TOKEN_HOST, host, sizeof(host));
+	read_header(wsi, WSI_TOKEN_ORIGIN, origin, sizeof(origin));
+	read_header(wsi, WSI_TOKEN_HOST, host, sizeof(host));
 	snprintf(own, sizeof(own), "https://%s", host);
 	return *host && strcmp(origin, own) == 0;
 }
 
 /* ---- answers --------------------------------------------------------------------- */
 
-static struct visitor *visitor_of(const struct http_session *s)
+static struct visitor *connection_client(const struct http_session *s)
 {
 	return lws_get_opaque_user_data(s->wsi);
 }
 
 /* Notes that clusterd has accepted the token of this session. */
-static void server_accepted(struct http_session *s)
+static void mark_authenticated(struct http_session *s)
 {
-	visitor_accepted(&s->server->visitors, visitor_of(s), s->token);
+	http_client_set_authenticated(&s->server->visitors, connection_client(s), s->token);
 }
 
-static void body_over(struct http_session *s)
+static void release_request_body(struct http_session *s)
 {
 	buf_free(&s->in);
-	visitor_body_end(&s->server->visitors, visitor_of(s));
+	http_client_release_body(&s->server->visitors, connection_client(s));
 }
 
 static void session_clear(struct http_session *s)
 {
-	exchange_drop(s->exchange);
-	body_over(s);
+	exchange_cancel(s->exchange);
+	release_request_body(s);
 	buf_free(&s->out);
-	free(s->answer.set_token);
+	free(s->reply.set_token);
 	*s = (struct http_session){.server = s->server, .wsi = s->wsi};
 }
 
 /* While a request without a body waits for its answer, the library reads nothing, but it would wake up all the time
  * for a client that has gone. The next write notices that client. */
-static void rest(struct http_session *s)
+static void suspend_connection(struct http_session *s)
 {
 	lws_rx_flow_control(s->wsi, 0);
 }
 
 /* The library does not write to a connection that rests. */
-static void want_write(struct http_session *s)
+static void request_writable_callback(struct http_session *s)
 {
 	lws_rx_flow_control(s->wsi, LWS_RXFLOW_REASON_APPLIES_ENABLE | LWS_RXFLOW_REASON_USER_BOOL |
 					    LWS_RXFLOW_REASON_FLAG_PROCESS_NOW);
@@ -190,13 +190,13 @@ static void want_write(struct http_session *s)
 }
 
 /* Answers with an error of this server itself. */
-static void say(struct http_session *s, int code, Gantry__Status status, const char *text)
+static void send_error(struct http_session *s, int code, Gantry__Status status, const char *text)
 {
-	problem_text(code, status, text, &s->out);
-	s->answer.status = code;
-	s->answer.type = "application/problem+json";
+	problem_append_json(code, status, text, &s->out);
+	s->reply.status = code;
+	s->reply.type = "application/problem+json";
 	s->ready = true;
-	want_write(s);
+	request_writable_callback(s);
 }
 
 /* ---- Uploads and downloads of any size. Each part is an exchange of its own, and the next one begins only when
@@ -207,22 +207,22 @@ static void say(struct http_session *s, int code, Gantry__Status status, const c
 
 /* Sets s->file for a request with a body of *len bytes, and reduces *len to what is in memory at a time. Returns false
  * if its Content-Range is invalid. */
-static bool file_begin(struct http_session *s, const char *method, const char *path, unsigned long long *len)
+static bool begin_file_transfer(struct http_session *s, const char *method, const char *path, unsigned long long *len)
 {
 	bool upload = strcmp(method, "PUT") == 0;
 	enum lws_token_indexes header = upload ? WSI_TOKEN_HTTP_CONTENT_RANGE : WSI_TOKEN_HTTP_RANGE;
 	char range[sizeof(s->file.range)] = "";
 
-	if (!route_has_data(method, path))
+	if (!route_is_file_transfer(method, path))
 		return true;
 	if (lws_hdr_copy(s->wsi, range, sizeof(range), header) < 0)
 		strcpy(range, "?");
 	if (!upload) {
 		s->file.way = FILE_DOWN;
-		byte_range_wanted(range, &s->file.offset, &s->file.end);
+		byte_range_parse_range(range, &s->file.offset, &s->file.end);
 		return true;
 	}
-	if (*len == 0 || (*range && !byte_range_sent(range, *len, &s->file.offset)))
+	if (*len == 0 || (*range && !byte_range_parse_content_range(range, *len, &s->file.offset)))
 		return false;
 	s->file.way = FILE_UP;
 	s->file.to_come = *len;
@@ -232,10 +232,10 @@ static bool file_begin(struct http_session *s, const char *method, const char *p
 
 /* ---- uploads */
 
-static void ask_part(struct http_session *s);
+static void request_next_file_part(struct http_session *s);
 
 /* len more bytes of an upload are in s->in. */
-static void file_received(struct http_session *s, size_t len)
+static void on_upload_data(struct http_session *s, size_t len)
 {
 	size_t part = s->in.len;
 
@@ -244,17 +244,17 @@ static void file_received(struct http_session *s, size_t len)
 		return;
 	/* If this part is refused, the rest of the body is not read. */
 	s->close_after = s->file.to_come > 0;
-	ask_part(s);
+	request_next_file_part(s);
 	s->file.offset += part;
 }
 
-static bool upload_answered(struct http_session *s)
+static bool on_upload_reply(struct http_session *s)
 {
-	if (s->answer.status != 200 || (s->file.to_come == 0 && s->in.len == 0))
+	if (s->reply.status != 200 || (s->file.to_come == 0 && s->in.len == 0))
 		return true;
 	buf_free(&s->out);
-	if (!visitor_body_begin(&s->server->visitors, lws_get_opaque_user_data(s->wsi), s->token,
-				LIMIT_TRANSFER_PART_BYTES)) {
+	if (!http_client_reserve_body(&s->server->visitors, lws_get_opaque_user_data(s->wsi), s->token,
+				      LIMIT_TRANSFER_PART_BYTES)) {
 		s->ended = true;
 		return true;
 	}
@@ -262,7 +262,7 @@ static bool upload_answered(struct http_session *s)
 	lws_set_timeout(s->wsi, PENDING_TIMEOUT_HTTP_CONTENT, SLOW_CLIENT_S);
 	lws_rx_flow_control(s->wsi, LWS_RXFLOW_REASON_APPLIES_ENABLE | LWS_RXFLOW_REASON_USER_BOOL |
 					    LWS_RXFLOW_REASON_FLAG_PROCESS_NOW);
-	file_received(s, 0);
+	on_upload_data(s, 0);
 	return false;
 }
 
@@ -270,36 +270,36 @@ static bool upload_answered(struct http_session *s)
 
 static void refuse_range(struct http_session *s)
 {
-	snprintf(s->file.range, sizeof(s->file.range), "bytes */%" PRIu64, s->answer.file_bytes);
+	snprintf(s->file.range, sizeof(s->file.range), "bytes */%" PRIu64, s->reply.file_bytes);
 	s->out.len = 0;
-	problem_text(416, STATUS(BAD_DATA), "the range begins at or behind the end of the file", &s->out);
-	s->answer.status = 416;
-	s->answer.type = "application/problem+json";
+	problem_append_json(416, STATUS(BAD_DATA), "the range begins at or behind the end of the file", &s->out);
+	s->reply.status = 416;
+	s->reply.type = "application/problem+json";
 }
 
 static void download_begin(struct http_session *s)
 {
 	struct http_file *f = &s->file;
-	uint64_t size = s->answer.file_bytes, end = f->end ? MIN(f->end, size) : size;
+	uint64_t size = s->reply.file_bytes, end = f->end ? MIN(f->end, size) : size;
 
 	f->to_fetch = end - f->offset;
 	/* The name of a volume has no character that would need quoting. */
-	snprintf(f->disposition, sizeof(f->disposition), "attachment; filename=\"%s\"", s->answer.file);
+	snprintf(f->disposition, sizeof(f->disposition), "attachment; filename=\"%s\"", s->reply.file);
 	if (f->end) {
 		snprintf(f->range, sizeof(f->range), "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64, f->offset, end - 1,
 			 size);
-		s->answer.status = 206;
+		s->reply.status = 206;
 	}
 }
 
-static void download_answered(struct http_session *s)
+static void on_download_reply(struct http_session *s)
 {
 	struct http_file *f = &s->file;
 
-	if (s->answer.status != 200 || s->out.len == 0) {
+	if (s->reply.status != 200 || s->out.len == 0) {
 		/* Once the headers are sent, only a short body can tell the client of an error. */
 		s->ended = s->headers_sent;
-		if (s->answer.status == 200)
+		if (s->reply.status == 200)
 			refuse_range(s);
 		return;
 	}
@@ -314,11 +314,11 @@ static void download_answered(struct http_session *s)
 }
 
 /* s->answer and s->out have clusterd's answer about a part. Returns whether the client gets them. */
-static bool file_answered(struct http_session *s)
+static bool on_transfer_reply(struct http_session *s)
 {
 	if (s->file.way == FILE_DOWN)
-		download_answered(s);
-	return s->file.way != FILE_UP || upload_answered(s);
+		on_download_reply(s);
+	return s->file.way != FILE_UP || on_upload_reply(s);
 }
 
 /* ---- Websockets: /api/v1/domains/NAME/console and /vnc, whose messages are the bytes of the serial port and of VNC.
@@ -329,7 +329,7 @@ static bool file_answered(struct http_session *s)
 #define QUEUE_BYTES (256u << 10) /* with more unsent, reading from the guest stops */
 #define DOMAINS ROUTE_PREFIX "domains/"
 
-static size_t queued(const struct http_session *s)
+static size_t queued_bytes(const struct http_session *s)
 {
 	return s->out.len - s->sent;
 }
@@ -338,11 +338,11 @@ static void on_data(void *data, const void *bytes, size_t len)
 {
 	struct http_session *s = data;
 
-	server_accepted(s);
+	mark_authenticated(s);
 	s->opened |= len == 0;
 	buf_append(&s->out, bytes, len);
-	if (queued(s) > QUEUE_BYTES)
-		screen_relay_pause(s->relay, true);
+	if (queued_bytes(s) > QUEUE_BYTES)
+		display_relay_pause(s->relay, true);
 	lws_callback_on_writable(s->wsi);
 }
 
@@ -357,8 +357,8 @@ static void on_relay_end(void *data, const char *reason, bool taken)
 	lws_callback_on_writable(s->wsi);
 }
 
-/* Reads the token, the domain and the kind of screen from the request. Nonzero: refuse it. */
-static int admit(struct lws *wsi, struct http_session *s)
+/* Reads the token, the domain and the kind of display from the request. Nonzero: refuse it. */
+static int accept_websocket(struct lws *wsi, struct http_session *s)
 {
 	char path[300], read_only[24];
 	bool cookie;
@@ -366,15 +366,15 @@ static int admit(struct lws *wsi, struct http_session *s)
 
 	if (lws_hdr_copy(wsi, path, sizeof(path), WSI_TOKEN_GET_URI) <= 0)
 		return -1;
-	server_token(wsi, s->token, &cookie);
+	read_auth_token(wsi, s->token, &cookie);
 	slash = strrchr(path, '/');
-	if (!*s->token || (cookie && !same_origin(wsi)) || strncmp(path, DOMAINS, strlen(DOMAINS)) != 0 ||
+	if (!*s->token || (cookie && !is_same_origin(wsi)) || strncmp(path, DOMAINS, strlen(DOMAINS)) != 0 ||
 	    slash <= path + strlen(DOMAINS))
 		return -1;
 	s->vnc = strcmp(slash, "/vnc") == 0;
 	if (!s->vnc && strcmp(slash, "/console") != 0)
 		return -1;
-	server_argument(wsi, "read_only=", read_only, sizeof(read_only));
+	read_query_parameter(wsi, "read_only=", read_only, sizeof(read_only));
 	s->read_only = strcmp(read_only, "true") == 0;
 	*slash = '\0';
 	lws_strncpy(s->domain, path + strlen(DOMAINS), sizeof(s->domain));
@@ -383,7 +383,7 @@ static int admit(struct lws *wsi, struct http_session *s)
 
 /* Closes the connection with a reason. Called by a timer: if the callback for writing closes, the library takes the
  * socket for broken and sends no reason. */
-static int say_goodbye(struct http_session *s)
+static int close_websocket(struct http_session *s)
 {
 	lws_close_reason(s->wsi, s->taken ? CLOSE_TAKEN : LWS_CLOSE_STATUS_NORMAL, (unsigned char *)s->reason,
 			 strlen(s->reason));
@@ -393,7 +393,7 @@ static int say_goodbye(struct http_session *s)
 static int write_socket_part(struct http_session *s)
 {
 	unsigned char part[LWS_PRE + SOCKET_PART_BYTES];
-	size_t len = queued(s) < SOCKET_PART_BYTES ? queued(s) : SOCKET_PART_BYTES;
+	size_t len = queued_bytes(s) < SOCKET_PART_BYTES ? queued_bytes(s) : SOCKET_PART_BYTES;
 
 	if (len == 0 && !s->opened) {
 		if (s->ended)
@@ -406,43 +406,44 @@ static int write_socket_part(struct http_session *s)
 	if (lws_write(s->wsi, part + LWS_PRE, len, LWS_WRITE_BINARY) < (int)len)
 		return -1;
 	s->sent += len;
-	if (queued(s) == 0) {
+	if (queued_bytes(s) == 0) {
 		s->out.len = s->sent = 0;
-		screen_relay_pause(s->relay, false);
+		display_relay_pause(s->relay, false);
 	}
-	if (queued(s) > 0 || s->ended)
+	if (queued_bytes(s) > 0 || s->ended)
 		lws_callback_on_writable(s->wsi);
 	return 0;
 }
 
 /* Handles a callback of libwebsockets. Returns nonzero to close the connection. */
-static int on_socket(struct lws *wsi, enum lws_callback_reasons reason, struct http_session *s, void *in, size_t len)
+static int on_websocket_event(struct lws *wsi, enum lws_callback_reasons reason, struct http_session *s, void *in,
+			      size_t len)
 {
-	static const struct screen_callbacks callbacks = {.on_data = on_data, .on_end = on_relay_end};
+	static const struct display_callbacks callbacks = {.on_data = on_data, .on_end = on_relay_end};
 	struct server *server = lws_context_user(lws_get_context(wsi));
-	struct screen_request request;
+	struct display_request request;
 	char peer[48];
 
 	switch (reason) {
 	case LWS_CALLBACK_FILTER_PROTOCOL_CONNECTION:
-		return admit(wsi, s);
+		return accept_websocket(wsi, s);
 	case LWS_CALLBACK_ESTABLISHED:
 		s->server = server;
 		s->wsi = wsi;
 		lws_get_peer_simple(wsi, peer, sizeof(peer));
-		request = (struct screen_request){s->token, s->domain, s->vnc, s->read_only, peer};
-		s->relay = screen_relay_begin(server->loop, server->config.socket, &request, &callbacks, s);
+		request = (struct display_request){s->token, s->domain, s->vnc, s->read_only, peer};
+		s->relay = display_relay_begin(server->loop, server->config.socket, &request, &callbacks, s);
 		return 0;
 	case LWS_CALLBACK_RECEIVE:
 		if (s->relay)
-			screen_relay_send(s->relay, in, len);
+			display_relay_send(s->relay, in, len);
 		return 0;
 	case LWS_CALLBACK_SERVER_WRITEABLE:
 		return write_socket_part(s);
 	case LWS_CALLBACK_TIMER:
-		return say_goodbye(s);
+		return close_websocket(s);
 	case LWS_CALLBACK_CLOSED:
-		screen_relay_drop(s->relay);
+		display_relay_close(s->relay);
 		s->relay = NULL;
 		buf_free(&s->out);
 		return 0;
@@ -453,48 +454,48 @@ static int on_socket(struct lws *wsi, enum lws_callback_reasons reason, struct h
 
 /* ---- Sending a response */
 
-static void on_answer(void *data, struct exchange_answer *answer)
+static void on_reply(void *data, struct exchange_reply *reply)
 {
 	struct http_session *s = data;
 
 	s->exchange = NULL;
-	s->answer = *answer;
-	s->out = answer->body;
-	answer->body = (struct buf){0};
-	answer->set_token = NULL;
-	s->answer.body = (struct buf){0};
-	if (s->answer.accepted)
-		server_accepted(s);
-	if (!file_answered(s))
+	s->reply = *reply;
+	s->out = reply->body;
+	reply->body = (struct buf){0};
+	reply->set_token = NULL;
+	s->reply.body = (struct buf){0};
+	if (s->reply.accepted)
+		mark_authenticated(s);
+	if (!on_transfer_reply(s))
 		return;
 	s->ready = true;
-	want_write(s);
+	request_writable_callback(s);
 }
 
-static void on_part(void *data, const void *part, size_t len)
+static void on_response_chunk(void *data, const void *part, size_t len)
 {
 	struct http_session *s = data;
 
-	server_accepted(s);
+	mark_authenticated(s);
 	s->is_stream = s->ready = true;
-	s->answer.status = 200;
-	s->answer.type = "text/event-stream";
+	s->reply.status = 200;
+	s->reply.type = "text/event-stream";
 	buf_append(&s->out, part, len);
 	if (s->out.len - s->sent > STREAM_QUEUE_BYTES)
 		s->ended = true;
-	want_write(s);
+	request_writable_callback(s);
 }
 
-static void on_end(void *data)
+static void on_response_end(void *data)
 {
 	struct http_session *s = data;
 
 	s->exchange = NULL;
 	s->close_after = true;
-	want_write(s);
+	request_writable_callback(s);
 }
 
-static int add(struct lws *wsi, const char *name, const char *value, unsigned char **p, unsigned char *end)
+static int add_header(struct lws *wsi, const char *name, const char *value, unsigned char **p, unsigned char *end)
 {
 	return *value ? lws_add_http_header_by_name(wsi, (const unsigned char *)name, (const unsigned char *)value,
 						    (int)strlen(value), p, end)
@@ -503,21 +504,23 @@ static int add(struct lws *wsi, const char *name, const char *value, unsigned ch
 
 static int write_headers(struct http_session *s)
 {
-	unsigned char room[LWS_PRE + 4096], *start = room + LWS_PRE, *p = start, *end = room + sizeof(room) - 1;
+	unsigned char buffer[LWS_PRE + 4096], *start = buffer + LWS_PRE, *p = start, *end = buffer + sizeof(buffer) - 1;
 	lws_filepos_t len = s->is_stream ? LWS_ILLEGAL_HTTP_CONTENT_LEN : s->out.len + s->file.to_fetch;
 	char cookie[TOKEN_CHARS + 100] = "";
 
-	if (s->answer.set_token)
+	if (s->reply.set_token)
 		snprintf(cookie, sizeof(cookie),
-			 TOKEN_COOKIE "=%s; Path=/; Secure; HttpOnly; SameSite=Strict; Max-Age=%u", s->answer.set_token,
-			 s->answer.set_token_s);
-	if (lws_add_http_common_headers(s->wsi, (unsigned)s->answer.status, s->answer.type, len, &p, end) ||
-	    add(s->wsi, "cache-control:", "no-store", &p, end) || add(s->wsi, "etag:", s->answer.etag, &p, end) ||
-	    add(s->wsi, "location:", s->answer.location, &p, end) || add(s->wsi, "set-cookie:", cookie, &p, end) ||
-	    add(s->wsi, "www-authenticate:", s->answer.status == 401 ? "Bearer" : "", &p, end) ||
-	    add(s->wsi, "content-range:", s->file.range, &p, end) ||
-	    add(s->wsi, "content-disposition:", s->file.disposition, &p, end) ||
-	    add(s->wsi, "accept-ranges:", *s->file.disposition ? "bytes" : "", &p, end) ||
+			 TOKEN_COOKIE "=%s; Path=/; Secure; HttpOnly; SameSite=Strict; Max-Age=%u", s->reply.set_token,
+			 s->reply.set_token_s);
+	if (lws_add_http_common_headers(s->wsi, (unsigned)s->reply.status, s->reply.type, len, &p, end) ||
+	    add_header(s->wsi, "cache-control:", "no-store", &p, end) ||
+	    add_header(s->wsi, "etag:", s->reply.etag, &p, end) ||
+	    add_header(s->wsi, "location:", s->reply.location, &p, end) ||
+	    add_header(s->wsi, "set-cookie:", cookie, &p, end) ||
+	    add_header(s->wsi, "www-authenticate:", s->reply.status == 401 ? "Bearer" : "", &p, end) ||
+	    add_header(s->wsi, "content-range:", s->file.range, &p, end) ||
+	    add_header(s->wsi, "content-disposition:", s->file.disposition, &p, end) ||
+	    add_header(s->wsi, "accept-ranges:", *s->file.disposition ? "bytes" : "", &p, end) ||
 	    lws_finalize_write_http_header(s->wsi, start, &p, end))
 		return -1;
 	s->headers_sent = true;
@@ -525,11 +528,11 @@ static int write_headers(struct http_session *s)
 		lws_http_headers_detach(s->wsi);
 	if (!s->is_stream && s->out.len == 0)
 		return s->close_after || lws_http_transaction_completed(s->wsi) ? -1 : 0;
-	want_write(s);
+	request_writable_callback(s);
 	return 0;
 }
 
-static int write_part(struct http_session *s)
+static int write_response_chunk(struct http_session *s)
 {
 	unsigned char part[LWS_PRE + PART_BYTES];
 	size_t len = s->out.len - s->sent;
@@ -540,7 +543,7 @@ static int write_part(struct http_session *s)
 	if (!s->headers_sent)
 		return write_headers(s);
 	if (s->is_stream && (len == 0 || s->ended)) {
-		rest(s);
+		suspend_connection(s);
 		return s->ended || s->close_after ? -1 : 0;
 	}
 	len = len < PART_BYTES ? len : PART_BYTES;
@@ -556,9 +559,9 @@ static int write_part(struct http_session *s)
 	if (s->sent == s->out.len)
 		s->out.len = s->sent = 0;
 	if (s->out.len == 0 && s->file.to_fetch > 0)
-		ask_part(s);
+		request_next_file_part(s);
 	else if (s->out.len > 0 || s->close_after || s->is_stream)
-		want_write(s);
+		request_writable_callback(s);
 	return 0;
 }
 
@@ -566,14 +569,14 @@ static int write_part(struct http_session *s)
 
 /* Refuses a parameter that no request has, or whose value is too long: a misspelt "dry-run" would be carried out.
  * Returns whether all are known. */
-static bool admit_query(struct http_session *s)
+static bool validate_query_string(struct http_session *s)
 {
 	static const struct {
 		const char *name;
 		size_t size;
-	} known[] = {{"fields=", FIELDS_CHARS}, {"after=", AFTER_CHARS}, {"limit=", WORD_CHARS},
-		     {"order=", WORD_CHARS},	{"wait=", WORD_CHARS},	 {"dry_run=", WORD_CHARS},
-		     {"since=", WORD_CHARS}};
+	} known[] = {{"fields=", FIELDS_CHARS}, {"after=", AFTER_CHARS}, {"limit=", NAME_CHARS},
+		     {"order=", NAME_CHARS},	{"wait=", NAME_CHARS},	 {"dry_run=", NAME_CHARS},
+		     {"since=", NAME_CHARS}};
 
 	for (int n = 0, len; (len = lws_hdr_fragment_length(s->wsi, WSI_TOKEN_HTTP_URI_ARGS, n)) > 0; n++) {
 		_cleanup_free_ char *one = mem_alloc((size_t)len + 2), *text = NULL;
@@ -588,13 +591,13 @@ static bool admit_query(struct http_session *s)
 				  i < ARRAY_SIZE(known) ? "is too long"
 							: "is unknown or has no value; see " ROUTE_PREFIX
 							  "openapi.json");
-		say(s, 400, STATUS(USAGE), text);
+		send_error(s, 400, STATUS(USAGE), text);
 		return false;
 	}
 	return true;
 }
 
-static bool is_by_query(const char *method, const char *path)
+static bool route_takes_query_params(const char *method, const char *path)
 {
 	struct route_match match;
 	bool by_query = route_find(method, path, &match) && match.route && match.route->by_query;
@@ -627,27 +630,27 @@ static bool query_as_body(struct http_session *s)
 	if (ok)
 		buf_printf(&s->in, "%s", text);
 	else
-		say(s, 400, STATUS(USAGE), "each parameter needs a value, in UTF-8");
+		send_error(s, 400, STATUS(USAGE), "each parameter needs a value, in UTF-8");
 	return ok;
 }
 
 static void begin_exchange(struct http_session *s, const char *method, const char *path, bool is_login)
 {
 	static const struct exchange_callbacks callbacks = {
-		.on_answer = on_answer, .on_part = on_part, .on_end = on_end};
-	char fields[FIELDS_CHARS], after[AFTER_CHARS], limit[WORD_CHARS], order[WORD_CHARS], wait[WORD_CHARS];
-	char since[WORD_CHARS], dry[WORD_CHARS], seen[64], tag[64], peer[48], last[24] = "";
+		.on_reply = on_reply, .on_part = on_response_chunk, .on_end = on_response_end};
+	char fields[FIELDS_CHARS], after[AFTER_CHARS], limit[NAME_CHARS], order[NAME_CHARS], wait[NAME_CHARS];
+	char since[NAME_CHARS], dry[NAME_CHARS], seen[64], tag[64], peer[48], last[24] = "";
 
-	server_argument(s->wsi, "fields=", fields, sizeof(fields));
-	server_argument(s->wsi, "after=", after, sizeof(after));
-	server_argument(s->wsi, "limit=", limit, sizeof(limit));
-	server_argument(s->wsi, "order=", order, sizeof(order));
-	server_argument(s->wsi, "since=", since, sizeof(since));
-	server_argument(s->wsi, "wait=", wait, sizeof(wait));
-	server_argument(s->wsi, "dry_run=", dry, sizeof(dry));
-	if_match(s->wsi, seen, sizeof(seen));
+	read_query_parameter(s->wsi, "fields=", fields, sizeof(fields));
+	read_query_parameter(s->wsi, "after=", after, sizeof(after));
+	read_query_parameter(s->wsi, "limit=", limit, sizeof(limit));
+	read_query_parameter(s->wsi, "order=", order, sizeof(order));
+	read_query_parameter(s->wsi, "since=", since, sizeof(since));
+	read_query_parameter(s->wsi, "wait=", wait, sizeof(wait));
+	read_query_parameter(s->wsi, "dry_run=", dry, sizeof(dry));
+	read_if_match_header(s->wsi, seen, sizeof(seen));
 	lws_get_peer_simple(s->wsi, peer, sizeof(peer));
-	header(s->wsi, WSI_TOKEN_HTTP_IF_NONE_MATCH, tag, sizeof(tag));
+	read_header(s->wsi, WSI_TOKEN_HTTP_IF_NONE_MATCH, tag, sizeof(tag));
 	if (lws_hdr_custom_copy(s->wsi, last, sizeof(last), "last-event-id:", 14) < 0)
 		*last = '\0';
 	const struct exchange_request request = {.method = method,
@@ -670,63 +673,64 @@ static void begin_exchange(struct http_session *s, const char *method, const cha
 	/* exchange.c has its own time-out for clusterd's answer. */
 	lws_set_timeout(s->wsi, NO_PENDING_TIMEOUT, 0);
 	s->exchange = exchange_begin(&s->server->upstream, &request, &callbacks, s);
-	body_over(s);
+	release_request_body(s);
 }
 
-static const char *path_of(const char *uri)
+static const char *api_path_of_uri(const char *uri)
 {
 	return strcmp(uri, "/metrics") == 0 ? uri + 1 : uri + strlen(ROUTE_PREFIX);
 }
 
 /* Returns whether clusterd answers the path without a token. It gets none then, so none can count as accepted. */
-static bool precedes_login(const char *path)
+static bool is_unauthenticated_path(const char *path)
 {
 	return strcmp(path, "login") == 0 || strcmp(path, ROUTE_SETUP) == 0;
 }
 
 /* Reads the token. Returns false, after an error was sent, if the path needs a token and there is no possible one. */
-static bool has_token(struct http_session *s, const char *path, bool *ret_cookie)
+static bool require_token(struct http_session *s, const char *path, bool *ret_cookie)
 {
-	server_token(s->wsi, s->token, ret_cookie);
-	if (precedes_login(path) || strcmp(path, "openapi.json") == 0 ||
+	read_auth_token(s->wsi, s->token, ret_cookie);
+	if (is_unauthenticated_path(path) || strcmp(path, "openapi.json") == 0 ||
 	    (strlen(s->token) == CREDENTIAL_HEX && strspn(s->token, "0123456789abcdef") == CREDENTIAL_HEX))
 		return true;
-	say(s, 401, STATUS(PERMISSION),
-	    "a token is required: create one with 'clusterctl token create', or log in at " ROUTE_PREFIX "login");
+	send_error(s, 401, STATUS(PERMISSION),
+		   "a token is required: create one with 'clusterctl token create', or log in at " ROUTE_PREFIX
+		   "login");
 	return false;
 }
 
 /* Starts to answer a request that is complete. uri: its path. */
-static void begin(struct http_session *s, const char *uri)
+static void dispatch_request(struct http_session *s, const char *uri)
 {
-	const char *method = method_of(s->wsi);
-	const char *path = path_of(uri);
+	const char *method = http_method_name(s->wsi);
+	const char *path = api_path_of_uri(uri);
 	bool cookie;
 
 	if (s->begun)
 		return;
 	s->begun = true;
-	if (!has_token(s, path, &cookie))
+	if (!require_token(s, path, &cookie))
 		return;
-	if (cookie && strcmp(method, "GET") != 0 && !same_origin(s->wsi))
-		say(s, 403, STATUS(PERMISSION), "the request came from a page of another server");
-	else if (is_by_query(method, path) ? query_as_body(s) : admit_query(s))
-		begin_exchange(s, method, path, precedes_login(path));
+	if (cookie && strcmp(method, "GET") != 0 && !is_same_origin(s->wsi))
+		send_error(s, 403, STATUS(PERMISSION), "the request came from a page of another server");
+	else if (route_takes_query_params(method, path) ? query_as_body(s) : validate_query_string(s))
+		begin_exchange(s, method, path, is_unauthenticated_path(path));
 }
 
 /* Asks clusterd about the next part of s->file, and does not read from the client meanwhile. */
-static void ask_part(struct http_session *s)
+static void request_next_file_part(struct http_session *s)
 {
-	rest(s);
+	suspend_connection(s);
 	s->ready = false;
 	buf_free(&s->out);
 	if (s->begun)
-		begin_exchange(s, s->file.way == FILE_UP ? "PUT" : "GET", path_of(s->uri), false);
+		begin_exchange(s, s->file.way == FILE_UP ? "PUT" : "GET", api_path_of_uri(s->uri), false);
 	else
-		begin(s, s->uri);
+		dispatch_request(s, s->uri);
 }
 
-static const char *type_of(const char *file)
+static const char *mime_type_of(const char *file)
 {
 	static const char *const types[][2] = {
 		{".html", "text/html; charset=utf-8"},
@@ -749,36 +753,36 @@ static const char *type_of(const char *file)
 /* Serves the web console. It needs no token: its files say nothing about the cluster. */
 static int serve_file(struct http_session *s, const char *uri)
 {
-	const char *folder = s->server->config.web;
+	const char *directory = s->server->config.web;
 	_cleanup_free_ char *file = NULL;
 	struct stat info;
 	int rc;
 
-	if (folder && !strstr(uri, "/."))
-		file = str_printf("%s%s%s", folder, uri, uri[strlen(uri) - 1] == '/' ? "index.html" : "");
+	if (directory && !strstr(uri, "/."))
+		file = str_printf("%s%s%s", directory, uri, uri[strlen(uri) - 1] == '/' ? "index.html" : "");
 	if (!file || stat(file, &info) < 0 || !S_ISREG(info.st_mode)) {
-		say(s, 404, STATUS(NO_SUCH), "page not found; the API is below " ROUTE_PREFIX);
+		send_error(s, 404, STATUS(NO_SUCH), "page not found; the API is below " ROUTE_PREFIX);
 		return 0;
 	}
-	rc = lws_serve_http_file(s->wsi, file, type_of(file), NULL, 0);
+	rc = lws_serve_http_file(s->wsi, file, mime_type_of(file), NULL, 0);
 	return rc < 0 || (rc > 0 && lws_http_transaction_completed(s->wsi)) ? -1 : 0;
 }
 
 /* Prepares to read the body, or sends an error. No memory is used for clients without a possible token. */
-static void admit_body(struct http_session *s, const char *uri, unsigned long long len)
+static void accept_request_body(struct http_session *s, const char *uri, unsigned long long len)
 {
-	const char *path = path_of(uri);
-	bool is_login = precedes_login(path), cookie;
+	const char *path = api_path_of_uri(uri);
+	bool is_login = is_unauthenticated_path(path), cookie;
 
 	s->begun = s->close_after = true;
-	if (!has_token(s, path, &cookie))
+	if (!require_token(s, path, &cookie))
 		return;
 	if (len > (is_login ? LIMIT_HTTPD_LOGIN_BYTES : REQUEST_BODY_BYTES)) {
-		say(s, 413, STATUS(BAD_DATA), "the request is too large");
+		send_error(s, 413, STATUS(BAD_DATA), "the request is too large");
 		return;
 	}
-	if (!visitor_body_begin(&s->server->visitors, visitor_of(s), s->token, len)) {
-		say(s, 503, STATUS(RETRY), "too many large requests at the moment: try again");
+	if (!http_client_reserve_body(&s->server->visitors, connection_client(s), s->token, len)) {
+		send_error(s, 503, STATUS(RETRY), "too many large requests at the moment: try again");
 		return;
 	}
 	s->begun = s->close_after = false;
@@ -786,7 +790,7 @@ static void admit_body(struct http_session *s, const char *uri, unsigned long lo
 }
 
 /* Returns the status code for a request whose headers are too long, or 0 if they are not. */
-static int too_long(struct lws *wsi)
+static int check_header_length(struct lws *wsi)
 {
 	int uri = 0, all = 0, cookies = lws_hdr_total_length(wsi, WSI_TOKEN_HTTP_COOKIE);
 
@@ -805,35 +809,36 @@ static int too_long(struct lws *wsi)
 
 static int on_request(struct http_session *s, const char *uri)
 {
-	int refused = too_long(s->wsi);
+	int refused = check_header_length(s->wsi);
 	unsigned long long len;
 	char length[24];
 
 	if (refused) {
 		s->begun = s->close_after = true;
-		say(s, refused, STATUS(BAD_DATA),
-		    refused == 414 ? "the URL is longer than 8 KiB: send the rest in the body"
-				   : "the headers, or the cookies of this host, are longer than 8 KiB");
+		send_error(s, refused, STATUS(BAD_DATA),
+			   refused == 414 ? "the URL is longer than 8 KiB: send the rest in the body"
+					  : "the headers, or the cookies of this host, are longer than 8 KiB");
 		return 0;
 	}
-	header(s->wsi, WSI_TOKEN_HTTP_CONTENT_LENGTH, length, sizeof(length));
+	read_header(s->wsi, WSI_TOKEN_HTTP_CONTENT_LENGTH, length, sizeof(length));
 	if (strcmp(uri, "/metrics") != 0 && strncmp(uri, ROUTE_PREFIX, strlen(ROUTE_PREFIX)) != 0)
 		return serve_file(s, uri);
 	len = strtoull(length, NULL, 10);
 	lws_strncpy(s->uri, uri, sizeof(s->uri));
-	if (!file_begin(s, method_of(s->wsi), path_of(s->uri), &len)) {
+	if (!begin_file_transfer(s, http_method_name(s->wsi), api_path_of_uri(s->uri), &len)) {
 		s->begun = s->close_after = true;
-		say(s, 400, STATUS(BAD_DATA),
-		    "data need a Content-Length, and to continue an upload a Content-Range of that length: bytes "
-		    "FIRST-LAST/SIZE");
+		send_error(
+			s, 400, STATUS(BAD_DATA),
+			"data need a Content-Length, and to continue an upload a Content-Range of that length: bytes "
+			"FIRST-LAST/SIZE");
 	} else if (len > 0) {
-		admit_body(s, uri, len); /* answered when its body is complete */
+		accept_request_body(s, uri, len); /* answered when its body is complete */
 	} else {
 		/* With other methods the library would keep waiting for a body. */
-		s->close_after =
-			!*length && strcmp(method_of(s->wsi), "GET") != 0 && strcmp(method_of(s->wsi), "DELETE") != 0;
-		rest(s);
-		begin(s, uri);
+		s->close_after = !*length && strcmp(http_method_name(s->wsi), "GET") != 0 &&
+				 strcmp(http_method_name(s->wsi), "DELETE") != 0;
+		suspend_connection(s);
+		dispatch_request(s, uri);
 	}
 	return 0;
 }
@@ -847,7 +852,7 @@ static int on_body(struct http_session *s, const void *in, size_t len)
 		return -1;
 	buf_append(&s->in, in, len);
 	if (s->file.way == FILE_UP)
-		file_received(s, len);
+		on_upload_data(s, len);
 	return 0;
 }
 
@@ -861,7 +866,7 @@ static int on_connect(struct server *server, int fd)
 	if (getpeername(fd, (struct sockaddr *)&peer, &len) < 0 ||
 	    getnameinfo((struct sockaddr *)&peer, len, address, sizeof(address), NULL, 0, NI_NUMERICHOST) != 0)
 		return -1;
-	return visitors_admit(&server->visitors, address) ? 0 : -1;
+	return http_clients_can_accept(&server->visitors, address) ? 0 : -1;
 }
 
 static void on_connected(struct server *server, struct lws *wsi)
@@ -870,8 +875,8 @@ static void on_connected(struct server *server, struct lws *wsi)
 	char address[48];
 
 	lws_get_peer_simple(wsi, address, sizeof(address));
-	lws_set_opaque_user_data(wsi, visitor_new(&server->visitors, address, wsi));
-	surplus = visitors_surplus(&server->visitors);
+	lws_set_opaque_user_data(wsi, http_client_new(&server->visitors, address, wsi));
+	surplus = http_clients_pick_eviction(&server->visitors);
 	if (surplus)
 		lws_set_timeout(surplus->connection, PENDING_TIMEOUT_USER_REASON_BASE, LWS_TO_KILL_ASYNC);
 }
@@ -888,7 +893,7 @@ static int on_event(struct lws *wsi, enum lws_callback_reasons reason, void *use
 		on_connected(server, wsi);
 		return 0;
 	case LWS_CALLBACK_WSI_DESTROY:
-		visitor_free(&server->visitors, lws_get_opaque_user_data(wsi));
+		http_client_free(&server->visitors, lws_get_opaque_user_data(wsi));
 		lws_set_opaque_user_data(wsi, NULL);
 		return 0;
 	case LWS_CALLBACK_HTTP:
@@ -899,10 +904,10 @@ static int on_event(struct lws *wsi, enum lws_callback_reasons reason, void *use
 	case LWS_CALLBACK_HTTP_BODY:
 		return on_body(s, in, len);
 	case LWS_CALLBACK_HTTP_BODY_COMPLETION:
-		begin(s, s->uri);
+		dispatch_request(s, s->uri);
 		return 0;
 	case LWS_CALLBACK_HTTP_WRITEABLE:
-		return write_part(s);
+		return write_response_chunk(s);
 	case LWS_CALLBACK_HTTP_FILE_COMPLETION:
 		return lws_http_transaction_completed(wsi) ? -1 : 0;
 	case LWS_CALLBACK_HTTP_DROP_PROTOCOL:
@@ -916,7 +921,7 @@ static int on_event(struct lws *wsi, enum lws_callback_reasons reason, void *use
 	case LWS_CALLBACK_SERVER_WRITEABLE:
 	case LWS_CALLBACK_TIMER:
 	case LWS_CALLBACK_CLOSED:
-		return on_socket(wsi, reason, s, in, len);
+		return on_websocket_event(wsi, reason, s, in, len);
 	default:
 		return 0;
 	}
@@ -949,7 +954,7 @@ int server_start(uv_loop_t *loop, const struct server_config *config, struct ser
 		.ssl_cipher_list = CIPHERS,
 		.alpn = "http/1.1", /* with HTTP/2 the library hides headers that it does not know: Last-Event-ID */
 		.ssl_options_set = SSL_OP_NO_TLSv1 | SSL_OP_NO_TLSv1_1 | SSL_OP_NO_RENEGOTIATION,
-		.max_http_header_data = HEADERS_ROOM_BYTES,
+		.max_http_header_data = HEADERS_BUFFER_BYTES,
 		.pt_serv_buf_size = TLS_RECORD_BYTES,
 		.timeout_secs = SLOW_CLIENT_S,
 		.uid = getuid() == 0 ? (int)ctl_httpd_uid() : -1,

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "lib/cluster/network_kind.h"
-#include "lib/cluster/object_words.h"
+#include "lib/cluster/object_strings.h"
 #include "lib/cluster/pool_kind.h"
 #include "api/httpd/domain_patch.h"
 #include "api/httpd/object_patch.h"
@@ -27,7 +27,7 @@ struct setting {
 };
 
 /* All of these messages begin with the name: field 1. */
-static char **name_of(const void *object)
+static char **object_name(const void *object)
 {
 	const ProtobufCMessageDescriptor *kind = ((const ProtobufCMessage *)object)->descriptor;
 
@@ -37,15 +37,16 @@ static char **name_of(const void *object)
 
 /* ---- pools ------------------------------------------------------------------------ */
 
-static json_t *pool_shown(const void *object)
+static json_t *pool_to_json(const void *object)
 {
 	const Gantry__Pool *p = object;
 
-	return json_pack("{s:s, s:s, s:b, s:i}", "type", pbjson_enum_word(&gantry__pool_type__descriptor, (int)p->type),
-			 "target", p->target, "shared", p->shared, "replicas", (int)p->replicas);
+	return json_pack("{s:s, s:s, s:b, s:i}", "type",
+			 pbjson_enum_to_string(&gantry__pool_type__descriptor, (int)p->type), "target", p->target,
+			 "shared", p->shared, "replicas", (int)p->replicas);
 }
 
-static int pool_read(json_t *fields, ProtobufCMessage **ret, struct err *err)
+static int pool_from_json(json_t *fields, ProtobufCMessage **ret, struct err *err)
 {
 	int rc = pbjson_to_message(fields, &gantry__pool__descriptor, ret, err);
 	Gantry__Pool *p = (Gantry__Pool *)*ret;
@@ -68,14 +69,14 @@ static void pool_replace(const char *name, void *next, Gantry__ClusterChange *ou
 
 /* ---- networks ----------------------------------------------------------------------- */
 
-static json_t *network_shown(const void *object)
+static json_t *network_to_json(const void *object)
 {
-	_cleanup_free_ char *kind = network_kind_text(object);
+	_cleanup_free_ char *kind = network_kind_to_string(object);
 
 	return json_pack("{s:s}", "kind", kind);
 }
 
-static int network_read(json_t *fields, ProtobufCMessage **ret, struct err *err)
+static int network_from_json(json_t *fields, ProtobufCMessage **ret, struct err *err)
 {
 	const char *kind = json_string_value(json_object_get(fields, "kind"));
 	Gantry__Network *n = PB_NEW(Gantry__Network, gantry__network__init);
@@ -100,21 +101,21 @@ static void network_replace(const char *name, void *next, Gantry__ClusterChange 
 
 /* ---- rules -------------------------------------------------------------------------- */
 
-static json_t *rule_shown(const void *object)
+static json_t *rule_to_json(const void *object)
 {
 	const Gantry__PlacementRule *r = object;
 	json_t *json = pbjson_from_message(&r->base, true);
 
-	json_object_set_new(json, "kind", json_string(rule_kind_word(r->kind)));
+	json_object_set_new(json, "kind", json_string(rule_kind_to_string(r->kind)));
 	json_object_del(json, "name");
 	return json;
 }
 
-static int rule_read(json_t *fields, ProtobufCMessage **ret, struct err *err)
+static int rule_from_json(json_t *fields, ProtobufCMessage **ret, struct err *err)
 {
-	const char *word = json_string_value(json_object_get(fields, "kind"));
+	const char *name = json_string_value(json_object_get(fields, "kind"));
 	Gantry__RuleKind kind = GANTRY__RULE_KIND__RULE_NONE;
-	int rc = rule_kind_parse(word ? word : "", &kind, err);
+	int rc = rule_kind_parse(name ? name : "", &kind, err);
 
 	json_object_del(fields, "kind");
 	if (rc == 0)
@@ -137,12 +138,12 @@ static void rule_replace(const char *name, void *next, Gantry__ClusterChange *ou
 /* ---- all of them -------------------------------------------------------------------- */
 
 static const struct setting settings[] = {
-	{&gantry__pool__descriptor, &patch_pool, pool_shown, pool_read, pool_replace},
-	{&gantry__network__descriptor, &patch_network, network_shown, network_read, network_replace},
-	{&gantry__placement_rule__descriptor, &patch_rule, rule_shown, rule_read, rule_replace},
+	{&gantry__pool__descriptor, &patch_pool, pool_to_json, pool_from_json, pool_replace},
+	{&gantry__network__descriptor, &patch_network, network_to_json, network_from_json, network_replace},
+	{&gantry__placement_rule__descriptor, &patch_rule, rule_to_json, rule_from_json, rule_replace},
 };
 
-static const struct setting *setting_of(const void *object)
+static const struct setting *object_type_of(const void *object)
 {
 	const struct setting *s = settings;
 
@@ -173,8 +174,8 @@ static int check_fields(const struct setting *s, const char *name, const json_t 
 }
 
 /* Whoever reads it back finds what he has sent, or is told now: "shared" follows from some types, for one. */
-static int check_kept(const struct setting *s, const char *name, const json_t *patch, const json_t *next,
-		      struct err *err)
+static int check_patch_round_trip(const struct setting *s, const char *name, const json_t *patch, const json_t *next,
+				  struct err *err)
 {
 	const char *key;
 	json_t *value;
@@ -199,8 +200,8 @@ static int check_pool(const void *object, struct err *err)
 		       "pool '%s' has a secret, which cannot be read back: DELETE the pool and POST it again", p->name);
 }
 
-static Gantry__CtlMessage *change_message(const Gantry__ClusterModel *m, const struct setting *s, const char *name,
-					  void *next)
+static Gantry__CtlMessage *build_change_command(const Gantry__ClusterModel *m, const struct setting *s,
+						const char *name, void *next)
 {
 	Gantry__CmdClusterApply *apply = PB_NEW(Gantry__CmdClusterApply, gantry__cmd_cluster_apply__init);
 	Gantry__ClusterChange *out = PB_NEW(Gantry__ClusterChange, gantry__cluster_change__init);
@@ -219,12 +220,12 @@ static Gantry__CtlMessage *change_message(const Gantry__ClusterModel *m, const s
 	return message;
 }
 
-static int message_of(const Gantry__ClusterModel *m, const void *object, const json_t *patch, Gantry__CtlMessage **ret,
-		      struct err *err)
+static int patch_to_command(const Gantry__ClusterModel *m, const void *object, const json_t *patch,
+			    Gantry__CtlMessage **ret, struct err *err)
 {
-	const struct setting *s = setting_of(object);
+	const struct setting *s = object_type_of(object);
 	json_t *now = s->shown(object), *whole = NULL, *then = NULL;
-	const char *name = *name_of(object);
+	const char *name = *object_name(object);
 	ProtobufCMessage *next = NULL;
 	int rc = check_fields(s, name, now, patch, err);
 
@@ -235,13 +236,13 @@ static int message_of(const Gantry__ClusterModel *m, const void *object, const j
 	}
 	if (rc == 0) {
 		then = s->shown(next);
-		rc = check_kept(s, name, patch, then, err);
+		rc = check_patch_round_trip(s, name, patch, then, err);
 	}
 	if (rc == 0 && !json_equal(now, then))
 		rc = check_pool(object, err);
 	if (rc == 0 && !json_equal(now, then)) {
-		pb_set_string(name_of(next), name);
-		*ret = change_message(m, s, name, next);
+		pb_set_string(object_name(next), name);
+		*ret = build_change_command(m, s, name, next);
 		next = NULL;
 	}
 	if (next)
@@ -254,13 +255,13 @@ static int message_of(const Gantry__ClusterModel *m, const void *object, const j
 	return rc;
 }
 
-static void tag_of(const void *object, char ret[DOMAIN_TAG_CHARS])
+static void compute_etag(const void *object, char ret[DOMAIN_TAG_CHARS])
 {
-	json_t *now = setting_of(object)->shown(object);
+	json_t *now = object_type_of(object)->shown(object);
 	_cleanup_free_ char *text = json_dumps(now, JSON_COMPACT | JSON_SORT_KEYS);
 
 	json_decref(now);
-	tag_of_bytes(text, strlen(text), ret);
+	etag_of_bytes(text, strlen(text), ret);
 }
 
 #define FIND(function, field)                                                                                          \
@@ -277,15 +278,15 @@ FIND(find_network, networks)
 FIND(find_rule, rules)
 
 const struct object_patch patch_pool = {
-	"pool",	   "pool list", KIND(POOL), &gantry__pool__descriptor, {"type", "target", "shared", "replicas"},
-	find_pool, tag_of,	message_of};
+	"pool",	   "pool list",	 KIND(POOL),	  &gantry__pool__descriptor, {"type", "target", "shared", "replicas"},
+	find_pool, compute_etag, patch_to_command};
 const struct object_patch patch_network = {"network", "net list",   KIND(SETTINGS), &gantry__network__descriptor,
-					   {"kind"},  find_network, tag_of,	    message_of};
+					   {"kind"},  find_network, compute_etag,   patch_to_command};
 const struct object_patch patch_rule = {"rule",
 					"rule list",
 					KIND(SETTINGS),
 					&gantry__placement_rule__descriptor,
 					{"kind", "soft", "who", "hosts", "across"},
 					find_rule,
-					tag_of,
-					message_of};
+					compute_etag,
+					patch_to_command};

@@ -10,9 +10,9 @@
 #define BODY(x) GANTRY__CTL_MESSAGE__BODY_##x
 
 struct verify_steps {
-	Gantry__CtlMessage **answers; /* the status; if each host of the model failed; the rules. NULL: not asked */
+	Gantry__CtlMessage **replies; /* the status; if each host of the model failed; the rules. NULL: not asked */
 	size_t n;
-	bool *predicted; /* host_sums_predicted() */
+	bool *predicted; /* host_sums_select_for_whatif() */
 };
 
 struct verify_steps *verify_steps_new(void)
@@ -23,22 +23,22 @@ struct verify_steps *verify_steps_new(void)
 void verify_steps_free(struct verify_steps *v)
 {
 	for (size_t i = 0; v && i < v->n; i++)
-		if (v->answers[i])
-			gantry__ctl_message__free_unpacked(v->answers[i], NULL);
+		if (v->replies[i])
+			gantry__ctl_message__free_unpacked(v->replies[i], NULL);
 	if (v) {
-		free(v->answers);
+		free(v->replies);
 		free(v->predicted);
 	}
 	free(v);
 }
 
-void verify_steps_take(struct verify_steps *v, Gantry__CtlMessage *answer)
+void verify_steps_add_reply(struct verify_steps *v, Gantry__CtlMessage *reply)
 {
-	v->answers = mem_realloc(v->answers, (v->n + 1) * sizeof(*v->answers));
-	v->answers[v->n++] = answer;
+	v->replies = mem_realloc(v->replies, (v->n + 1) * sizeof(*v->replies));
+	v->replies[v->n++] = reply;
 }
 
-static Gantry__CtlMessage *ask_loss(const Gantry__Host *h)
+static Gantry__CtlMessage *build_host_failure_query(const Gantry__Host *h)
 {
 	Gantry__CtlMessage *m = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
 
@@ -48,38 +48,38 @@ static Gantry__CtlMessage *ask_loss(const Gantry__Host *h)
 	return m;
 }
 
-static Gantry__CtlMessage *ask_rules(void)
+static Gantry__CtlMessage *build_rule_check_query(void)
 {
 	Gantry__CtlMessage *m = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
 
-	m->body_case = BODY(PLAN_ASK);
-	m->plan_ask = PB_NEW(Gantry__CtlPlanAsk, gantry__ctl_plan_ask__init);
+	m->body_case = BODY(PLAN_REQUEST);
+	m->plan_request = PB_NEW(Gantry__CtlPlanRequest, gantry__ctl_plan_request__init);
 	return m;
 }
 
-Gantry__CtlMessage *verify_steps_ask(struct verify_steps *v, const Gantry__CtlModel *m)
+Gantry__CtlMessage *verify_steps_next_query(struct verify_steps *v, const Gantry__CtlModel *m)
 {
-	v->predicted = v->predicted ?: host_sums_predicted(m);
-	for (; m->quorate && v->n <= m->model->n_hosts; verify_steps_take(v, NULL))
+	v->predicted = v->predicted ?: host_sums_select_for_whatif(m);
+	for (; m->quorate && v->n <= m->model->n_hosts; verify_steps_add_reply(v, NULL))
 		if (v->predicted[v->n - 1])
-			return ask_loss(m->model->hosts[v->n - 1]);
-	return m->quorate && m->model->n_rules > 0 && v->n == m->model->n_hosts + 1 ? ask_rules() : NULL;
+			return build_host_failure_query(m->model->hosts[v->n - 1]);
+	return m->quorate && m->model->n_rules > 0 && v->n == m->model->n_hosts + 1 ? build_rule_check_query() : NULL;
 }
 
-json_t *verify_steps_json(const struct verify_steps *v, const Gantry__CtlModel *m)
+json_t *verify_steps_to_json(const struct verify_steps *v, const Gantry__CtlModel *m)
 {
 	size_t n_hosts = m->model->n_hosts;
 	Gantry__CtlPlan **plans = mem_alloc((n_hosts + 1) * sizeof(*plans));
-	struct verify_input in = {.m = m, .status = v->answers[0]->status, .plans = plans};
+	struct verify_input in = {.m = m, .status = v->replies[0]->status, .plans = plans};
 	struct findings found = {0};
 	json_t *json;
 
 	for (size_t i = 0; i < n_hosts && i + 1 < v->n; i++)
-		plans[i] = v->answers[i + 1] ? v->answers[i + 1]->plan : NULL;
+		plans[i] = v->replies[i + 1] ? v->replies[i + 1]->plan : NULL;
 	if (v->n > n_hosts + 1)
-		in.rules = v->answers[n_hosts + 1]->planned;
+		in.rules = v->replies[n_hosts + 1]->planned;
 	cluster_verify(&in, &found);
-	json = findings_json(&found);
+	json = findings_to_json(&found);
 	findings_free(&found);
 	free(plans);
 	return json;

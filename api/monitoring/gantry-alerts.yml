@@ -60,7 +60,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The free memory is less than that of one host
-          description: "'clusterctl whatif fail HOST' shows which domains would lack room after a failure."
+          description: "'clusterctl whatif fail HOST' shows which domains would lack capacity after a failure."
       - alert: GantryPoolFull
         expr: max by (pool) (gantry_pool_free_bytes / gantry_pool_size_bytes) < 0.1
         for: 10m

@@ -1,10 +1,10 @@
-// node build.mjs FOLDER: the console as static files. node build.mjs --tests FOLDER: its unit tests, for node --test.
+// node build.mjs DIRECTORY: the console as static files. node build.mjs --tests DIRECTORY: its unit tests, for node --test.
 import { build } from "esbuild";
 import { cp, readdir } from "node:fs/promises";
 
 const tests = process.argv[2] === "--tests";
-const folder = process.argv[tests ? 3 : 2];
-const common = { bundle: true, format: "esm", target: "es2022", outdir: folder, logLevel: "warning" };
+const directory = process.argv[tests ? 3 : 2];
+const common = { bundle: true, format: "esm", target: "es2022", outdir: directory, logLevel: "warning" };
 
 if (tests) {
   const files = (await readdir("tests")).filter((name) => name.endsWith(".test.ts"));
@@ -25,5 +25,5 @@ if (tests) {
     jsx: "automatic",
     jsxImportSource: "preact",
   });
-  await cp("static", folder, { recursive: true });
+  await cp("static", directory, { recursive: true });
 }

@@ -9,7 +9,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 #include "lib/cluster/network_kind.h"
-#include "lib/cluster/object_words.h"
+#include "lib/cluster/object_strings.h"
 #include "lib/cluster/pool_kind.h"
 #include "lib/cluster/settings.h"
 #include "lib/cluster/units.h"
@@ -34,17 +34,17 @@ static int read_setting(struct reading *r, Gantry__CmdClusterSet *body, const ya
 	if (!settings_name(known))
 		return file_refuse_unknown(r, key, "the cluster has no setting", name, &names);
 	buf_free(&names);
-	rc = file_read_joined(r, value, &text);
+	rc = file_read_comma_list(r, value, &text);
 	if (rc < 0)
 		return rc;
 	if (settings_parse(name, text, &s, &why) < 0)
-		return yaml_tree_refuse(&r->tree, value, r->err, "%s", why.text);
-	_cleanup_free_ char *was = settings_text(r->now, known), *is = settings_format(s);
+		return yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
+	_cleanup_free_ char *was = settings_to_string(r->now, known), *is = settings_format(s);
 	if (strcmp(was, is) == 0) {
 		gantry__setting__free_unpacked(s, NULL);
 		return 0;
 	}
-	cluster_plan_say(r->plan, PLAN_CHANGE, str_printf("setting %s", name), TAKE_PTR(was), TAKE_PTR(is));
+	cluster_plan_add_diff_line(r->plan, PLAN_CHANGE, str_printf("setting %s", name), TAKE_PTR(was), TAKE_PTR(is));
 	PB_APPEND(body, settings, s);
 	return 0;
 }
@@ -56,13 +56,13 @@ static int read_settings(struct reading *r, void *into, const yaml_node_t *node)
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_name(r, node, i, &name, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		rc = read_setting(r, body, key, name, value);
 		if (rc < 0)
 			break;
 	}
 	if (rc == 0 && body->n_settings)
-		cluster_plan_add(r->plan, file_place(node), CHANGE(CLUSTER_SET), body);
+		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(CLUSTER_SET), body);
 	gantry__cmd_cluster_set__free_unpacked(body, NULL);
 	return rc;
 }
@@ -75,7 +75,7 @@ struct pool_in_file {
 	bool shared;
 };
 
-static int pool_target(struct reading *r, void *into, const yaml_node_t *value)
+static int read_pool_target(struct reading *r, void *into, const yaml_node_t *value)
 {
 	struct pool_in_file *pool = into;
 
@@ -83,22 +83,22 @@ static int pool_target(struct reading *r, void *into, const yaml_node_t *value)
 	return file_read_text(r, value, &pool->target);
 }
 
-static int pool_shared(struct reading *r, void *into, const yaml_node_t *value)
+static int read_pool_shared(struct reading *r, void *into, const yaml_node_t *value)
 {
 	return file_read_flag(r, value, &((struct pool_in_file *)into)->shared);
 }
 
-static int pool_replicas(struct reading *r, void *into, const yaml_node_t *value)
+static int read_pool_replicas(struct reading *r, void *into, const yaml_node_t *value)
 {
 	return file_read_text(r, value, &((struct pool_in_file *)into)->replicas);
 }
 
 static const struct file_section file_pool = {
-	"a pool", {{"target", pool_target}, {"shared", pool_shared}, {"replicas", pool_replicas}}};
+	"a pool", {{"target", read_pool_target}, {"shared", read_pool_shared}, {"replicas", read_pool_replicas}}};
 
-static char *pool_text(const Gantry__Pool *p)
+static char *pool_to_string(const Gantry__Pool *p)
 {
-	_cleanup_free_ char *target = pool_kind_text(p);
+	_cleanup_free_ char *target = pool_kind_to_string(p);
 	const struct pool_kind *kind = pool_kind(p->type);
 
 	return str_printf("%s%s%s", target,
@@ -106,15 +106,15 @@ static char *pool_text(const Gantry__Pool *p)
 			  pool_is_replicated(p) ? ", with two replicas of each volume" : "");
 }
 
-static void drop_pool(struct reading *r, const yaml_node_t *at, const Gantry__Pool *pool)
+static void plan_pool_removal(struct reading *r, const yaml_node_t *at, const Gantry__Pool *pool)
 {
 	Gantry__CmdPoolRemove body = GANTRY__CMD_POOL_REMOVE__INIT;
 
 	body.name = pool->name;
-	cluster_plan_add(r->plan, file_place(at), CHANGE(POOL_REMOVE), &body);
+	cluster_plan_add_change(r->plan, file_node_position(at), CHANGE(POOL_REMOVE), &body);
 }
 
-static void plan_pool(struct reading *r, const yaml_node_t *key, Gantry__Pool *pool)
+static void plan_pool_change(struct reading *r, const yaml_node_t *key, Gantry__Pool *pool)
 {
 	Gantry__CmdPoolAdd body = GANTRY__CMD_POOL_ADD__INIT;
 	const Gantry__Pool *was = NULL;
@@ -123,15 +123,15 @@ static void plan_pool(struct reading *r, const yaml_node_t *key, Gantry__Pool *p
 		if (strcmp(r->now->pools[i]->name, pool->name) == 0)
 			was = r->now->pools[i];
 	if (was)
-		pool_kind_keep_found(pool, was);
+		pool_kind_copy_discovered(pool, was);
 	if (was && pb_equal(was, pool))
 		return;
-	cluster_plan_say(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("pool %s", pool->name),
-			 was ? pool_text(was) : NULL, pool_text(pool));
+	cluster_plan_add_diff_line(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("pool %s", pool->name),
+				   was ? pool_to_string(was) : NULL, pool_to_string(pool));
 	if (was)
-		drop_pool(r, key, was);
+		plan_pool_removal(r, key, was);
 	body.pool = pool;
-	cluster_plan_add(r->plan, file_place(key), CHANGE(POOL_ADD), &body);
+	cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(POOL_ADD), &body);
 }
 
 static int read_pool(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
@@ -144,14 +144,14 @@ static int read_pool(struct reading *r, const yaml_node_t *key, const char *name
 	if (rc < 0)
 		return rc;
 	if (!file.target)
-		return yaml_tree_refuse(&r->tree, key, r->err, "pool '%.60s' needs a target", name);
+		return yaml_tree_fail_at(&r->tree, key, r->err, "pool '%.60s' needs a target", name);
 	pool = PB_NEW(Gantry__Pool, gantry__pool__init);
 	pb_set_string(&pool->name, name);
 	if (pool_kind_parse(file.target, file.shared, pool, &why) < 0 ||
 	    (file.replicas && pool_kind_parse_replicas(file.replicas, pool, &why) < 0))
-		rc = yaml_tree_refuse(&r->tree, file.at, r->err, "%s", why.text);
+		rc = yaml_tree_fail_at(&r->tree, file.at, r->err, "%s", why.text);
 	else
-		plan_pool(r, key, pool);
+		plan_pool_change(r, key, pool);
 	gantry__pool__free_unpacked(pool, NULL);
 	return rc;
 }
@@ -162,29 +162,30 @@ static int read_pools(struct reading *r, void *into, const yaml_node_t *node)
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_name(r, node, i, &name, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		rc = read_pool(r, key, name, value);
 		if (rc < 0)
 			return rc;
 	}
 	for (size_t i = 0; rc == 0 && i < r->now->n_pools; i++) {
 		const Gantry__Pool *pool = r->now->pools[i];
-		if (file_has_name(r, node, pool->name))
+		if (file_has_key(r, node, pool->name))
 			continue;
-		cluster_plan_say(r->plan, PLAN_REMOVE, str_printf("pool %s", pool->name), pool_text(pool), NULL);
-		drop_pool(r, node, pool);
+		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("pool %s", pool->name),
+					   pool_to_string(pool), NULL);
+		plan_pool_removal(r, node, pool);
 	}
 	return rc;
 }
 
 /* ---- networks: "lan: nat:10.5.0.0/24" */
 
-static void drop_network(struct reading *r, const yaml_node_t *at, const Gantry__Network *network)
+static void plan_network_removal(struct reading *r, const yaml_node_t *at, const Gantry__Network *network)
 {
 	Gantry__CmdNetworkRemove body = GANTRY__CMD_NETWORK_REMOVE__INIT;
 
 	body.name = network->name;
-	cluster_plan_add(r->plan, file_place(at), CHANGE(NETWORK_REMOVE), &body);
+	cluster_plan_add_change(r->plan, file_node_position(at), CHANGE(NETWORK_REMOVE), &body);
 }
 
 static int read_network(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
@@ -198,22 +199,23 @@ static int read_network(struct reading *r, const yaml_node_t *key, const char *n
 	int rc = file_read_text(r, value, &kind);
 
 	if (rc == 0 && network_kind_parse(kind, network, &why) < 0)
-		rc = yaml_tree_refuse(&r->tree, value, r->err, "network '%.60s': %s", name, why.text);
+		rc = yaml_tree_fail_at(&r->tree, value, r->err, "network '%.60s': %s", name, why.text);
 	for (size_t i = 0; i < r->now->n_networks; i++)
 		if (strcmp(r->now->networks[i]->name, name) == 0)
 			was = r->now->networks[i];
 	if (rc == 0) {
-		now = network_kind_text(network);
-		before = was ? network_kind_text(was) : NULL;
+		now = network_kind_to_string(network);
+		before = was ? network_kind_to_string(was) : NULL;
 	}
 	if (rc == 0 && (!before || strcmp(before, now) != 0)) {
 		pb_set_string(&network->name, name);
 		body.network = network;
-		cluster_plan_say(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("network %s", name), before, now);
+		cluster_plan_add_diff_line(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("network %s", name),
+					   before, now);
 		before = now = NULL;
 		if (was)
-			drop_network(r, key, was);
-		cluster_plan_add(r->plan, file_place(key), CHANGE(NETWORK_ADD), &body);
+			plan_network_removal(r, key, was);
+		cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(NETWORK_ADD), &body);
 	}
 	free(before);
 	free(now);
@@ -227,25 +229,25 @@ static int read_networks(struct reading *r, void *into, const yaml_node_t *node)
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_name(r, node, i, &name, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		rc = read_network(r, key, name, value);
 		if (rc < 0)
 			return rc;
 	}
 	for (size_t i = 0; rc == 0 && i < r->now->n_networks; i++) {
 		const Gantry__Network *network = r->now->networks[i];
-		if (file_has_name(r, node, network->name))
+		if (file_has_key(r, node, network->name))
 			continue;
-		cluster_plan_say(r->plan, PLAN_REMOVE, str_printf("network %s", network->name),
-				 network_kind_text(network), NULL);
-		drop_network(r, node, network);
+		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("network %s", network->name),
+					   network_kind_to_string(network), NULL);
+		plan_network_removal(r, node, network);
 	}
 	return rc;
 }
 
 /* ---- rules */
 
-static int rule_kind(struct reading *r, void *into, const yaml_node_t *value)
+static int read_rule_kind(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__PlacementRule *rule = into;
 	struct err why = {0};
@@ -253,15 +255,15 @@ static int rule_kind(struct reading *r, void *into, const yaml_node_t *value)
 	int rc = file_read_text(r, value, &text);
 
 	if (rc == 0 && rule_kind_parse(text, &rule->kind, &why) < 0)
-		rc = yaml_tree_refuse(&r->tree, value, r->err, "%s", why.text);
+		rc = yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	return rc;
 }
 
-static int rule_domains(struct reading *r, void *into, const yaml_node_t *value)
+static int read_rule_domains(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__PlacementRule *rule = into;
 	const Gantry__Domain *ignored;
-	int rc = file_read_words(r, value, &rule->who, &rule->n_who);
+	int rc = file_read_string_list(r, value, &rule->who, &rule->n_who);
 
 	for (size_t i = 0; rc == 0 && i < rule->n_who; i++) {
 		const yaml_node_t *at = value;
@@ -272,11 +274,11 @@ static int rule_domains(struct reading *r, void *into, const yaml_node_t *value)
 	return rc;
 }
 
-static int rule_hosts(struct reading *r, void *into, const yaml_node_t *value)
+static int read_rule_hosts(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__PlacementRule *rule = into;
 	const Gantry__Host *ignored;
-	int rc = file_read_words(r, value, &rule->hosts, &rule->n_hosts);
+	int rc = file_read_string_list(r, value, &rule->hosts, &rule->n_hosts);
 
 	for (size_t i = 0; rc == 0 && i < rule->n_hosts; i++) {
 		const yaml_node_t *at = value;
@@ -286,7 +288,7 @@ static int rule_hosts(struct reading *r, void *into, const yaml_node_t *value)
 	return rc;
 }
 
-static int rule_across(struct reading *r, void *into, const yaml_node_t *value)
+static int read_rule_spread_label(struct reading *r, void *into, const yaml_node_t *value)
 {
 	const char *text;
 	int rc = file_read_text(r, value, &text);
@@ -296,7 +298,7 @@ static int rule_across(struct reading *r, void *into, const yaml_node_t *value)
 	return rc;
 }
 
-static int rule_soft(struct reading *r, void *into, const yaml_node_t *value)
+static int read_rule_soft(struct reading *r, void *into, const yaml_node_t *value)
 {
 	bool soft = false;
 	int rc = file_read_flag(r, value, &soft);
@@ -306,27 +308,27 @@ static int rule_soft(struct reading *r, void *into, const yaml_node_t *value)
 }
 
 static const struct file_section file_rule = {"a rule",
-					      {{"kind", rule_kind},
-					       {"domains", rule_domains},
-					       {"hosts", rule_hosts},
-					       {"across", rule_across},
-					       {"soft", rule_soft}}};
+					      {{"kind", read_rule_kind},
+					       {"domains", read_rule_domains},
+					       {"hosts", read_rule_hosts},
+					       {"across", read_rule_spread_label},
+					       {"soft", read_rule_soft}}};
 
-static char *rule_text(const Gantry__PlacementRule *rule)
+static char *rule_to_string(const Gantry__PlacementRule *rule)
 {
-	_cleanup_free_ char *who = words_joined(rule->who, rule->n_who),
-			    *hosts = words_joined(rule->hosts, rule->n_hosts);
+	_cleanup_free_ char *who = strings_join(rule->who, rule->n_who),
+			    *hosts = strings_join(rule->hosts, rule->n_hosts);
 
-	return str_printf("%s %s%s%s%s%s%s", rule_kind_word(rule->kind), hosts, hosts[0] ? " for " : "", who,
+	return str_printf("%s %s%s%s%s%s%s", rule_kind_to_string(rule->kind), hosts, hosts[0] ? " for " : "", who,
 			  rule->across[0] ? " across " : "", rule->across, rule->soft ? " (soft)" : "");
 }
 
-static void drop_rule(struct reading *r, const yaml_node_t *at, const Gantry__PlacementRule *rule)
+static void plan_rule_removal(struct reading *r, const yaml_node_t *at, const Gantry__PlacementRule *rule)
 {
 	Gantry__CmdRuleDelete body = GANTRY__CMD_RULE_DELETE__INIT;
 
 	body.name = rule->name;
-	cluster_plan_add(r->plan, file_place(at), CHANGE(RULE_DELETE), &body);
+	cluster_plan_add_change(r->plan, file_node_position(at), CHANGE(RULE_DELETE), &body);
 }
 
 static void compare_rule(struct reading *r, const yaml_node_t *key, Gantry__PlacementRule *rule)
@@ -339,12 +341,12 @@ static void compare_rule(struct reading *r, const yaml_node_t *key, Gantry__Plac
 			was = r->now->rules[i];
 	if (was && pb_equal(was, rule))
 		return;
-	cluster_plan_say(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("rule %s", rule->name),
-			 was ? rule_text(was) : NULL, rule_text(rule));
+	cluster_plan_add_diff_line(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("rule %s", rule->name),
+				   was ? rule_to_string(was) : NULL, rule_to_string(rule));
 	if (was)
-		drop_rule(r, key, was);
+		plan_rule_removal(r, key, was);
 	body.rule = rule;
-	cluster_plan_add(r->plan, file_place(key), CHANGE(RULE_ADD), &body);
+	cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(RULE_ADD), &body);
 }
 
 static int read_rules(struct reading *r, void *into, const yaml_node_t *node)
@@ -353,13 +355,13 @@ static int read_rules(struct reading *r, void *into, const yaml_node_t *node)
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_name(r, node, i, &name, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		Gantry__PlacementRule *rule = PB_NEW(Gantry__PlacementRule, gantry__placement_rule__init);
 		pb_set_string(&rule->name, name);
 		rc = file_read_section(r, value, &file_rule, rule);
 		if (rc == 0 && rule->kind == GANTRY__RULE_KIND__RULE_NONE)
-			rc = yaml_tree_refuse(&r->tree, key, r->err,
-					      "rule '%.60s' needs a kind: apart, together, hosts or not-hosts", name);
+			rc = yaml_tree_fail_at(&r->tree, key, r->err,
+					       "rule '%.60s' needs a kind: apart, together, hosts or not-hosts", name);
 		if (rc == 0)
 			compare_rule(r, key, rule);
 		gantry__placement_rule__free_unpacked(rule, NULL);
@@ -368,10 +370,11 @@ static int read_rules(struct reading *r, void *into, const yaml_node_t *node)
 	}
 	for (size_t i = 0; rc == 0 && i < r->now->n_rules; i++) {
 		const Gantry__PlacementRule *rule = r->now->rules[i];
-		if (file_has_name(r, node, rule->name))
+		if (file_has_key(r, node, rule->name))
 			continue;
-		cluster_plan_say(r->plan, PLAN_REMOVE, str_printf("rule %s", rule->name), rule_text(rule), NULL);
-		drop_rule(r, node, rule);
+		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("rule %s", rule->name),
+					   rule_to_string(rule), NULL);
+		plan_rule_removal(r, node, rule);
 	}
 	return rc;
 }
@@ -389,10 +392,10 @@ static int read_cluster(struct reading *r, void *into, const yaml_node_t *value)
 	int rc = file_read_text(r, value, &name);
 
 	if (rc == 0 && strcmp(name, r->now->cluster_name) != 0)
-		rc = yaml_tree_refuse(&r->tree, value, r->err,
-				      "this file is for cluster '%.60s', but this is '%.60s'; without this line it is "
-				      "valid for any cluster",
-				      name, r->now->cluster_name);
+		rc = yaml_tree_fail_at(&r->tree, value, r->err,
+				       "this file is for cluster '%.60s', but this is '%.60s'; without this line it is "
+				       "valid for any cluster",
+				       name, r->now->cluster_name);
 	return rc;
 }
 
@@ -404,9 +407,9 @@ static int read_revision(struct reading *r, void *into, const yaml_node_t *value
 	int rc = file_read_text(r, value, &text);
 
 	head->revision_at = value;
-	r->plan->revision_line = file_place(value).line;
+	r->plan->revision_line = file_node_position(value).line;
 	if (rc == 0 && units_parse_number("revision", text, 0, UINT64_MAX, &head->revision, &why) < 0)
-		rc = yaml_tree_refuse(&r->tree, value, r->err, "%s", why.text);
+		rc = yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	return rc;
 }
 
@@ -420,7 +423,7 @@ static const struct file_section file_whole = {"the file",
 						{"firewall", file_read_firewall},
 						{"rules", read_rules},
 						{"repositories", file_read_repositories},
-						{"backup-plans", file_read_plans},
+						{"backup-plans", file_read_backup_plans},
 						{"objectives", file_read_objectives},
 						{"notifications", file_read_notifications},
 						{"hosts", file_read_hosts},
@@ -431,11 +434,11 @@ static void check_revision(struct reading *r, const struct head *head)
 {
 	if (!head->revision_at || r->plan->n_lines == 0 || head->revision == r->now->revision)
 		return;
-	yaml_tree_refuse(&r->tree, head->revision_at, &r->plan->late,
-			 "the cluster was changed since this was exported, and is now at revision %" PRIu64
-			 ": check with --dry-run what this file would undo; then update the revision here, or remove "
-			 "the line",
-			 r->now->revision);
+	yaml_tree_fail_at(&r->tree, head->revision_at, &r->plan->late,
+			  "the cluster was changed since this was exported, and is now at revision %" PRIu64
+			  ": check with --dry-run what this file would undo; then update the revision here, or remove "
+			  "the line",
+			  r->now->revision);
 	r->plan->late.status = STATUS(CONSTRAINT);
 }
 
@@ -452,7 +455,7 @@ int cluster_file_read(const struct cluster_file *file, const Gantry__ClusterMode
 	if (yaml_tree_root(&r.tree))
 		rc = file_read_section(&r, yaml_tree_root(&r.tree), &file_whole, &head);
 	if (rc == 0) {
-		cluster_plan_order(ret);
+		cluster_plan_sort(ret);
 		check_revision(&r, &head);
 	}
 	yaml_tree_free(&r.tree);

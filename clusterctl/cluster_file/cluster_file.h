@@ -10,7 +10,7 @@
 #include "lib/base/err.h"
 
 #define CLUSTER_FILE_KEPT "kept"  /* keep the current password */
-#define CLUSTER_FILE_ASK "ask"	  /* ask the user for it */
+#define CLUSTER_FILE_PROMPT "ask" /* ask the user for it */
 #define CLUSTER_FILE_FILE "file:" /* read it from this file */
 
 struct cluster_file {

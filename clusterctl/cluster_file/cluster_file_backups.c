@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "lib/cluster/backup_plan.h"
-#include "lib/cluster/object_words.h"
+#include "lib/cluster/object_strings.h"
 #include "lib/cluster/objective.h"
 #include "lib/cluster/repository_kind.h"
 #include "lib/cluster/units.h"
@@ -14,7 +14,7 @@
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 
-static int read_into(struct reading *r, const yaml_node_t *value, char **field)
+static int read_string_field(struct reading *r, const yaml_node_t *value, char **field)
 {
 	const char *text;
 	int rc = file_read_text(r, value, &text);
@@ -32,7 +32,7 @@ static int read_seconds(struct reading *r, const yaml_node_t *value, const char 
 	int rc = file_read_text(r, value, &text);
 
 	if (rc == 0 && units_parse_seconds(key, text, min, max, ret, &why) < 0)
-		rc = yaml_tree_refuse(&r->tree, value, r->err, "%s", why.text);
+		rc = yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	return rc;
 }
 
@@ -44,22 +44,22 @@ struct repository_in_file {
 	const Gantry__Repository *was; /* NULL: it is new */
 };
 
-static int repository_url(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repository_url(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_into(r, value, &((struct repository_in_file *)into)->is->url);
+	return read_string_field(r, value, &((struct repository_in_file *)into)->is->url);
 }
 
-static int repository_region(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repository_region(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_into(r, value, &((struct repository_in_file *)into)->is->region);
+	return read_string_field(r, value, &((struct repository_in_file *)into)->is->region);
 }
 
-static int repository_access_key(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repository_access_key(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_into(r, value, &((struct repository_in_file *)into)->is->access_key);
+	return read_string_field(r, value, &((struct repository_in_file *)into)->is->access_key);
 }
 
-static int repository_http(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repository_http(struct reading *r, void *into, const yaml_node_t *value)
 {
 	bool http = false;
 	int rc = file_read_flag(r, value, &http);
@@ -68,7 +68,7 @@ static int repository_http(struct reading *r, void *into, const yaml_node_t *val
 	return rc;
 }
 
-static int repository_lock_days(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repository_lock_days(struct reading *r, void *into, const yaml_node_t *value)
 {
 	const char *text;
 	uint64_t days = 0;
@@ -80,7 +80,7 @@ static int repository_lock_days(struct reading *r, void *into, const yaml_node_t
 	return rc;
 }
 
-static int repository_secret_key(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repository_secret_key(struct reading *r, void *into, const yaml_node_t *value)
 {
 	const struct repository_in_file *f = into;
 	_cleanup_free_ char *secret = NULL;
@@ -92,7 +92,7 @@ static int repository_secret_key(struct reading *r, void *into, const yaml_node_
 	return rc;
 }
 
-static int repository_key_of(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repository_key(struct reading *r, void *into, const yaml_node_t *value)
 {
 	const struct repository_in_file *f = into;
 	_cleanup_free_ char *digits = NULL;
@@ -106,12 +106,12 @@ static int repository_key_of(struct reading *r, void *into, const yaml_node_t *v
 	if (rc == 0)
 		rc = file_read_secret(r, value, f->what, "key", NULL, &digits);
 	if (rc == 0 && (pb_set_hex(&f->is->key, digits) < 0 || f->is->key.len != REPOSITORY_KEY_BYTES))
-		rc = yaml_tree_refuse(&r->tree, value, r->err, "the key of %s must have %d hexadecimal digits", f->what,
-				      2 * REPOSITORY_KEY_BYTES);
+		rc = yaml_tree_fail_at(&r->tree, value, r->err, "the key of %s must have %d hexadecimal digits",
+				       f->what, 2 * REPOSITORY_KEY_BYTES);
 	return rc;
 }
 
-static Gantry__RepositorySync *sync_of(void *into)
+static Gantry__RepositorySync *ensure_sync_config(void *into)
 {
 	Gantry__Repository *is = ((struct repository_in_file *)into)->is;
 
@@ -120,32 +120,32 @@ static Gantry__RepositorySync *sync_of(void *into)
 	return is->sync;
 }
 
-static int repository_sync_to(struct reading *r, void *into, const yaml_node_t *value)
+static int read_sync_target(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_into(r, value, &sync_of(into)->into);
+	return read_string_field(r, value, &ensure_sync_config(into)->into);
 }
 
-static int repository_sync_every(struct reading *r, void *into, const yaml_node_t *value)
+static int read_sync_interval(struct reading *r, void *into, const yaml_node_t *value)
 {
 	uint64_t every_s = 0;
 	int rc = read_seconds(r, value, "sync-every", REPOSITORY_SYNC_MIN_S, REPOSITORY_SYNC_MAX_S, &every_s);
 
-	sync_of(into)->every_s = (uint32_t)every_s;
+	ensure_sync_config(into)->every_s = (uint32_t)every_s;
 	return rc;
 }
 
 const struct file_section file_repository = {"a repository",
-					     {{"url", repository_url},
-					      {"region", repository_region},
-					      {"access-key", repository_access_key},
-					      {"secret-key", repository_secret_key},
-					      {"http", repository_http},
-					      {"lock-days", repository_lock_days},
-					      {"sync-to", repository_sync_to},
-					      {"sync-every", repository_sync_every},
-					      {"key", repository_key_of}}};
+					     {{"url", read_repository_url},
+					      {"region", read_repository_region},
+					      {"access-key", read_repository_access_key},
+					      {"secret-key", read_repository_secret_key},
+					      {"http", read_repository_http},
+					      {"lock-days", read_repository_lock_days},
+					      {"sync-to", read_sync_target},
+					      {"sync-every", read_sync_interval},
+					      {"key", read_repository_key}}};
 
-static char *repository_text(const Gantry__Repository *r)
+static char *repository_to_string(const Gantry__Repository *r)
 {
 	_cleanup_free_ char *every = r->sync ? units_format_seconds(r->sync->every_s) : NULL;
 
@@ -155,20 +155,20 @@ static char *repository_text(const Gantry__Repository *r)
 			  r->sync ? every : "");
 }
 
-static void set_sync(struct reading *r, const yaml_node_t *at, char *name, char *into, uint32_t every_s)
+static void plan_sync_change(struct reading *r, const yaml_node_t *at, char *name, char *into, uint32_t every_s)
 {
 	Gantry__CmdRepositorySyncSet body = GANTRY__CMD_REPOSITORY_SYNC_SET__INIT;
 
 	body.name = name;
 	body.into = into;
 	body.every_s = every_s;
-	cluster_plan_add(r->plan, file_place(at), CHANGE(REPOSITORY_SYNC_SET), &body);
+	cluster_plan_add_change(r->plan, file_node_position(at), CHANGE(REPOSITORY_SYNC_SET), &body);
 }
 
-static void plan_repository(struct reading *r, const yaml_node_t *key, const struct repository_in_file *f)
+static void plan_repository_change(struct reading *r, const yaml_node_t *key, const struct repository_in_file *f)
 {
 	const Gantry__RepositorySync *was = f->was ? f->was->sync : NULL, *is = f->is->sync;
-	char *from = f->was ? repository_text(f->was) : NULL, *to = repository_text(f->is);
+	char *from = f->was ? repository_to_string(f->was) : NULL, *to = repository_to_string(f->is);
 	Gantry__CmdRepositoryAdd body = GANTRY__CMD_REPOSITORY_ADD__INIT;
 	Gantry__Repository itself = *f->is;
 
@@ -176,17 +176,17 @@ static void plan_repository(struct reading *r, const yaml_node_t *key, const str
 		free(to);
 		to = str_dup("another key");
 	}
-	cluster_plan_say(r->plan, f->was ? PLAN_CHANGE : PLAN_ADD, str_dup(f->what), from, to);
+	cluster_plan_add_diff_line(r->plan, f->was ? PLAN_CHANGE : PLAN_ADD, str_dup(f->what), from, to);
 	/* Its syncs have a command of their own. */
 	itself.sync = f->was ? f->was->sync : NULL;
 	body.repository = &itself;
 	body.change = f->was != NULL;
 	if (!f->was || !pb_equal(f->was, &itself))
-		cluster_plan_add(r->plan, file_place(key), CHANGE(REPOSITORY_ADD), &body);
+		cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(REPOSITORY_ADD), &body);
 	if (was && (!is || strcmp(was->into, is->into) != 0))
-		set_sync(r, key, f->is->name, was->into, 0);
+		plan_sync_change(r, key, f->is->name, was->into, 0);
 	if (is && (!was || !pb_equal(was, is)))
-		set_sync(r, key, f->is->name, is->into, is->every_s);
+		plan_sync_change(r, key, f->is->name, is->into, is->every_s);
 }
 
 /* Keeps what the cluster knows about syncs to the same place. */
@@ -196,8 +196,8 @@ static int check_sync(struct reading *r, const yaml_node_t *key, const struct re
 	const Gantry__RepositorySync *was = f->was ? f->was->sync : NULL;
 
 	if (is && (!*is->into || !is->every_s))
-		return yaml_tree_refuse(&r->tree, key, r->err,
-					"%s needs both sync-to (a repository) and sync-every (a time)", f->what);
+		return yaml_tree_fail_at(&r->tree, key, r->err,
+					 "%s needs both sync-to (a repository) and sync-every (a time)", f->what);
 	if (is && was && strcmp(was->into, is->into) == 0) {
 		f->is->sync = pb_clone(was);
 		f->is->sync->every_s = is->every_s;
@@ -222,13 +222,13 @@ static int read_repository(struct reading *r, const yaml_node_t *key, const char
 	f.is->lock_days = f.was ? f.was->lock_days : 0;
 	rc = file_read_section(r, value, &file_repository, &f);
 	if (rc == 0 && !f.is->key.len)
-		rc = yaml_tree_refuse(&r->tree, key, r->err, "%s needs a key: kept, ask or file:/PATH", what);
+		rc = yaml_tree_fail_at(&r->tree, key, r->err, "%s needs a key: kept, ask or file:/PATH", what);
 	if (rc == 0 && repository_check(f.is, &why) < 0)
-		rc = yaml_tree_refuse(&r->tree, key, r->err, "%s: %s", what, why.text);
+		rc = yaml_tree_fail_at(&r->tree, key, r->err, "%s: %s", what, why.text);
 	if (rc == 0)
 		rc = check_sync(r, key, &f);
 	if (rc == 0 && (!f.was || !pb_equal(f.was, f.is)))
-		plan_repository(r, key, &f);
+		plan_repository_change(r, key, &f);
 	gantry__repository__free_unpacked(f.is, NULL);
 	return rc;
 }
@@ -239,7 +239,7 @@ int file_read_repositories(struct reading *r, void *into, const yaml_node_t *nod
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_name(r, node, i, &name, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		rc = read_repository(r, key, name, value);
 		if (rc < 0)
 			return rc;
@@ -248,31 +248,31 @@ int file_read_repositories(struct reading *r, void *into, const yaml_node_t *nod
 		Gantry__CmdRepositoryRemove body = GANTRY__CMD_REPOSITORY_REMOVE__INIT;
 		const Gantry__Repository *was = r->now->repositories[i];
 
-		if (file_has_name(r, node, was->name))
+		if (file_has_key(r, node, was->name))
 			continue;
-		cluster_plan_say(r->plan, PLAN_REMOVE, str_printf("repository %s", was->name), repository_text(was),
-				 NULL);
+		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("repository %s", was->name),
+					   repository_to_string(was), NULL);
 		/* First, because the other one may be removed, too. */
 		if (was->sync)
-			set_sync(r, node, was->name, was->sync->into, 0);
+			plan_sync_change(r, node, was->name, was->sync->into, 0);
 		body.name = was->name;
-		cluster_plan_add(r->plan, file_place(node), CHANGE(REPOSITORY_REMOVE), &body);
+		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(REPOSITORY_REMOVE), &body);
 	}
 	return rc;
 }
 
 /* ---- plans */
 
-static int plan_domains(struct reading *r, void *into, const yaml_node_t *value)
+static int read_plan_domains(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__BackupPlan *plan = into;
 
-	return file_read_words(r, value, &plan->who, &plan->n_who);
+	return file_read_string_list(r, value, &plan->who, &plan->n_who);
 }
 
-static int plan_repository_name(struct reading *r, void *into, const yaml_node_t *value)
+static int read_plan_repository(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_into(r, value, &((Gantry__BackupPlan *)into)->repository);
+	return read_string_field(r, value, &((Gantry__BackupPlan *)into)->repository);
 }
 
 /* Reads words such as "02:00,14:00" with a function of lib/cluster/backup_plan.h. */
@@ -282,55 +282,56 @@ static int read_numbers(struct reading *r, const yaml_node_t *value,
 {
 	_cleanup_free_ char *text = NULL;
 	struct err why = {0};
-	int rc = file_read_joined(r, value, &text);
+	int rc = file_read_comma_list(r, value, &text);
 
 	if (rc == 0 && *text && parse(text, numbers, n, &why) < 0)
-		rc = yaml_tree_refuse(&r->tree, value, r->err, "%s", why.text);
+		rc = yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	return rc;
 }
 
-static int plan_at(struct reading *r, void *into, const yaml_node_t *value)
+static int read_plan_times(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__BackupPlan *plan = into;
 
 	return read_numbers(r, value, backup_times_parse, &plan->at_minutes, &plan->n_at_minutes);
 }
 
-static int plan_on(struct reading *r, void *into, const yaml_node_t *value)
+static int read_plan_weekdays(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__BackupPlan *plan = into;
 
 	return read_numbers(r, value, backup_weekdays_parse, &plan->weekdays, &plan->n_weekdays);
 }
 
-static int plan_keep(struct reading *r, void *into, const yaml_node_t *value)
+static int read_plan_retention(struct reading *r, void *into, const yaml_node_t *value)
 {
 	_cleanup_free_ char *text = NULL;
 	struct err why = {0};
-	int rc = file_read_joined(r, value, &text);
+	int rc = file_read_comma_list(r, value, &text);
 
 	if (rc == 0 && *text && strcmp(text, "all") != 0 &&
-	    backup_keep_parse(text, &((Gantry__BackupPlan *)into)->keep, &why) < 0)
-		rc = yaml_tree_refuse(&r->tree, value, r->err, "%s", why.text);
+	    backup_retention_parse(text, &((Gantry__BackupPlan *)into)->keep, &why) < 0)
+		rc = yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	return rc;
 }
 
 const struct file_section file_plan = {"a backup plan",
-				       {{"domains", plan_domains},
-					{"at", plan_at},
-					{"on", plan_on},
-					{"repository", plan_repository_name},
-					{"keep", plan_keep}}};
+				       {{"domains", read_plan_domains},
+					{"at", read_plan_times},
+					{"on", read_plan_weekdays},
+					{"repository", read_plan_repository},
+					{"keep", read_plan_retention}}};
 
-static char *plan_text(const Gantry__BackupPlan *plan)
+static char *plan_to_string(const Gantry__BackupPlan *plan)
 {
-	_cleanup_free_ char *who = words_joined(plan->who, plan->n_who), *when = backup_plan_when(plan),
-			    *keep = backup_keep_text(plan->keep);
+	_cleanup_free_ char *who = strings_join(plan->who, plan->n_who), *when = backup_schedule_to_string(plan),
+			    *keep = backup_retention_to_string(plan->keep);
 
 	return str_printf("%s at %s to %s, keeps %s", who, when, plan->repository, keep);
 }
 
-static int read_plan(struct reading *r, const yaml_node_t *key, Gantry__BackupPlan *plan, const yaml_node_t *value)
+static int read_backup_plan(struct reading *r, const yaml_node_t *key, Gantry__BackupPlan *plan,
+			    const yaml_node_t *value)
 {
 	Gantry__CmdBackupPlanSet body = GANTRY__CMD_BACKUP_PLAN_SET__INIT;
 	const Gantry__BackupPlan *was = NULL;
@@ -338,9 +339,9 @@ static int read_plan(struct reading *r, const yaml_node_t *key, Gantry__BackupPl
 	int rc = file_read_section(r, value, &file_plan, plan);
 
 	if (rc == 0 && !*plan->repository)
-		rc = yaml_tree_refuse(&r->tree, key, r->err, "backup plan '%.60s' needs a repository", plan->name);
+		rc = yaml_tree_fail_at(&r->tree, key, r->err, "backup plan '%.60s' needs a repository", plan->name);
 	if (rc == 0 && backup_plan_check(plan, &why) < 0)
-		rc = yaml_tree_refuse(&r->tree, key, r->err, "backup plan '%.60s': %s", plan->name, why.text);
+		rc = yaml_tree_fail_at(&r->tree, key, r->err, "backup plan '%.60s': %s", plan->name, why.text);
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < r->now->n_plans; i++)
@@ -349,24 +350,24 @@ static int read_plan(struct reading *r, const yaml_node_t *key, Gantry__BackupPl
 	plan->created_ms = was ? was->created_ms : 0;
 	if (was && pb_equal(was, plan))
 		return 0;
-	cluster_plan_say(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("backup plan %s", plan->name),
-			 was ? plan_text(was) : NULL, plan_text(plan));
+	cluster_plan_add_diff_line(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("backup plan %s", plan->name),
+				   was ? plan_to_string(was) : NULL, plan_to_string(plan));
 	body.plan = plan;
-	cluster_plan_add(r->plan, file_place(key), CHANGE(BACKUP_PLAN_SET), &body);
+	cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(BACKUP_PLAN_SET), &body);
 	return 0;
 }
 
-int file_read_plans(struct reading *r, void *into, const yaml_node_t *node)
+int file_read_backup_plans(struct reading *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_name(r, node, i, &name, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		Gantry__BackupPlan *plan = PB_NEW(Gantry__BackupPlan, gantry__backup_plan__init);
 
 		pb_set_string(&plan->name, name);
-		rc = read_plan(r, key, plan, value);
+		rc = read_backup_plan(r, key, plan, value);
 		gantry__backup_plan__free_unpacked(plan, NULL);
 		if (rc < 0)
 			return rc;
@@ -375,41 +376,43 @@ int file_read_plans(struct reading *r, void *into, const yaml_node_t *node)
 		Gantry__CmdBackupPlanDelete body = GANTRY__CMD_BACKUP_PLAN_DELETE__INIT;
 		const Gantry__BackupPlan *was = r->now->plans[i];
 
-		if (file_has_name(r, node, was->name))
+		if (file_has_key(r, node, was->name))
 			continue;
-		cluster_plan_say(r->plan, PLAN_REMOVE, str_printf("backup plan %s", was->name), plan_text(was), NULL);
+		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("backup plan %s", was->name),
+					   plan_to_string(was), NULL);
 		body.name = was->name;
-		cluster_plan_add(r->plan, file_place(node), CHANGE(BACKUP_PLAN_DELETE), &body);
+		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(BACKUP_PLAN_DELETE), &body);
 	}
 	return rc;
 }
 
 /* ---- objectives */
 
-static int objective_rpo(struct reading *r, void *into, const yaml_node_t *value)
+static int read_objective_rpo(struct reading *r, void *into, const yaml_node_t *value)
 {
 	return read_seconds(r, value, "rpo", OBJECTIVE_S_MIN, OBJECTIVE_S_MAX, &((Gantry__Objective *)into)->rpo_s);
 }
 
-static int objective_rto(struct reading *r, void *into, const yaml_node_t *value)
+static int read_objective_rto(struct reading *r, void *into, const yaml_node_t *value)
 {
 	return read_seconds(r, value, "rto", OBJECTIVE_S_MIN, OBJECTIVE_S_MAX, &((Gantry__Objective *)into)->rto_s);
 }
 
-static int objective_at(struct reading *r, void *into, const yaml_node_t *value)
+static int read_restore_test_times(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__Objective *objective = into;
 
 	return read_numbers(r, value, backup_times_parse, &objective->at_minutes, &objective->n_at_minutes);
 }
 
-const struct file_section file_objective = {"a recovery objective",
-					    {{"rpo", objective_rpo}, {"rto", objective_rto}, {"at", objective_at}}};
+const struct file_section file_objective = {
+	"a recovery objective",
+	{{"rpo", read_objective_rpo}, {"rto", read_objective_rto}, {"at", read_restore_test_times}}};
 
-static char *objective_text(const Gantry__Objective *p)
+static char *objective_to_string(const Gantry__Objective *p)
 {
 	_cleanup_free_ char *rpo = units_format_seconds(p->rpo_s), *rto = units_format_seconds(p->rto_s),
-			    *at = objective_times_text(p);
+			    *at = objective_times_to_string(p);
 
 	return str_printf("RPO %s, RTO %s, tested at %s", rpo, rto, at);
 }
@@ -423,10 +426,10 @@ static int read_objective(struct reading *r, const yaml_node_t *key, Gantry__Obj
 	int rc = file_read_section(r, value, &file_objective, objective);
 
 	if (rc == 0 && (!objective->rpo_s || !objective->rto_s))
-		rc = yaml_tree_refuse(&r->tree, key, r->err, "objective '%.60s' needs two times: rpo and rto",
-				      objective->who);
+		rc = yaml_tree_fail_at(&r->tree, key, r->err, "objective '%.60s' needs two times: rpo and rto",
+				       objective->who);
 	if (rc == 0 && objective_check(objective, &why) < 0)
-		rc = yaml_tree_refuse(&r->tree, key, r->err, "objective '%.60s': %s", objective->who, why.text);
+		rc = yaml_tree_fail_at(&r->tree, key, r->err, "objective '%.60s': %s", objective->who, why.text);
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < r->now->n_objectives; i++)
@@ -435,10 +438,10 @@ static int read_objective(struct reading *r, const yaml_node_t *key, Gantry__Obj
 	objective->created_ms = was ? was->created_ms : 0;
 	if (was && pb_equal(was, objective))
 		return 0;
-	cluster_plan_say(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("objective %s", objective->who),
-			 was ? objective_text(was) : NULL, objective_text(objective));
+	cluster_plan_add_diff_line(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("objective %s", objective->who),
+				   was ? objective_to_string(was) : NULL, objective_to_string(objective));
 	body.objective = objective;
-	cluster_plan_add(r->plan, file_place(key), CHANGE(OBJECTIVE_SET), &body);
+	cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(OBJECTIVE_SET), &body);
 	return 0;
 }
 
@@ -448,7 +451,7 @@ int file_read_objectives(struct reading *r, void *into, const yaml_node_t *node)
 	const char *who;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_name(r, node, i, &who, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_key(r, node, i, &who, &key, &value)) > 0; i++) {
 		Gantry__Objective *objective = PB_NEW(Gantry__Objective, gantry__objective__init);
 
 		pb_set_string(&objective->who, who);
@@ -461,11 +464,12 @@ int file_read_objectives(struct reading *r, void *into, const yaml_node_t *node)
 		Gantry__CmdObjectiveDelete body = GANTRY__CMD_OBJECTIVE_DELETE__INIT;
 		const Gantry__Objective *was = r->now->objectives[i];
 
-		if (file_has_name(r, node, was->who))
+		if (file_has_key(r, node, was->who))
 			continue;
-		cluster_plan_say(r->plan, PLAN_REMOVE, str_printf("objective %s", was->who), objective_text(was), NULL);
+		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("objective %s", was->who),
+					   objective_to_string(was), NULL);
 		body.who = was->who;
-		cluster_plan_add(r->plan, file_place(node), CHANGE(OBJECTIVE_DELETE), &body);
+		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(OBJECTIVE_DELETE), &body);
 	}
 	return rc;
 }

@@ -6,9 +6,9 @@
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 
-static int read_one(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
+static int read_device_mapping(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
 {
-	const Gantry__Device *was = device_named(r->now, name);
+	const Gantry__Device *was = device_find_by_name(r->now, name);
 	Gantry__CmdDeviceAdd body = GANTRY__CMD_DEVICE_ADD__INIT;
 	Gantry__Device device = GANTRY__DEVICE__INIT;
 	struct device_match match;
@@ -19,14 +19,14 @@ static int read_one(struct reading *r, const yaml_node_t *key, const char *name,
 	if (rc < 0 || (was && !strcmp(was->match, text)))
 		return rc;
 	if (device_match_parse(text, &match, &why) < 0)
-		return yaml_tree_refuse(&r->tree, value, r->err, "device '%.60s': %s", name, why.text);
+		return yaml_tree_fail_at(&r->tree, value, r->err, "device '%.60s': %s", name, why.text);
 	device.name = (char *)name;
 	device.match = (char *)text;
 	body.device = &device;
 	body.change = was != NULL;
-	cluster_plan_say(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("device %s", name),
-			 was ? str_dup(was->match) : NULL, str_dup(text));
-	cluster_plan_add(r->plan, file_place(key), CHANGE(DEVICE_ADD), &body);
+	cluster_plan_add_diff_line(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("device %s", name),
+				   was ? str_dup(was->match) : NULL, str_dup(text));
+	cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(DEVICE_ADD), &body);
 	return 0;
 }
 
@@ -36,18 +36,18 @@ int file_read_devices(struct reading *r, void *into, const yaml_node_t *node)
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_name(r, node, i, &name, &key, &value)) > 0; i++)
-		if ((rc = read_one(r, key, name, value)) < 0)
+	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++)
+		if ((rc = read_device_mapping(r, key, name, value)) < 0)
 			return rc;
 	for (size_t i = 0; rc == 0 && i < r->now->n_devices; i++) {
 		Gantry__CmdDeviceRemove body = GANTRY__CMD_DEVICE_REMOVE__INIT;
 
 		body.name = r->now->devices[i]->name;
-		if (file_has_name(r, node, body.name))
+		if (file_has_key(r, node, body.name))
 			continue;
-		cluster_plan_say(r->plan, PLAN_REMOVE, str_printf("device %s", body.name),
-				 str_dup(r->now->devices[i]->match), NULL);
-		cluster_plan_add(r->plan, file_place(node), CHANGE(DEVICE_REMOVE), &body);
+		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("device %s", body.name),
+					   str_dup(r->now->devices[i]->match), NULL);
+		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(DEVICE_REMOVE), &body);
 	}
 	return rc;
 }

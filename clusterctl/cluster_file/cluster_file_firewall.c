@@ -2,32 +2,32 @@
 #include <string.h>
 
 #include "lib/cluster/firewall.h"
-#include "lib/cluster/object_words.h"
+#include "lib/cluster/object_strings.h"
 #include "clusterctl/cluster_file/cluster_file_internal.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
-#define WORDS_MAX 5 /* one more than a rule has */
+#define TOKENS_MAX 5 /* one more than a rule has */
 
-static int check_name(struct reading *r, const yaml_node_t *at, const char *word)
+static int check_name(struct reading *r, const yaml_node_t *at, const char *name)
 {
 	const Gantry__Domain *ignored;
 
-	return firewall_is_name(word) ? file_find_domain(r, at, word, &ignored) : 0;
+	return firewall_is_domain_name(name) ? file_find_domain(r, at, name, &ignored) : 0;
 }
 
-static int read_for(struct reading *r, void *into, const yaml_node_t *value)
+static int read_set_members(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__CmdFirewallSet *set = into;
-	int rc = file_read_words(r, value, &set->who, &set->n_who);
+	int rc = file_read_string_list(r, value, &set->who, &set->n_who);
 
 	for (size_t i = 0; rc == 0 && i < set->n_who; i++) {
 		const yaml_node_t *at = value;
 
 		yaml_tree_item(&r->tree, value, i, &at);
-		rc = pb_string_among(set->who, i, set->who[i])
-			     ? yaml_tree_refuse(&r->tree, at, r->err, "duplicate '%.60s'", set->who[i])
+		rc = pb_strings_contain(set->who, i, set->who[i])
+			     ? yaml_tree_fail_at(&r->tree, at, r->err, "duplicate '%.60s'", set->who[i])
 			     : check_name(r, at, set->who[i]);
 	}
 	return rc;
@@ -36,119 +36,121 @@ static int read_for(struct reading *r, void *into, const yaml_node_t *value)
 static int parse_rule(struct reading *r, const yaml_node_t *at, const char *text, Gantry__FirewallRule **ret)
 {
 	_cleanup_free_ char *copy = str_dup(text);
-	const char *words[WORDS_MAX];
+	const char *tokens[TOKENS_MAX];
 	struct err why = {0};
 	size_t n = 0;
 
-	for (char *rest = NULL, *word = strtok_r(copy, " ", &rest); word && n < WORDS_MAX;
-	     word = strtok_r(NULL, " ", &rest))
-		words[n++] = word;
-	if (firewall_rule_parse(words, n, ret, &why) < 0)
-		return yaml_tree_refuse(&r->tree, at, r->err, "%s", why.text);
+	for (char *rest = NULL, *name = strtok_r(copy, " ", &rest); name && n < TOKENS_MAX;
+	     name = strtok_r(NULL, " ", &rest))
+		tokens[n++] = name;
+	if (firewall_rule_parse(tokens, n, ret, &why) < 0)
+		return yaml_tree_fail_at(&r->tree, at, r->err, "%s", why.text);
 	return 0;
 }
 
 static int read_rule(struct reading *r, Gantry__CmdFirewallSet *set, const yaml_node_t *item)
 {
-	const yaml_node_t *words = item, *about = NULL, *more;
+	const yaml_node_t *tokens = item, *about = NULL, *more;
 	const char *text, *comment = "";
 	Gantry__FirewallRule *rule = NULL;
 	int rc;
 
 	if (yaml_tree_pair(&r->tree, item, 1, &more, &about))
-		return yaml_tree_refuse(&r->tree, more, r->err, "each rule must begin with '- '");
-	yaml_tree_pair(&r->tree, item, 0, &words, &about);
-	rc = file_read_text(r, words, &text);
+		return yaml_tree_fail_at(&r->tree, more, r->err, "each rule must begin with '- '");
+	yaml_tree_pair(&r->tree, item, 0, &tokens, &about);
+	rc = file_read_text(r, tokens, &text);
 	if (rc == 0 && about)
 		rc = file_read_text(r, about, &comment);
 	if (rc == 0)
-		rc = parse_rule(r, words, text, &rule);
+		rc = parse_rule(r, tokens, text, &rule);
 	if (rc < 0)
 		return rc;
 	pb_set_string(&rule->comment, comment);
 	PB_APPEND(set, rules, rule);
-	return check_name(r, words, rule->peer);
+	return check_name(r, tokens, rule->peer);
 }
 
-static int read_allow(struct reading *r, void *into, const yaml_node_t *value)
+static int read_allow_rules(struct reading *r, void *into, const yaml_node_t *value)
 {
 	const yaml_node_t *item;
 	int rc = 0;
 
-	if (!yaml_tree_is_nothing(value) && value->type != YAML_SEQUENCE_NODE)
-		return yaml_tree_refuse(&r->tree, value, r->err, "expected lines such as '- in tcp/443 from any'");
+	if (!yaml_tree_is_null(value) && value->type != YAML_SEQUENCE_NODE)
+		return yaml_tree_fail_at(&r->tree, value, r->err, "expected lines such as '- in tcp/443 from any'");
 	for (size_t i = 0; rc == 0 && yaml_tree_item(&r->tree, value, i, &item); i++)
 		rc = read_rule(r, into, item);
 	return rc;
 }
 
-const struct file_section file_firewall = {"a rule set", {{"for", read_for}, {"allow", read_allow}}};
+const struct file_section file_firewall = {"a rule set", {{"for", read_set_members}, {"allow", read_allow_rules}}};
 
 /* ---- the plan ------------------------------------------------------------------ */
 
-static char *rule_text(const Gantry__FirewallRule *rule)
+static char *rule_to_string(const Gantry__FirewallRule *rule)
 {
-	_cleanup_free_ char *text = firewall_rule_text(rule);
+	_cleanup_free_ char *text = firewall_rule_to_string(rule);
 
 	return *rule->comment ? str_printf("%s (%s)", text, rule->comment) : TAKE_PTR(text);
 }
 
-static char *who_text(char *const *who, size_t n)
+static char *members_to_string(char *const *who, size_t n)
 {
-	_cleanup_free_ char *words = words_joined(who, n);
+	_cleanup_free_ char *text = strings_join(who, n);
 
-	return n ? str_printf("for %s", words) : str_dup("not in use");
+	return n ? str_printf("for %s", text) : str_dup("not in use");
 }
 
 static const Gantry__FirewallRule *find_rule(Gantry__FirewallRule *const *rules, size_t n,
 					     const Gantry__FirewallRule *wanted)
 {
 	for (size_t i = 0; i < n; i++)
-		if (firewall_rule_same(rules[i], wanted))
+		if (firewall_rule_equal(rules[i], wanted))
 			return rules[i];
 	return NULL;
 }
 
-static bool same_who(const Gantry__FirewallSet *was, const Gantry__CmdFirewallSet *set)
+static bool has_same_members(const Gantry__FirewallSet *was, const Gantry__CmdFirewallSet *set)
 {
 	for (size_t i = 0; i < set->n_who; i++)
-		if (!pb_string_among(was->who, was->n_who, set->who[i]))
+		if (!pb_strings_contain(was->who, was->n_who, set->who[i]))
 			return false;
 	return was->n_who == set->n_who;
 }
 
 /* The plan has a line for each rule that differs. Their order has no meaning. */
-static void plan_set(struct reading *r, const yaml_node_t *key, const Gantry__CmdFirewallSet *set)
+static void plan_rule_set_change(struct reading *r, const yaml_node_t *key, const Gantry__CmdFirewallSet *set)
 {
-	const Gantry__FirewallSet *was = firewall_set_named(r->now, set->set);
+	const Gantry__FirewallSet *was = firewall_find_set(r->now, set->set);
 	_cleanup_free_ char *what = str_printf("rule of set %s", set->set);
 	size_t lines = r->plan->n_lines;
 
-	if (!was || !same_who(was, set))
-		cluster_plan_say(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("rule set %s", set->set),
-				 was ? who_text(was->who, was->n_who) : NULL, who_text(set->who, set->n_who));
+	if (!was || !has_same_members(was, set))
+		cluster_plan_add_diff_line(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("rule set %s", set->set),
+					   was ? members_to_string(was->who, was->n_who) : NULL,
+					   members_to_string(set->who, set->n_who));
 	for (size_t i = 0; was && i < was->n_rules; i++)
 		if (!find_rule(set->rules, set->n_rules, was->rules[i]))
-			cluster_plan_say(r->plan, PLAN_REMOVE, str_dup(what), rule_text(was->rules[i]), NULL);
+			cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_dup(what), rule_to_string(was->rules[i]),
+						   NULL);
 	for (size_t i = 0; i < set->n_rules; i++) {
 		const Gantry__FirewallRule *old = was ? find_rule(was->rules, was->n_rules, set->rules[i]) : NULL;
 
 		if (!old || strcmp(old->comment, set->rules[i]->comment) != 0)
-			cluster_plan_say(r->plan, old ? PLAN_CHANGE : PLAN_ADD, str_dup(what),
-					 old ? rule_text(old) : NULL, rule_text(set->rules[i]));
+			cluster_plan_add_diff_line(r->plan, old ? PLAN_CHANGE : PLAN_ADD, str_dup(what),
+						   old ? rule_to_string(old) : NULL, rule_to_string(set->rules[i]));
 	}
 	if (r->plan->n_lines > lines)
-		cluster_plan_add(r->plan, file_place(key), CHANGE(FIREWALL_SET), set);
+		cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(FIREWALL_SET), set);
 }
 
-static int read_set(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
+static int read_rule_set(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
 {
 	Gantry__CmdFirewallSet *set = PB_NEW(Gantry__CmdFirewallSet, gantry__cmd_firewall_set__init);
 	int rc = file_read_section(r, value, &file_firewall, set);
 
 	pb_set_string(&set->set, name);
 	if (rc == 0)
-		plan_set(r, key, set);
+		plan_rule_set_change(r, key, set);
 	gantry__cmd_firewall_set__free_unpacked(set, NULL);
 	return rc;
 }
@@ -159,20 +161,20 @@ int file_read_firewall(struct reading *r, void *into, const yaml_node_t *node)
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_name(r, node, i, &name, &key, &value)) > 0; i++)
-		if ((rc = read_set(r, key, name, value)) < 0)
+	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++)
+		if ((rc = read_rule_set(r, key, name, value)) < 0)
 			return rc;
 	for (size_t i = 0; rc == 0 && i < r->now->n_firewall_sets; i++) {
 		const Gantry__FirewallSet *was = r->now->firewall_sets[i];
 		Gantry__CmdFirewallDelete body = GANTRY__CMD_FIREWALL_DELETE__INIT;
 
-		if (file_has_name(r, node, was->name))
+		if (file_has_key(r, node, was->name))
 			continue;
 		body.set = was->name;
 		body.force = true;
-		cluster_plan_say(r->plan, PLAN_REMOVE, str_printf("rule set %s", was->name),
-				 who_text(was->who, was->n_who), NULL);
-		cluster_plan_add(r->plan, file_place(node), CHANGE(FIREWALL_DELETE), &body);
+		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("rule set %s", was->name),
+					   members_to_string(was->who, was->n_who), NULL);
+		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(FIREWALL_DELETE), &body);
 	}
 	return rc;
 }

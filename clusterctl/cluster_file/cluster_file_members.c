@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/cluster/object_words.h"
+#include "lib/cluster/object_strings.h"
 #include "lib/cluster/units.h"
 #include "clusterctl/cluster_file/cluster_file_internal.h"
 #include "clusterctl/commands/cluster/ha_policy.h"
@@ -31,12 +31,12 @@ static void set_label(struct reading *r, const struct member *m, Gantry__CmdLabe
 	if (from && to && strcmp(from, to) == 0)
 		return;
 	pb_string_append(&body->labels, &body->n_labels, label);
-	cluster_plan_say(r->plan,
-			 !from ? PLAN_ADD
-			 : !to ? PLAN_REMOVE
-			       : PLAN_CHANGE,
-			 str_printf("%s: label %s", m->what, key), from ? str_dup(from) : NULL,
-			 to ? str_dup(to) : NULL);
+	cluster_plan_add_diff_line(r->plan,
+				   !from ? PLAN_ADD
+				   : !to ? PLAN_REMOVE
+					 : PLAN_CHANGE,
+				   str_printf("%s: label %s", m->what, key), from ? str_dup(from) : NULL,
+				   to ? str_dup(to) : NULL);
 }
 
 static int compare_labels(struct reading *r, const struct member *m, const yaml_node_t *node, Gantry__CmdLabelSet *body)
@@ -48,11 +48,11 @@ static int compare_labels(struct reading *r, const struct member *m, const yaml_
 	char **named = NULL;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_name(r, node, i, &key, &at, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_key(r, node, i, &key, &at, &value)) > 0; i++) {
 		rc = file_read_text(r, value, &text);
 		if (rc == 0 && (text[0] == '\0' || strchr(key, '=')))
-			rc = yaml_tree_refuse(&r->tree, at, r->err,
-					      "label '%.60s' needs a value, and a name without '='", key);
+			rc = yaml_tree_fail_at(&r->tree, at, r->err,
+					       "label '%.60s' needs a value, and a name without '='", key);
 		if (rc < 0)
 			break;
 		_cleanup_free_ char *label = str_printf("%s=", key);
@@ -81,7 +81,7 @@ static int read_labels(struct reading *r, void *into, const yaml_node_t *node)
 	else
 		pb_set_string(&body->domain, m->domain->spec->name);
 	if (rc == 0 && body->n_labels > 0)
-		cluster_plan_add(r->plan, file_place(node), CHANGE(LABEL_SET), body);
+		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(LABEL_SET), body);
 	gantry__cmd_label_set__free_unpacked(body, NULL);
 	return rc;
 }
@@ -94,7 +94,7 @@ struct device_in_file {
 	const yaml_node_t *params; /* read last, as they need the agent */
 };
 
-static int device_agent(struct reading *r, void *into, const yaml_node_t *value)
+static int read_fence_agent(struct reading *r, void *into, const yaml_node_t *value)
 {
 	const char *text;
 	int rc = file_read_text(r, value, &text);
@@ -104,7 +104,7 @@ static int device_agent(struct reading *r, void *into, const yaml_node_t *value)
 	return rc;
 }
 
-static int device_level(struct reading *r, void *into, const yaml_node_t *value)
+static int read_fence_level(struct reading *r, void *into, const yaml_node_t *value)
 {
 	struct err why = {0};
 	uint64_t level = 1;
@@ -112,22 +112,23 @@ static int device_level(struct reading *r, void *into, const yaml_node_t *value)
 	int rc = file_read_text(r, value, &text);
 
 	if (rc == 0 && units_parse_number("level", text, 1, FENCE_LEVEL_MAX, &level, &why) < 0)
-		rc = yaml_tree_refuse(&r->tree, value, r->err, "%s", why.text);
+		rc = yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	((struct device_in_file *)into)->device->level = (uint32_t)level;
 	return rc;
 }
 
-static int device_params(struct reading *r, void *into, const yaml_node_t *value)
+static int read_fence_params(struct reading *r, void *into, const yaml_node_t *value)
 {
 	((struct device_in_file *)into)->params = value;
 	return 0;
 }
 
 const struct file_section file_device = {
-	"a fence device", {{"agent", device_agent}, {"level", device_level}, {"parameters", device_params}}};
+	"a fence device",
+	{{"agent", read_fence_agent}, {"level", read_fence_level}, {"parameters", read_fence_params}}};
 
 /* Returns the host's current device with this level, or else the first one with this agent. */
-static const Gantry__FenceDevice *present(const Gantry__Host *h, const Gantry__FenceDevice *like)
+static const Gantry__FenceDevice *current_fence_device(const Gantry__Host *h, const Gantry__FenceDevice *like)
 {
 	const Gantry__FenceDevice *found = NULL;
 
@@ -138,9 +139,9 @@ static const Gantry__FenceDevice *present(const Gantry__Host *h, const Gantry__F
 }
 
 /* Returns the current value of a parameter, or NULL. */
-static const char *present_param(const struct device_in_file *f, const char *key)
+static const char *current_fence_param(const struct device_in_file *f, const char *key)
 {
-	const Gantry__FenceDevice *was = present(f->member->host, f->device);
+	const Gantry__FenceDevice *was = current_fence_device(f->member->host, f->device);
 
 	for (size_t i = 0; was && i < was->n_params; i++)
 		if (strcmp(was->params[i]->key, key) == 0)
@@ -156,7 +157,7 @@ static int read_param(struct reading *r, const struct device_in_file *f, const c
 	int rc = file_read_text(r, value, &text);
 
 	if (rc == 0 && fence_param_is_secret(key))
-		rc = file_read_secret(r, value, of, key, present_param(f, key), &secret);
+		rc = file_read_secret(r, value, of, key, current_fence_param(f, key), &secret);
 	if (rc < 0)
 		return rc;
 	Gantry__FenceParam *param = PB_NEW(Gantry__FenceParam, gantry__fence_param__init);
@@ -175,15 +176,15 @@ static int read_device(struct reading *r, const struct member *m, const yaml_nod
 	int rc = file_read_section(r, node, &file_device, &f);
 
 	if (rc == 0 && device->agent[0] == '\0')
-		rc = yaml_tree_refuse(&r->tree, node, r->err, "a fence device needs an agent, such as fence_ipmilan");
+		rc = yaml_tree_fail_at(&r->tree, node, r->err, "a fence device needs an agent, such as fence_ipmilan");
 	for (size_t i = 0; rc == 0 && f.params; i++) {
-		rc = file_next_name(r, f.params, i, &name, &key, &value);
+		rc = file_next_key(r, f.params, i, &name, &key, &value);
 		if (rc <= 0)
 			break;
 		rc = read_param(r, &f, name, value);
 	}
-	if (rc == 0 && present(m->host, device))
-		device->timeout_s = present(m->host, device)->timeout_s;
+	if (rc == 0 && current_fence_device(m->host, device))
+		device->timeout_s = current_fence_device(m->host, device)->timeout_s;
 	return rc;
 }
 
@@ -197,7 +198,7 @@ static void insert_device(Gantry__CmdFenceSet *body, Gantry__FenceDevice *device
 	PB_INSERT(body, devices, at, device);
 }
 
-static char *devices_text(Gantry__FenceDevice *const *devices, size_t n)
+static char *devices_to_string(Gantry__FenceDevice *const *devices, size_t n)
 {
 	struct buf text = {0};
 	char *ret;
@@ -226,7 +227,7 @@ static void compare_devices(struct reading *r, const struct member *m, const yam
 			    const Gantry__CmdFenceSet *body)
 {
 	const Gantry__Host *h = m->host;
-	char *from = devices_text(h->fence, h->n_fence), *to = devices_text(body->devices, body->n_devices);
+	char *from = devices_to_string(h->fence, h->n_fence), *to = devices_to_string(body->devices, body->n_devices);
 
 	if (same_devices(h, body)) {
 		free(from);
@@ -237,23 +238,23 @@ static void compare_devices(struct reading *r, const struct member *m, const yam
 		free(to);
 		to = str_dup("another password, level or order");
 	}
-	cluster_plan_say(r->plan,
-			 h->n_fence == 0					? PLAN_ADD
-			 : body->n_devices == 0 || h->n_fence > body->n_devices ? PLAN_REMOVE
-										: PLAN_CHANGE,
-			 str_printf("%s: fence devices", m->what), from, to);
-	cluster_plan_add(r->plan, file_place(node), CHANGE(FENCE_SET), body);
+	cluster_plan_add_diff_line(r->plan,
+				   h->n_fence == 0					  ? PLAN_ADD
+				   : body->n_devices == 0 || h->n_fence > body->n_devices ? PLAN_REMOVE
+											  : PLAN_CHANGE,
+				   str_printf("%s: fence devices", m->what), from, to);
+	cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(FENCE_SET), body);
 }
 
-static int read_fence(struct reading *r, void *into, const yaml_node_t *node)
+static int read_fence_devices(struct reading *r, void *into, const yaml_node_t *node)
 {
 	Gantry__CmdFenceSet *body;
 	const struct member *m = into;
 	const yaml_node_t *item;
 	int rc = 0;
 
-	if (node->type != YAML_SEQUENCE_NODE && !yaml_tree_is_nothing(node))
-		return yaml_tree_refuse(&r->tree, node, r->err, "expected a list of fence devices: - agent: ...");
+	if (node->type != YAML_SEQUENCE_NODE && !yaml_tree_is_null(node))
+		return yaml_tree_fail_at(&r->tree, node, r->err, "expected a list of fence devices: - agent: ...");
 	body = PB_NEW(Gantry__CmdFenceSet, gantry__cmd_fence_set__init);
 	pb_set_string(&body->host, m->host->name);
 	for (size_t i = 0; rc == 0 && yaml_tree_item(&r->tree, node, i, &item); i++) {
@@ -290,11 +291,11 @@ static int read_policy_part(struct reading *r, const struct member *m, Gantry__H
 	char *from = ha_policy_get(policy, i);
 	if (ha_policy_set(policy, i, name, text, &why) < 0) {
 		free(from);
-		return yaml_tree_refuse(&r->tree, value, r->err, "%s", why.text);
+		return yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	}
 	char *to = ha_policy_get(policy, i);
 	if (strcmp(from, to) != 0) {
-		cluster_plan_say(r->plan, PLAN_CHANGE, str_printf("%s: %s", m->what, name), from, to);
+		cluster_plan_add_diff_line(r->plan, PLAN_CHANGE, str_printf("%s: %s", m->what, name), from, to);
 	} else {
 		free(from);
 		free(to);
@@ -313,13 +314,13 @@ static int read_policy(struct reading *r, void *into, const yaml_node_t *node)
 
 	body.domain = m->domain->spec->uuid;
 	body.policy = ha_policy_of(m->domain);
-	for (size_t i = 0; (rc = file_next_name(r, node, i, &name, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		rc = read_policy_part(r, m, body.policy, key, name, value);
 		if (rc < 0)
 			break;
 	}
 	if (rc == 0 && r->plan->n_lines > before)
-		cluster_plan_add(r->plan, file_place(node), CHANGE(HA_SET), &body);
+		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(HA_SET), &body);
 	gantry__ha_policy__free_unpacked(body.policy, NULL);
 	return rc;
 }
@@ -331,7 +332,7 @@ static int read_replication(struct reading *r, void *into, const yaml_node_t *no
 	return file_read_replication(r, ((const struct member *)into)->domain, node);
 }
 
-const struct file_section file_host = {"a host", {{"labels", read_labels}, {"fence", read_fence}}};
+const struct file_section file_host = {"a host", {{"labels", read_labels}, {"fence", read_fence_devices}}};
 const struct file_section file_domain = {
 	"a domain", {{"labels", read_labels}, {"ha", read_policy}, {"replication", read_replication}}};
 
@@ -341,7 +342,7 @@ int file_read_hosts(struct reading *r, void *into, const yaml_node_t *node)
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_name(r, node, i, &name, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		_cleanup_free_ char *what = str_printf("host %s", name);
 		struct member m = {.what = what};
 		rc = file_find_host(r, key, name, &m.host);
@@ -359,7 +360,7 @@ int file_read_domains(struct reading *r, void *into, const yaml_node_t *node)
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_name(r, node, i, &name, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		_cleanup_free_ char *what = str_printf("domain %s", name);
 		struct member m = {.what = what};
 		rc = file_find_domain(r, key, name, &m.domain);

@@ -43,14 +43,14 @@ SECRET(url, "url")
 SECRET(signing_key, "signing-key")
 SECRET(header, "header")
 
-static int target_mail(struct reading *r, void *into, const yaml_node_t *value)
+static int read_target_mail(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__NotifyTarget *t = ((struct target_in_file *)into)->is;
 
-	return file_read_words(r, value, &t->to, &t->n_to);
+	return file_read_string_list(r, value, &t->to, &t->n_to);
 }
 
-static int target_no_tls(struct reading *r, void *into, const yaml_node_t *value)
+static int read_target_no_tls(struct reading *r, void *into, const yaml_node_t *value)
 {
 	bool no_tls = false;
 	int rc = file_read_flag(r, value, &no_tls);
@@ -59,7 +59,7 @@ static int target_no_tls(struct reading *r, void *into, const yaml_node_t *value
 	return rc;
 }
 
-static int target_for(struct reading *r, void *into, const yaml_node_t *value)
+static int read_target_severity(struct reading *r, void *into, const yaml_node_t *value)
 {
 	const char *text;
 	int rc = file_read_text(r, value, &text);
@@ -67,25 +67,25 @@ static int target_for(struct reading *r, void *into, const yaml_node_t *value)
 	if (rc < 0)
 		return rc;
 	if (strcmp(text, "all") != 0 && strcmp(text, "errors") != 0)
-		return yaml_tree_refuse(&r->tree, value, r->err, "'for' must be all or errors, not '%.40s'", text);
+		return yaml_tree_fail_at(&r->tree, value, r->err, "'for' must be all or errors, not '%.40s'", text);
 	((struct target_in_file *)into)->is->errors_only = strcmp(text, "errors") == 0;
 	return 0;
 }
 
 const struct file_section file_notify = {"a notification target",
-					 {{"mail", target_mail},
+					 {{"mail", read_target_mail},
 					  {"server", target_server},
 					  {"from", target_from},
 					  {"user", target_user},
 					  {"password", target_password},
-					  {"no-tls", target_no_tls},
+					  {"no-tls", read_target_no_tls},
 					  {"url", target_url},
 					  {"signing-key", target_signing_key},
 					  {"header", target_header},
 					  {"ca", target_ca},
-					  {"for", target_for}}};
+					  {"for", read_target_severity}}};
 
-static void plan_target(struct reading *r, const yaml_node_t *key, const struct target_in_file *f)
+static void plan_notify_target_change(struct reading *r, const yaml_node_t *key, const struct target_in_file *f)
 {
 	Gantry__CmdNotifyAdd body = GANTRY__CMD_NOTIFY_ADD__INIT;
 	Gantry__NotifyTarget was = f->was ? *f->was : *f->is;
@@ -94,31 +94,31 @@ static void plan_target(struct reading *r, const yaml_node_t *key, const struct 
 	was.progress = NULL;
 	if (f->was && pb_equal(&was, f->is))
 		return;
-	from = f->was ? notify_target_text(f->was) : NULL;
-	to = notify_target_text(f->is);
+	from = f->was ? notify_target_to_string(f->was) : NULL;
+	to = notify_target_to_string(f->is);
 	if (from && strcmp(from, to) == 0)
 		str_set(&to, "other options or secrets");
-	cluster_plan_say(r->plan, f->was ? PLAN_CHANGE : PLAN_ADD, str_dup(f->what), from, to);
+	cluster_plan_add_diff_line(r->plan, f->was ? PLAN_CHANGE : PLAN_ADD, str_dup(f->what), from, to);
 	body.target = f->is;
 	body.change = f->was != NULL;
-	cluster_plan_add(r->plan, file_place(key), CHANGE(NOTIFY_ADD), &body);
+	cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(NOTIFY_ADD), &body);
 }
 
-static int read_target(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
+static int read_notify_target(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
 {
 	_cleanup_free_ char *what = str_printf("notification %s", name);
 	struct target_in_file f = {.what = what,
 				   .is = PB_NEW(Gantry__NotifyTarget, gantry__notify_target__init),
-				   .was = notify_target_named(r->now, name)};
+				   .was = notify_target_find(r->now, name)};
 	struct err why = {0};
 	int rc = file_read_section(r, value, &file_notify, &f);
 
 	pb_set_string(&f.is->name, name);
 	if (rc == 0 && notify_target_check(f.is, &why) < 0)
-		rc = yaml_tree_refuse(&r->tree, key, r->err, "%s: %s", what, why.text);
+		rc = yaml_tree_fail_at(&r->tree, key, r->err, "%s: %s", what, why.text);
 	if (rc == 0) {
 		notify_target_complete(f.is);
-		plan_target(r, key, &f);
+		plan_notify_target_change(r, key, &f);
 	}
 	gantry__notify_target__free_unpacked(f.is, NULL);
 	return rc;
@@ -130,18 +130,18 @@ int file_read_notifications(struct reading *r, void *into, const yaml_node_t *no
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_name(r, node, i, &name, &key, &value)) > 0; i++)
-		if ((rc = read_target(r, key, name, value)) < 0)
+	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++)
+		if ((rc = read_notify_target(r, key, name, value)) < 0)
 			return rc;
 	for (size_t i = 0; rc == 0 && i < r->now->n_notify_targets; i++) {
 		Gantry__CmdNotifyDelete body = GANTRY__CMD_NOTIFY_DELETE__INIT;
 
 		body.name = r->now->notify_targets[i]->name;
-		if (file_has_name(r, node, body.name))
+		if (file_has_key(r, node, body.name))
 			continue;
-		cluster_plan_say(r->plan, PLAN_REMOVE, str_printf("notification %s", body.name),
-				 notify_target_text(r->now->notify_targets[i]), NULL);
-		cluster_plan_add(r->plan, file_place(node), CHANGE(NOTIFY_DELETE), &body);
+		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("notification %s", body.name),
+					   notify_target_to_string(r->now->notify_targets[i]), NULL);
+		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(NOTIFY_DELETE), &body);
 	}
 	return rc;
 }

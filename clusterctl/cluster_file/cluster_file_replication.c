@@ -6,7 +6,7 @@
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 
-static int read_time(struct reading *r, const yaml_node_t *value, const char *what, uint64_t min, uint32_t *ret_s)
+static int read_duration(struct reading *r, const yaml_node_t *value, const char *what, uint64_t min, uint32_t *ret_s)
 {
 	struct err why;
 	const char *text;
@@ -16,12 +16,12 @@ static int read_time(struct reading *r, const yaml_node_t *value, const char *wh
 	if (rc < 0)
 		return rc;
 	if (units_parse_seconds(what, text, min, ASYNC_REPLICA_S_MAX, &seconds, &why) < 0)
-		return yaml_tree_refuse(&r->tree, value, r->err, "%s", why.text);
+		return yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	*ret_s = (uint32_t)seconds;
 	return 0;
 }
 
-static int read_to(struct reading *r, void *into, const yaml_node_t *value)
+static int read_target_host(struct reading *r, void *into, const yaml_node_t *value)
 {
 	const Gantry__Host *h;
 	const char *name;
@@ -32,20 +32,21 @@ static int read_to(struct reading *r, void *into, const yaml_node_t *value)
 	return rc;
 }
 
-static int read_every(struct reading *r, void *into, const yaml_node_t *value)
+static int read_interval(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_time(r, value, "every", ASYNC_REPLICA_EVERY_S_MIN, &((Gantry__CmdReplicationSet *)into)->every_s);
+	return read_duration(r, value, "every", ASYNC_REPLICA_EVERY_S_MIN,
+			     &((Gantry__CmdReplicationSet *)into)->every_s);
 }
 
 static int read_rpo(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_time(r, value, "rpo", 0, &((Gantry__CmdReplicationSet *)into)->rpo_s);
+	return read_duration(r, value, "rpo", 0, &((Gantry__CmdReplicationSet *)into)->rpo_s);
 }
 
 const struct file_section file_replication = {"an asynchronous replica",
-					      {{"to", read_to}, {"every", read_every}, {"rpo", read_rpo}}};
+					      {{"to", read_target_host}, {"every", read_interval}, {"rpo", read_rpo}}};
 
-static char *replica_text(const char *host, uint32_t every_s, uint32_t rpo_s)
+static char *replica_to_string(const char *host, uint32_t every_s, uint32_t rpo_s)
 {
 	_cleanup_free_ char *every = units_format_seconds(every_s), *rpo = units_format_seconds(rpo_s);
 
@@ -57,29 +58,30 @@ int file_read_replication(struct reading *r, const Gantry__Domain *d, const yaml
 	Gantry__CmdReplicationSet set = GANTRY__CMD_REPLICATION_SET__INIT;
 	Gantry__CmdReplicationDelete end = GANTRY__CMD_REPLICATION_DELETE__INIT;
 	const Gantry__AsyncReplica *was = d->replica;
-	_cleanup_free_ char *from = was ? replica_text(was->host, was->every_s, was->rpo_s) : NULL, *to = NULL;
+	_cleanup_free_ char *from = was ? replica_to_string(was->host, was->every_s, was->rpo_s) : NULL, *to = NULL;
 	int rc = file_read_section(r, node, &file_replication, &set);
 	bool wanted = *set.host || set.every_s || set.rpo_s;
 
 	if (rc < 0 || (!wanted && !was))
 		return rc;
 	if (wanted && (!*set.host || !set.every_s))
-		return yaml_tree_refuse(&r->tree, node, r->err, "an asynchronous replica needs 'to' and 'every'");
+		return yaml_tree_fail_at(&r->tree, node, r->err, "an asynchronous replica needs 'to' and 'every'");
 	/* A failover has turned it round since the file was written. */
 	if (was && strcmp(set.host, was->from) == 0)
 		set.host = was->host;
-	to = wanted ? replica_text(set.host, set.every_s, set.rpo_s) : NULL;
+	to = wanted ? replica_to_string(set.host, set.every_s, set.rpo_s) : NULL;
 	if (from && to && strcmp(from, to) == 0)
 		return 0;
-	cluster_plan_say(r->plan,
-			 !was					       ? PLAN_ADD
-			 : !wanted || strcmp(set.host, was->host) != 0 ? PLAN_REMOVE
-								       : PLAN_CHANGE,
-			 str_printf("domain %s: asynchronous replica", d->spec->name), TAKE_PTR(from), TAKE_PTR(to));
+	cluster_plan_add_diff_line(r->plan,
+				   !was						 ? PLAN_ADD
+				   : !wanted || strcmp(set.host, was->host) != 0 ? PLAN_REMOVE
+										 : PLAN_CHANGE,
+				   str_printf("domain %s: asynchronous replica", d->spec->name), TAKE_PTR(from),
+				   TAKE_PTR(to));
 	set.domain = end.domain = d->spec->uuid;
 	if (wanted)
-		cluster_plan_add(r->plan, file_place(node), CHANGE(REPLICATION_SET), &set);
+		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(REPLICATION_SET), &set);
 	else
-		cluster_plan_add(r->plan, file_place(node), CHANGE(REPLICATION_DELETE), &end);
+		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(REPLICATION_DELETE), &end);
 	return 0;
 }

@@ -8,48 +8,48 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 
-struct cluster_plan_place file_place(const yaml_node_t *at)
+struct cluster_plan_place file_node_position(const yaml_node_t *at)
 {
 	return (struct cluster_plan_place){at->start_mark.line + 1, at->start_mark.column + 1};
 }
 
 int file_refuse_unknown(struct reading *r, const yaml_node_t *at, const char *what, const char *name, struct buf *names)
 {
-	_cleanup_free_ char *hint = name_hint_among(name, names);
-	int rc = yaml_tree_refuse(&r->tree, at, r->err, "%s '%.60s'%s%s", what, name, hint ? "; " : "",
-				  hint ? hint : "");
+	_cleanup_free_ char *hint = name_hint_from_list(name, names);
+	int rc = yaml_tree_fail_at(&r->tree, at, r->err, "%s '%.60s'%s%s", what, name, hint ? "; " : "",
+				   hint ? hint : "");
 
 	buf_free(names);
 	return rc;
 }
 
-int file_next_name(struct reading *r, const yaml_node_t *node, size_t i, const char **ret_name,
-		   const yaml_node_t **ret_key, const yaml_node_t **ret_value)
+int file_next_key(struct reading *r, const yaml_node_t *node, size_t i, const char **ret_name,
+		  const yaml_node_t **ret_key, const yaml_node_t **ret_value)
 {
 	const yaml_node_t *before, *ignored;
 
-	if (yaml_tree_is_nothing(node))
+	if (yaml_tree_is_null(node))
 		return 0;
 	if (node->type != YAML_MAPPING_NODE)
-		return yaml_tree_refuse(&r->tree, node, r->err, "expected lines of 'NAME: VALUE'");
+		return yaml_tree_fail_at(&r->tree, node, r->err, "expected lines of 'NAME: VALUE'");
 	if (!yaml_tree_pair(&r->tree, node, i, ret_key, ret_value))
 		return 0;
-	*ret_name = yaml_tree_text(*ret_key);
+	*ret_name = yaml_tree_scalar(*ret_key);
 	if (!*ret_name)
-		return yaml_tree_refuse(&r->tree, *ret_key, r->err, "expected a name");
+		return yaml_tree_fail_at(&r->tree, *ret_key, r->err, "expected a name");
 	for (size_t k = 0; k < i && yaml_tree_pair(&r->tree, node, k, &before, &ignored); k++)
-		if (strcmp(yaml_tree_text(before), *ret_name) == 0)
-			return yaml_tree_refuse(&r->tree, *ret_key, r->err, "duplicate '%.60s', see line %zu",
-						*ret_name, before->start_mark.line + 1);
+		if (strcmp(yaml_tree_scalar(before), *ret_name) == 0)
+			return yaml_tree_fail_at(&r->tree, *ret_key, r->err, "duplicate '%.60s', see line %zu",
+						 *ret_name, before->start_mark.line + 1);
 	return 1;
 }
 
-bool file_has_name(struct reading *r, const yaml_node_t *node, const char *name)
+bool file_has_key(struct reading *r, const yaml_node_t *node, const char *name)
 {
 	const yaml_node_t *key, *value;
 
 	for (size_t i = 0; yaml_tree_pair(&r->tree, node, i, &key, &value); i++)
-		if (strcmp(yaml_tree_text(key), name) == 0)
+		if (strcmp(yaml_tree_scalar(key), name) == 0)
 			return true;
 	return false;
 }
@@ -60,7 +60,7 @@ int file_read_section(struct reading *r, const yaml_node_t *node, const struct f
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_name(r, node, i, &name, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		const struct file_key *k = section->keys;
 		while (k->name && strcmp(k->name, name) != 0)
 			k++;
@@ -80,59 +80,59 @@ int file_read_section(struct reading *r, const yaml_node_t *node, const struct f
 
 int file_read_text(struct reading *r, const yaml_node_t *value, const char **ret)
 {
-	const char *text = yaml_tree_text(value);
+	const char *text = yaml_tree_scalar(value);
 
 	if (!text)
-		return yaml_tree_refuse(&r->tree, value, r->err, "expected a single value");
+		return yaml_tree_fail_at(&r->tree, value, r->err, "expected a single value");
 	*ret = text;
 	return 0;
 }
 
 int file_read_flag(struct reading *r, const yaml_node_t *value, bool *ret)
 {
-	const char *text = yaml_tree_text(value);
+	const char *text = yaml_tree_scalar(value);
 
 	if (!text || (strcmp(text, "yes") != 0 && strcmp(text, "true") != 0 && strcmp(text, "no") != 0 &&
 		      strcmp(text, "false") != 0))
-		return yaml_tree_refuse(&r->tree, value, r->err, "expected yes or no");
+		return yaml_tree_fail_at(&r->tree, value, r->err, "expected yes or no");
 	*ret = text[0] == 'y' || text[0] == 't';
 	return 0;
 }
 
-int file_read_words(struct reading *r, const yaml_node_t *value, char ***words, size_t *n)
+int file_read_string_list(struct reading *r, const yaml_node_t *value, char ***strings, size_t *n)
 {
 	const yaml_node_t *item;
 	const char *text;
 	int rc = 0;
 
-	if (yaml_tree_is_nothing(value))
+	if (yaml_tree_is_null(value))
 		return 0;
 	if (value->type != YAML_SEQUENCE_NODE) {
 		rc = file_read_text(r, value, &text);
 		if (rc == 0)
-			pb_string_append(words, n, text);
+			pb_string_append(strings, n, text);
 		return rc;
 	}
 	for (size_t i = 0; rc == 0 && yaml_tree_item(&r->tree, value, i, &item); i++) {
 		rc = file_read_text(r, item, &text);
 		if (rc == 0)
-			pb_string_append(words, n, text);
+			pb_string_append(strings, n, text);
 	}
 	return rc;
 }
 
-int file_read_joined(struct reading *r, const yaml_node_t *value, char **ret)
+int file_read_comma_list(struct reading *r, const yaml_node_t *value, char **ret)
 {
 	struct buf text = {0};
-	char **words = NULL;
+	char **strings = NULL;
 	size_t n = 0;
-	int rc = file_read_words(r, value, &words, &n);
+	int rc = file_read_string_list(r, value, &strings, &n);
 
 	for (size_t i = 0; i < n; i++) {
-		buf_printf(&text, "%s%s", i ? "," : "", words[i]);
-		free(words[i]);
+		buf_printf(&text, "%s%s", i ? "," : "", strings[i]);
+		free(strings[i]);
 	}
-	free(words);
+	free(strings);
 	if (rc == 0)
 		*ret = str_dup(text.len ? buf_str(&text) : "");
 	buf_free(&text);
@@ -152,19 +152,19 @@ int file_read_secret(struct reading *r, const yaml_node_t *value, const char *of
 		return rc;
 	if (strcmp(how, CLUSTER_FILE_KEPT) == 0) {
 		if (!now)
-			return yaml_tree_refuse(&r->tree, value, r->err,
-						"%s has no '%.40s' to keep: use ask or file:/PATH", of, key);
+			return yaml_tree_fail_at(&r->tree, value, r->err,
+						 "%s has no '%.40s' to keep: use ask or file:/PATH", of, key);
 		*ret = str_dup(now);
 		return 0;
 	}
-	if (strcmp(how, CLUSTER_FILE_ASK) != 0 && strncmp(how, CLUSTER_FILE_FILE, strlen(CLUSTER_FILE_FILE)) != 0)
-		return yaml_tree_refuse(
+	if (strcmp(how, CLUSTER_FILE_PROMPT) != 0 && strncmp(how, CLUSTER_FILE_FILE, strlen(CLUSTER_FILE_FILE)) != 0)
+		return yaml_tree_fail_at(
 			&r->tree, value, r->err,
 			"'%.40s' is a password and must not be in this file: use kept (unchanged), ask or "
 			"file:/PATH",
 			key);
 	if (r->file->secret(r->file->data, what, how, ret, &why) < 0)
-		return yaml_tree_refuse(&r->tree, value, r->err, "%s", why.text);
+		return yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	return 0;
 }
 

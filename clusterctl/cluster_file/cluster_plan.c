@@ -28,27 +28,28 @@ void cluster_plan_free(struct cluster_plan *p)
 	*p = (struct cluster_plan){0};
 }
 
-void cluster_plan_say(struct cluster_plan *p, enum cluster_plan_action action, char *what, char *from, char *to)
+void cluster_plan_add_diff_line(struct cluster_plan *p, enum cluster_plan_action action, char *what, char *from,
+				char *to)
 {
-	p->lines = mem_realloc(p->lines, mem_room(p->n_lines + 1) * sizeof(*p->lines));
+	p->lines = mem_realloc(p->lines, mem_grow_array(p->n_lines + 1) * sizeof(*p->lines));
 	p->lines[p->n_lines++] = (struct cluster_plan_line){
 		.action = action, .what = what, .from = from ? from : str_dup(""), .to = to ? to : str_dup("")};
 }
 
-void cluster_plan_add(struct cluster_plan *p, struct cluster_plan_place place, Gantry__ClusterChange__BodyCase which,
-		      const void *body)
+void cluster_plan_add_change(struct cluster_plan *p, struct cluster_plan_place place,
+			     Gantry__ClusterChange__BodyCase which, const void *body)
 {
 	Gantry__ClusterChange *change = PB_NEW(Gantry__ClusterChange, gantry__cluster_change__init);
 
 	change->body_case = which;
 	change->cluster_set = pb_clone(body); /* a union: each body has this place */
-	p->places = mem_realloc(p->places, mem_room(p->command->n_changes + 1) * sizeof(*p->places));
+	p->places = mem_realloc(p->places, mem_grow_array(p->command->n_changes + 1) * sizeof(*p->places));
 	p->places[p->command->n_changes] = place;
 	PB_APPEND(p->command, changes, change);
 }
 
 /* A pool that changes is removed and added at once. */
-static int turn_of(Gantry__ClusterChange *const *change, size_t left)
+static int change_sort_rank(Gantry__ClusterChange *const *change, size_t left)
 {
 	if (change[0]->body_case == CHANGE(POOL_ADD) || change[0]->body_case == CHANGE(REPOSITORY_ADD))
 		return 0;
@@ -62,7 +63,7 @@ static int turn_of(Gantry__ClusterChange *const *change, size_t left)
 		       : 2;
 }
 
-void cluster_plan_order(struct cluster_plan *p)
+void cluster_plan_sort(struct cluster_plan *p)
 {
 	size_t n = p->command->n_changes, at = 0;
 	Gantry__ClusterChange **changes = mem_alloc(n * sizeof(*changes));
@@ -70,7 +71,7 @@ void cluster_plan_order(struct cluster_plan *p)
 
 	for (int turn = 0; turn <= 2; turn++)
 		for (size_t i = 0; i < n; i++)
-			if (turn_of(p->command->changes + i, n - i) == turn) {
+			if (change_sort_rank(p->command->changes + i, n - i) == turn) {
 				changes[at] = p->command->changes[i];
 				places[at++] = p->places[i];
 			}
@@ -80,11 +81,11 @@ void cluster_plan_order(struct cluster_plan *p)
 	p->places = places;
 }
 
-const char *cluster_plan_word(enum cluster_plan_action action)
+const char *cluster_plan_action_to_string(enum cluster_plan_action action)
 {
-	static const char *const words[] = {[PLAN_ADD] = "added", [PLAN_CHANGE] = "changed", [PLAN_REMOVE] = "removed"};
+	static const char *const names[] = {[PLAN_ADD] = "added", [PLAN_CHANGE] = "changed", [PLAN_REMOVE] = "removed"};
 
-	return words[action];
+	return names[action];
 }
 
 size_t cluster_plan_count(const struct cluster_plan *p, enum cluster_plan_action action)

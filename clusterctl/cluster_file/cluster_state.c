@@ -11,7 +11,7 @@
 #include "lib/pb/pbjson.h"
 
 /* Checks for fields that every cluster has: the file may have been edited. */
-static bool is_whole(const Gantry__ClusterModel *m)
+static bool has_required_fields(const Gantry__ClusterModel *m)
 {
 	bool whole = m->n_hosts > 0 && m->n_hosts <= LIMIT_HOSTS;
 
@@ -46,7 +46,7 @@ static int read_state(const char *path, Gantry__CtlModel **ret, struct err *err)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "%s: not the state of a cluster: %s", path,
 				      why.text);
 	*ret = (Gantry__CtlModel *)message;
-	if ((*ret)->model && is_whole((*ret)->model))
+	if ((*ret)->model && has_required_fields((*ret)->model))
 		return 0;
 	gantry__ctl_model__free_unpacked(*ret, NULL);
 	return err_set_status(err, EINVAL, STATUS(BAD_DATA),
@@ -55,7 +55,8 @@ static int read_state(const char *path, Gantry__CtlModel **ret, struct err *err)
 			      path);
 }
 
-int cluster_state_ask(const char *path, const Gantry__CtlPlanAsk *ask, Gantry__CtlPlanned **ret, struct err *err)
+int cluster_state_run_planner(const char *path, const Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret,
+			      struct err *err)
 {
 	Gantry__CtlModel *saved = NULL;
 	struct buf packed = {0};
@@ -66,11 +67,11 @@ int cluster_state_ask(const char *path, const Gantry__CtlPlanAsk *ask, Gantry__C
 		return rc;
 	model_init(&m);
 	pb_pack(saved->model, &packed);
-	rc = model_install(&m, packed.data, packed.len, err);
+	rc = model_load_snapshot(&m, packed.data, packed.len, err);
 	if (rc == 0) {
 		const struct explain_by by = {.loads = {(const Gantry__HostSoft *const *)saved->soft, saved->n_soft},
 					      .wall_ms = saved->saved_ms};
-		rc = explain(&m, &by, ask, ret, err);
+		rc = explain(&m, &by, request, ret, err);
 	}
 	model_free(&m);
 	buf_free(&packed);

@@ -12,52 +12,52 @@
 /* The size of a full-sized guest frame in a VXLAN, over IPv6. */
 #define OVERLAY_WAY_MTU 1500u
 
-static char *here(const Gantry__Network *n, const struct network_said *s)
+static char *finding_subject(const Gantry__Network *n, const struct network_reply *s)
 {
 	return n ? str_printf("network %s on %s", n->name, s->host->name)
 		 : str_printf("default bridge of host %s", s->host->name);
 }
 
 /* Whether the host has the bridge and can hear its neighbours. */
-static bool hears(const struct network_said *s)
+static bool can_receive_probes(const struct network_reply *s)
 {
-	return s->facts && !*s->facts->trouble && !s->facts->deaf;
+	return s->facts && !*s->facts->error && !s->facts->deaf;
 }
 
 /* ---- a single host */
 
-static void check_host(const Gantry__Network *n, const struct network_said *s, const struct network_said *other,
+static void check_host(const Gantry__Network *n, const struct network_reply *s, const struct network_reply *other,
 		       struct findings *f)
 {
 	bool overlay = n && network_is_overlay(n);
 
 	if (!s->facts) {
-		add(f, WARNING, "not-asked", here(n, s), str_dup("see 'clusterctl cluster verify'"),
-		    "it did not answer: %s", s->no_answer);
+		add(f, WARNING, "not-asked", finding_subject(n, s), str_dup("see 'clusterctl cluster verify'"),
+		    "it did not answer: %s", s->no_reply);
 		return;
 	}
-	if (*s->facts->trouble)
-		add(f, ERROR, "network-lost", here(n, s),
+	if (*s->facts->error)
+		add(f, ERROR, "network-lost", finding_subject(n, s),
 		    overlay ? str_printf("see the journal of gantry-agent on %s", s->host->name)
 		    : n && network_is_ovs(n)
 			    ? str_printf("create it there ('ovs-vsctl add-br %s'), or start openvswitch-switch",
 					 n->bridge)
 		    : other && other != s ? str_printf("create bridge %s there as on %s ('ip -d link show')",
 						       other->facts->bridge, other->host->name)
-					  : str_dup("create the bridge on each host, with a network card in it"),
-		    "domains in this network cannot run there: %s", s->facts->trouble);
+					  : str_dup("create the bridge on each host, with a NIC in it"),
+		    "domains in this network cannot run there: %s", s->facts->error);
 	else if (s->facts->deaf)
-		add(f, WARNING, "not-heard", here(n, s),
+		add(f, WARNING, "not-heard", finding_subject(n, s),
 		    str_printf("on %s: 'ip link set %s up'", s->host->name, s->facts->bridge),
 		    "the bridge interface is down, so its connection to the other hosts cannot be checked");
 	if (overlay && s->facts->way_mtu && s->facts->way_mtu < OVERLAY_WAY_MTU)
-		add(f, ERROR, "small-mtu", here(n, s),
-		    str_printf("set the MTU of the card with address %s, and of the switches, to %u or more",
+		add(f, ERROR, "small-mtu", finding_subject(n, s),
+		    str_printf("set the MTU of the NIC with address %s, and of the switches, to %u or more",
 			       s->host->address, OVERLAY_WAY_MTU),
 		    "the MTU of the hosts' network is %u, too small for the guests' frames", s->facts->way_mtu);
 	for (size_t i = 0; i < s->facts->n_dropped_by && n && n->type != GANTRY__NETWORK_TYPE__NETWORK_TYPE_ISOLATED;
 	     i++)
-		add(f, ERROR, "not-forwarded", here(n, s),
+		add(f, ERROR, "not-forwarded", finding_subject(n, s),
 		    str_printf(
 			    "on %s: 'nft insert rule %s iifname %s accept', and the same with oifname; add both to the "
 			    "configuration of that firewall",
@@ -68,7 +68,7 @@ static void check_host(const Gantry__Network *n, const struct network_said *s, c
 
 /* ---- two hosts */
 
-static const Gantry__NetworkNeighbour *heard(const struct network_said *s, const struct network_said *from)
+static const Gantry__NetworkNeighbour *find_neighbour(const struct network_reply *s, const struct network_reply *from)
 {
 	for (size_t i = 0; i < s->facts->n_neighbours; i++)
 		if (s->facts->neighbours[i]->node_id == from->host->node_id)
@@ -77,14 +77,14 @@ static const Gantry__NetworkNeighbour *heard(const struct network_said *s, const
 }
 
 /* One direction is enough: a host that was asked late has missed the packets of the others. */
-static void compare(const Gantry__Network *n, const struct network_said *first, const struct network_said *s,
-		    struct findings *f)
+static void check_host_pair(const Gantry__Network *n, const struct network_reply *first, const struct network_reply *s,
+			    struct findings *f)
 {
-	const struct network_said *ways[2][2] = {{first, s}, {s, first}};
+	const struct network_reply *ways[2][2] = {{first, s}, {s, first}};
 	const char *a = first->host->name, *b = s->host->name;
 
-	if (!heard(first, s) && !heard(s, first)) {
-		add(f, ERROR, "other-segment", here(n, s),
+	if (!find_neighbour(first, s) && !find_neighbour(s, first)) {
+		add(f, ERROR, "other-segment", finding_subject(n, s),
 		    n && network_is_overlay(n) ? str_printf("allow UDP port 4789 between %s and %s",
 							    first->host->address, s->host->address)
 		    : n && network_is_ovs(n)
@@ -98,12 +98,12 @@ static void compare(const Gantry__Network *n, const struct network_said *first, 
 		return;
 	}
 	for (size_t i = 0; i < 2; i++) {
-		const struct network_said *from = ways[i][0], *to = ways[i][1];
-		const Gantry__NetworkNeighbour *way = heard(to, from);
+		const struct network_reply *from = ways[i][0], *to = ways[i][1];
+		const Gantry__NetworkNeighbour *way = find_neighbour(to, from);
 
 		if (way && !way->whole)
-			add(f, ERROR, "other-mtu", here(n, to),
-			    str_printf("set the same MTU for bridge %s, its cards and the switches on %s (now %u) and "
+			add(f, ERROR, "other-mtu", finding_subject(n, to),
+			    str_printf("set the same MTU for bridge %s, its NICs and the switches on %s (now %u) and "
 				       "%s (now %u)",
 				       to->facts->bridge, a, first->facts->mtu, b, s->facts->mtu),
 			    "full-sized frames from %s do not arrive: connections will hang", from->host->name);
@@ -112,7 +112,7 @@ static void compare(const Gantry__Network *n, const struct network_said *first, 
 
 /* ---- addresses */
 
-bool network_has_card(const Gantry__Network *n, const Gantry__Nic *nic)
+bool network_has_nic(const Gantry__Network *n, const Gantry__Nic *nic)
 {
 	if (!n)
 		return !*nic->bridge;
@@ -130,7 +130,7 @@ static bool has_address(const Gantry__Nic *nic, const char *ip)
 	return false;
 }
 
-static const Gantry__DomainSpec *domain_with(const Gantry__ClusterModel *s, const char *mac)
+static const Gantry__DomainSpec *find_domain_by_mac(const Gantry__ClusterModel *s, const char *mac)
 {
 	for (size_t i = 0; i < s->n_domains; i++)
 		for (size_t k = 0; k < s->domains[i]->spec->n_nics; k++)
@@ -139,10 +139,10 @@ static const Gantry__DomainSpec *domain_with(const Gantry__ClusterModel *s, cons
 	return NULL;
 }
 
-static void check_owner(const Gantry__ClusterModel *s, const Gantry__Network *n, const Gantry__NetworkOwner *owner,
-			struct findings *f)
+static void check_address_owner(const Gantry__ClusterModel *s, const Gantry__Network *n,
+				const Gantry__NetworkOwner *owner, struct findings *f)
 {
-	const Gantry__DomainSpec *by = domain_with(s, owner->mac);
+	const Gantry__DomainSpec *by = find_domain_by_mac(s, owner->mac);
 
 	for (size_t i = 0; i < s->n_domains; i++) {
 		const Gantry__DomainSpec *spec = s->domains[i]->spec;
@@ -150,7 +150,7 @@ static void check_owner(const Gantry__ClusterModel *s, const Gantry__Network *n,
 		for (size_t k = 0; k < spec->n_nics; k++) {
 			const Gantry__Nic *nic = spec->nics[k];
 
-			if (!network_has_card(n, nic) || !has_address(nic, owner->ip) || by == spec)
+			if (!network_has_nic(n, nic) || !has_address(nic, owner->ip) || by == spec)
 				continue;
 			add(f, ERROR, "double-address", str_printf("domain %s", spec->name),
 			    str_printf("give one of them another address ('clusterctl edit %s')", spec->name),
@@ -160,20 +160,20 @@ static void check_owner(const Gantry__ClusterModel *s, const Gantry__Network *n,
 	}
 }
 
-void network_compare(const Gantry__ClusterModel *s, const Gantry__Network *network, const struct network_said *said,
+void network_compare(const Gantry__ClusterModel *s, const Gantry__Network *network, const struct network_reply *replies,
 		     size_t n, struct findings *out)
 {
-	const struct network_said *first = NULL;
+	const struct network_reply *first = NULL;
 
 	for (size_t i = 0; i < n && !first; i++)
-		if (hears(&said[i]))
-			first = &said[i];
+		if (can_receive_probes(&replies[i]))
+			first = &replies[i];
 	for (size_t i = 0; i < n; i++) {
-		check_host(network, &said[i], first, out);
-		if (hears(&said[i]) && &said[i] != first)
-			compare(network, first, &said[i], out);
+		check_host(network, &replies[i], first, out);
+		if (can_receive_probes(&replies[i]) && &replies[i] != first)
+			check_host_pair(network, first, &replies[i], out);
 	}
 	/* The other hosts would report the same. */
 	for (size_t i = 0; first && i < first->facts->n_owners; i++)
-		check_owner(s, network, first->facts->owners[i], out);
+		check_address_owner(s, network, first->facts->owners[i], out);
 }

@@ -6,14 +6,14 @@
 #include "lib/view/cluster_verify.h"
 #include "proto/agent.pb-c.h"
 
-struct network_said {
+struct network_reply {
 	const Gantry__Host *host;
 	const Gantry__NetworkFacts *facts; /* NULL: the host did not answer */
-	const char *no_answer;		   /* the reason */
+	const char *no_reply;		   /* the reason */
 };
 
 /* Whether the NIC is in the network. NULL: the hosts' default bridges. */
-bool network_has_card(const Gantry__Network *network, const Gantry__Nic *nic);
+bool network_has_nic(const Gantry__Network *network, const Gantry__Nic *nic);
 /* s has the domains. */
-void network_compare(const Gantry__ClusterModel *s, const Gantry__Network *network, const struct network_said *said,
+void network_compare(const Gantry__ClusterModel *s, const Gantry__Network *network, const struct network_reply *replies,
 		     size_t n, struct findings *out);

@@ -15,45 +15,45 @@
 /* Maximum delay of a guest's I/O when one of two paths fails. Guests report an error after 30 s. */
 #define PATH_TIMEOUT_MOST_S 15
 
-static char *on_host(const struct pool_said *s)
+static char *finding_subject(const struct pool_reply *s)
 {
 	return str_printf("host %s", s->host);
 }
 
-static bool answered(const struct pool_said *s)
+static bool has_replied(const struct pool_reply *s)
 {
 	return s->report && s->report->ok && s->report->facts;
 }
 
 /* ---- a single host */
 
-static void check_answer(const Gantry__Pool *p, const struct pool_said *s, struct findings *f)
+static void check_host_reply(const Gantry__Pool *p, const struct pool_reply *s, struct findings *f)
 {
-	_cleanup_free_ char *place = pool_kind_text(p);
+	_cleanup_free_ char *place = pool_kind_to_string(p);
 
 	if (!s->report)
-		add(f, WARNING, "not-asked", on_host(s), str_dup("see 'clusterctl cluster verify'"),
-		    "it did not answer: %s", s->no_answer);
+		add(f, WARNING, "not-asked", finding_subject(s), str_dup("see 'clusterctl cluster verify'"),
+		    "it did not answer: %s", s->no_reply);
 	else if (!s->report->ok)
-		add(f, ERROR, "pool-lost", on_host(s),
+		add(f, ERROR, "pool-lost", finding_subject(s),
 		    str_printf("repair the connection from %s to %s", s->host, place), "it cannot use the pool: %s",
 		    s->report->reason);
 	else if (s->report->reason[0] != '\0' && (!s->report->facts || s->report->facts->n_lost_portals == 0))
-		add(f, WARNING, "pool-warns", on_host(s), str_dup("see docs/admin/storage.md"), "%s",
+		add(f, WARNING, "pool-warns", finding_subject(s), str_dup("see docs/admin/storage.md"), "%s",
 		    s->report->reason);
 }
 
-static void check_san(const struct pool_said *s, struct findings *f)
+static void check_san(const struct pool_reply *s, struct findings *f)
 {
 	const Gantry__PoolFacts *facts = s->report->facts;
 
 	for (size_t i = 0; i < facts->n_lost_portals; i++)
-		add(f, WARNING, "path-lost", on_host(s),
+		add(f, WARNING, "path-lost", finding_subject(s),
 		    str_printf("repair the connection from %s to %s, or that portal", s->host, facts->lost_portals[i]),
 		    "portal %s does not answer: if another path fails, its guests may lose their disks",
 		    facts->lost_portals[i]);
 	if (facts->path_timeout_s > PATH_TIMEOUT_MOST_S)
-		add(f, WARNING, "path-timeout", on_host(s),
+		add(f, WARNING, "path-timeout", finding_subject(s),
 		    str_dup("remove fast_io_fail_tmo from its multipath.conf, or set it to 5; then run "
 			    "'multipathd reconfigure'"),
 		    facts->path_timeout_s == UINT32_MAX
@@ -61,13 +61,13 @@ static void check_san(const struct pool_said *s, struct findings *f)
 			    : "requests on a failed path hang for %u s before they are retried on another path",
 		    facts->path_timeout_s);
 	if (facts->fails_without_path)
-		add(f, WARNING, "no-queueing", on_host(s),
+		add(f, WARNING, "no-queueing", finding_subject(s),
 		    str_dup("set 'no_path_retry queue' for the disk in its multipath.conf; then run 'multipathd "
 			    "reconfigure'"),
 		    "its guests get I/O errors when all paths have failed, instead of waiting");
 	for (size_t i = 0; i < facts->n_devices; i++)
 		if (facts->devices[i]->single_path)
-			add(f, ERROR, "single-path", on_host(s),
+			add(f, ERROR, "single-path", finding_subject(s),
 			    str_printf("run 'multipath -a %s; multipathd reconfigure' there; if volumes are active, "
 				       "migrate their domains away first",
 				       facts->devices[i]->name),
@@ -76,26 +76,26 @@ static void check_san(const struct pool_said *s, struct findings *f)
 			    facts->devices[i]->name);
 }
 
-static void check_locks(const Gantry__Pool *p, const struct pool_said *s, struct findings *f)
+static void check_locks(const Gantry__Pool *p, const struct pool_reply *s, struct findings *f)
 {
 	const char *missing = s->report->facts->no_locks;
 
 	if (strcmp(missing, "lock space") == 0)
-		add(f, ERROR, "no-locks", on_host(s),
+		add(f, ERROR, "no-locks", finding_subject(s),
 		    str_dup("run 'vgchange --lock-start' there and check its errors; 'dlm_tool ls' lists lockspaces"),
 		    "the lockspace of the volume group is missing");
 	else if (missing[0] != '\0')
-		add(f, ERROR, "no-locks", on_host(s),
+		add(f, ERROR, "no-locks", finding_subject(s),
 		    str_printf("run 'systemctl enable --now %s lvmlockd'", p->sanlock ? "sanlock" : "dlm"),
 		    "%s does not run, so no volume can be activated", missing);
 }
 
-static void check_mount(const Gantry__Pool *p, const struct pool_said *s, struct findings *f)
+static void check_mount(const Gantry__Pool *p, const struct pool_reply *s, struct findings *f)
 {
 	const char *missing = s->report->facts->mount_options;
 
 	if (missing[0] != '\0')
-		add(f, ERROR, "mount-options", on_host(s),
+		add(f, ERROR, "mount-options", finding_subject(s),
 		    str_printf("mount %s with lookupcache=none,actimeo=0", p->target),
 		    "it is mounted without the option %s, so leases of other hosts may be seen too late", missing);
 }
@@ -103,7 +103,7 @@ static void check_mount(const Gantry__Pool *p, const struct pool_said *s, struct
 /* ---- two hosts */
 
 /* Finds the device by its ID: hosts may list the devices of a group in a different order. */
-static const Gantry__PoolDevice *device_of(const Gantry__PoolFacts *facts, const char *wwid)
+static const Gantry__PoolDevice *find_device_by_id(const Gantry__PoolFacts *facts, const char *wwid)
 {
 	for (size_t i = 0; i < facts->n_devices; i++)
 		if (strcmp(facts->devices[i]->wwid, wwid) == 0)
@@ -111,24 +111,24 @@ static const Gantry__PoolDevice *device_of(const Gantry__PoolFacts *facts, const
 	return NULL;
 }
 
-static void compare_devices(const struct pool_said *a, const struct pool_said *b, struct findings *f)
+static void compare_devices(const struct pool_reply *a, const struct pool_reply *b, struct findings *f)
 {
 	for (size_t i = 0; i < a->report->facts->n_devices; i++) {
 		const Gantry__PoolDevice *one = a->report->facts->devices[i],
-					 *other = device_of(b->report->facts, one->wwid);
-		const struct pool_said *old = other && other->size_bytes < one->size_bytes ? b : a;
+					 *other = find_device_by_id(b->report->facts, one->wwid);
+		const struct pool_reply *old = other && other->size_bytes < one->size_bytes ? b : a;
 
 		if (one->wwid[0] == '\0')
 			continue;
 		if (!other)
-			add(f, ERROR, "other-disk", on_host(b),
+			add(f, ERROR, "other-disk", finding_subject(b),
 			    str_printf("compare 'pvs -o+vg_uuid' on %s and %s: one of them has a copy, or another disk "
 				       "with the same LUN",
 				       a->host, b->host),
 			    "it does not have the disk %s (%s on %s) in the volume group", one->wwid, one->name,
 			    a->host);
 		else if (one->size_bytes != other->size_bytes)
-			add(f, ERROR, "old-size", on_host(old),
+			add(f, ERROR, "old-size", finding_subject(old),
 			    str_printf("on %s: 'iscsiadm -m session --rescan', then 'multipathd resize map %s'",
 				       old->host, old == a ? one->name : other->name),
 			    "it uses an outdated size of the disk %s: %llu MiB; %s has %llu MiB", one->wwid,
@@ -139,26 +139,26 @@ static void compare_devices(const struct pool_said *a, const struct pool_said *b
 }
 
 /* Compares b with a, the first host that answered. */
-static void compare_hosts(const struct pool_said *a, const struct pool_said *b, struct findings *f)
+static void compare_hosts(const struct pool_reply *a, const struct pool_reply *b, struct findings *f)
 {
 	const Gantry__PoolFacts *one = a->report->facts, *other = b->report->facts;
 
 	if (strcmp(one->group_uuid, other->group_uuid) != 0)
-		add(f, ERROR, "other-group", on_host(b),
+		add(f, ERROR, "other-group", finding_subject(b),
 		    str_printf("compare 'vgs -o+vg_uuid' on %s and %s, and rename the wrong one (vgrename)", a->host,
 			       b->host),
 		    "its volume group of this name is not the one on %s", a->host);
 	else
 		compare_devices(a, b, f);
 	if (one->n_devices == 0 && a->report->capacity_bytes != b->report->capacity_bytes)
-		add(f, ERROR, "other-store", on_host(b),
+		add(f, ERROR, "other-store", finding_subject(b),
 		    str_printf("compare what is mounted there on %s and %s", a->host, b->host),
 		    "its pool has another size than on %s: it may be a different storage", a->host);
 }
 
 /* ---- volumes */
 
-static bool is_named(const Gantry__PoolFacts *facts, const char *name)
+static bool pool_has_file(const Gantry__PoolFacts *facts, const char *name)
 {
 	for (size_t i = 0; i < facts->n_names; i++)
 		if (strcmp(facts->names[i], name) == 0)
@@ -166,38 +166,38 @@ static bool is_named(const Gantry__PoolFacts *facts, const char *name)
 	return false;
 }
 
-static char *file_of(const Gantry__Volume *v)
+static char *expected_volume_file(const Gantry__Volume *v)
 {
-	return str_printf("%s.%s", v->name, pbjson_enum_word(&gantry__disk_format__descriptor, v->format));
+	return str_printf("%s.%s", v->name, pbjson_enum_to_string(&gantry__disk_format__descriptor, v->format));
 }
 
-static void check_volumes(const Gantry__ClusterModel *s, const Gantry__Pool *p, const struct pool_said *said,
+static void check_volumes(const Gantry__ClusterModel *s, const Gantry__Pool *p, const struct pool_reply *replies,
 			  struct findings *f)
 {
 	for (size_t i = 0; i < s->n_volumes; i++) {
 		const Gantry__Volume *v = s->volumes[i];
-		_cleanup_free_ char *file = file_of(v);
+		_cleanup_free_ char *file = expected_volume_file(v);
 
 		if (strcmp(v->pool, p->name) != 0 || v->state != VOL(READY) ||
-		    (!p->shared && strcmp(v->host, said->host) != 0) || is_named(said->report->facts, file))
+		    (!p->shared && strcmp(v->host, replies->host) != 0) || pool_has_file(replies->report->facts, file))
 			continue;
 		add(f, ERROR, "volume-lost", str_printf("volume %s/%s", p->name, v->name),
 		    str_printf("restore %s from a backup, or run 'clusterctl vol delete %s/%s'", file, p->name,
 			       v->name),
-		    "%s does not find %s in the pool", said->host, file);
+		    "%s does not find %s in the pool", replies->host, file);
 	}
 }
 
 /* Returns the volume with this file, or with this temporary file while it is created. */
-static const Gantry__Volume *owner(const Gantry__ClusterModel *s, const Gantry__Pool *p, const char *host,
-				   const char *name)
+static const Gantry__Volume *find_volume_of_file(const Gantry__ClusterModel *s, const Gantry__Pool *p, const char *host,
+						 const char *name)
 {
 	size_t len = strlen(name),
 	       half = len > strlen(HALF) && strcmp(name + len - strlen(HALF), HALF) == 0 ? strlen(HALF) : 0;
 
 	for (size_t i = 0; i < s->n_volumes; i++) {
 		const Gantry__Volume *v = s->volumes[i];
-		_cleanup_free_ char *file = file_of(v);
+		_cleanup_free_ char *file = expected_volume_file(v);
 
 		if (strcmp(v->pool, p->name) == 0 && (p->shared || strcmp(v->host, host) == 0) &&
 		    strlen(file) == len - half && strncmp(file, name, len - half) == 0 &&
@@ -208,10 +208,10 @@ static const Gantry__Volume *owner(const Gantry__ClusterModel *s, const Gantry__
 }
 
 /* Reports files without a volume, unless other clusters use the pool too: they may be theirs. */
-static void check_strays(const Gantry__ClusterModel *s, const Gantry__Pool *p, const struct pool_said *said,
-			 struct findings *f)
+static void check_orphan_files(const Gantry__ClusterModel *s, const Gantry__Pool *p, const struct pool_reply *replies,
+			       struct findings *f)
 {
-	const Gantry__PoolFacts *facts = said->report->facts;
+	const Gantry__PoolFacts *facts = replies->report->facts;
 
 	for (size_t i = 0; i < facts->n_names && facts->n_clusters == 0; i++) {
 		const char *name = facts->names[i];
@@ -221,38 +221,38 @@ static void check_strays(const Gantry__ClusterModel *s, const Gantry__Pool *p, c
 						      ? str_printf("lvremove %s/%s", p->target + strlen("/dev/"), name)
 						      : str_printf("remove the file %s", name);
 
-		if (owner(s, p, said->host, name))
+		if (find_volume_of_file(s, p, replies->host, name))
 			continue;
 		if (half)
 			add(f, WARNING, "half-volume", str_printf("pool %s", p->name),
-			    str_printf("on %s: %s", said->host, remove), "%s is an incomplete volume that nobody uses",
-			    name);
+			    str_printf("on %s: %s", replies->host, remove),
+			    "%s is an incomplete volume that nobody uses", name);
 		else
 			add(f, WARNING, "stray-volume", str_printf("pool %s", p->name),
 			    str_printf("add it with 'clusterctl vol adopt %s/%s'; or, if nobody needs it, on %s: %s",
-				       p->name, name, said->host, remove),
+				       p->name, name, replies->host, remove),
 			    "%s is not a volume of the cluster", name);
 	}
 }
 
-void pool_compare(const Gantry__ClusterModel *s, const Gantry__Pool *pool, const struct pool_said *said, size_t n,
-		  struct findings *out)
+void pool_compare_hosts(const Gantry__ClusterModel *s, const Gantry__Pool *pool, const struct pool_reply *replies,
+			size_t n, struct findings *out)
 {
-	const struct pool_said *first = NULL;
+	const struct pool_reply *first = NULL;
 
 	for (size_t i = 0; i < n; i++) {
-		check_answer(pool, &said[i], out);
-		if (!answered(&said[i]))
+		check_host_reply(pool, &replies[i], out);
+		if (!has_replied(&replies[i]))
 			continue;
-		check_san(&said[i], out);
-		check_locks(pool, &said[i], out);
-		check_mount(pool, &said[i], out);
-		check_volumes(s, pool, &said[i], out);
+		check_san(&replies[i], out);
+		check_locks(pool, &replies[i], out);
+		check_mount(pool, &replies[i], out);
+		check_volumes(s, pool, &replies[i], out);
 		if (first && pool->shared && !pool_kind_size_varies(pool))
-			compare_hosts(first, &said[i], out);
+			compare_hosts(first, &replies[i], out);
 		if (!first || !pool->shared)
-			check_strays(s, pool, &said[i], out);
+			check_orphan_files(s, pool, &replies[i], out);
 		if (!first)
-			first = &said[i];
+			first = &replies[i];
 	}
 }

@@ -4,12 +4,12 @@
 #include "lib/view/cluster_verify.h"
 #include "proto/agent.pb-c.h"
 
-struct pool_said {
+struct pool_reply {
 	const char *host;
 	const Gantry__PoolReport *report; /* with facts if it is ok; NULL: the host did not answer */
-	const char *no_answer;		  /* the reason */
+	const char *no_reply;		  /* the reason */
 };
 
 /* s has the pools and volumes. */
-void pool_compare(const Gantry__ClusterModel *s, const Gantry__Pool *pool, const struct pool_said *said, size_t n,
-		  struct findings *out);
+void pool_compare_hosts(const Gantry__ClusterModel *s, const Gantry__Pool *pool, const struct pool_reply *replies,
+			size_t n, struct findings *out);

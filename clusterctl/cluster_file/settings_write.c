@@ -9,7 +9,7 @@ int settings_write(struct invocation *inv, int (*attempt)(struct invocation *inv
 {
 	int rc = attempt(inv);
 
-	for (unsigned i = 1; i < TRIES && rc < 0 && inv->client && ctl_was_overtaken(inv->client); i++) {
+	for (unsigned i = 1; i < TRIES && rc < 0 && inv->client && ctl_had_edit_conflict(inv->client); i++) {
 		inv->err = (struct err){0};
 		rc = attempt(inv);
 	}

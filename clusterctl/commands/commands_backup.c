@@ -114,7 +114,7 @@ const struct command commands_backup[] = {
 	 .run = cmd_backup_files,
 	 .summary = "Read single files of a backup",
 	 .details =
-		 "PATH is a file, which is printed or saved as FILE, or a folder, which is listed. Without PATH the "
+		 "PATH is a file, which is printed or saved as FILE, or a directory, which is listed. Without PATH the "
 		 "file systems are listed. The host that answers needs the package guestfish.\n\n  clusterctl backup "
 		 "files web1@last /etc/fstab\n  clusterctl backup files web1@last /dump.sql dump.sql --on vg/data",
 	 .options = {{"on", 0, "FILE_SYSTEM", "default: where the guest has it", ARG_TEXT},

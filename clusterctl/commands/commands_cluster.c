@@ -15,7 +15,7 @@
 		 "address of this host on a separate migration network; default: --address", ARG_TEXT},                \
 		{"host-name", 0, "NAME", "name of this host in the cluster; default: its hostname", ARG_TEXT},         \
 		{"bridge", 0, "BRIDGE", "default bridge for domains; default gbr0", ARG_TEXT},                         \
-		{"uplink", 0, "INTERFACE", "network card to add to that bridge; default: none", ARG_TEXT},             \
+		{"uplink", 0, "INTERFACE", "NIC to add to that bridge; default: none", ARG_TEXT},                      \
 		{"watchdog", 0, "DEVICE",                                                                              \
 		 "watchdog that resets this host when it loses the quorum (/dev/watchdog); default: none", ARG_FILE},  \
 		{"accel", 0, "MODE", "kvm, tcg or auto (test whether KVM works); default auto", ARG_ACCEL},            \
@@ -41,8 +41,8 @@ const struct command commands_cluster[] = {
 	 .run = cmd_net_create,
 	 .summary = "Create a network for domains, on every host",
 	 .details = "KIND is bridge:BRIDGE, an existing bridge of the hosts; vlan:BRIDGE.VLAN, a VLAN on it; "
-		    "ovs:BRIDGE[,vlan=VLAN|,trunk=1-10:20], an Open vSwitch bridge; sriov:CARD[,vlan=VLAN], whose "
-		    "domains get virtual functions of a network card; nat:SUBNET, whose domains reach "
+		    "ovs:BRIDGE[,vlan=VLAN|,trunk=1-10:20], an Open vSwitch bridge; sriov:NIC[,vlan=VLAN], whose "
+		    "domains get virtual functions of a NIC; nat:SUBNET, whose domains reach "
 		    "other networks through the address of a host; routed:SUBNET, which the other networks have a "
 		    "route to; or isolated[:SUBNET]. In a SUBNET, such as 10.5.0.0/24, the cluster assigns the "
 		    "addresses. Domains use the network with bridge=NAME in their vif."},
@@ -293,7 +293,7 @@ const struct command commands_cluster[] = {
 		    "db1 --priority 200 --order 1 --ready port:10.0.0.5:5432\n  clusterctl ha set batch7 --priority 10 "
 		    "--preemptible yes --restarts 1",
 	 .options =
-		 {{"priority", 0, "N", "0 to 255; higher priorities get room first; default 100", ARG_TEXT},
+		 {{"priority", 0, "N", "0 to 255; higher priorities get capacity first; default 100", ARG_TEXT},
 		  {"order", 0, "N", "start after all domains of lower orders are ready; default 0: immediately",
 		   ARG_TEXT},
 		  {"delay", 0, "S", "seconds to wait after it is ready before the next order starts; default 0",
@@ -308,7 +308,7 @@ const struct command commands_cluster[] = {
 		   "restarts after successive crashes, first on the same host, then on another; default 3", ARG_TEXT},
 		  {"isolation", 0, "WORD", "on a host without quorum: stop (default), or leave (it running)",
 		   ARG_ISOLATION},
-		  {"preemptible", 0, "WORD", "yes: stop it if a domain with a higher priority needs the room",
+		  {"preemptible", 0, "WORD", "yes: stop it if a domain with a higher priority needs the capacity",
 		   ARG_YES_NO},
 		  {"hung", 0, "S", "restart it if its guest agent does not answer for this long; default 0: never",
 		   ARG_TEXT}}},
@@ -455,12 +455,12 @@ const struct command commands_cluster[] = {
 		     {"worker", 0, NULL, "as with 'cluster join'", ARG_NONE},
 		     HOST_OPTIONS}},
 	{.name = "cluster make-bridge",
-	 .arguments = "BRIDGE CARD | --keep",
+	 .arguments = "BRIDGE NIC | --keep",
 	 .max_args = 2,
 	 .kinds = {ARG_TEXT},
 	 .run = cmd_cluster_make_bridge,
-	 .summary = "Move this host's network card and its addresses to a new bridge",
-	 .details = "Creates the bridge for --bridge of 'cluster init' and 'cluster join' on a host with a single card "
+	 .summary = "Move this host's NIC and its addresses to a new bridge",
+	 .details = "Creates the bridge for --bridge of 'cluster init' and 'cluster join' on a host with a single NIC "
 		    "that /etc/network/interfaces configures. Existing connections survive. The change is reverted "
 		    "after 60 s, or by a reboot, unless you confirm it with 'clusterctl cluster make-bridge --keep' on "
 		    "the host.",
@@ -523,7 +523,7 @@ const struct command commands_cluster[] = {
 		    "migrate; no guest is stopped. If a host fails or a step fails, the operation pauses. The cluster "
 		    "carries it out even if the leader changes; Ctrl-C only ends the progress display.",
 	 .options = {{"hosts", 0, "HOST,...", "hosts in this order; default: all", ARG_TEXT},
-		     {"at-once", 0, "N", "maintain up to N hosts at the same time if the others have enough room",
+		     {"at-once", 0, "N", "maintain up to N hosts at the same time if the others have enough capacity",
 		      ARG_TEXT},
 		     {"reboot", 0, NULL, "reboot each host after its steps", ARG_NONE},
 		     {"may-stop", 0, NULL, "save or shut down domains that cannot migrate, like 'host drain'",

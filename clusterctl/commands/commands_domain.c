@@ -23,7 +23,7 @@ const struct command commands_domain[] = {
 	 .options = {{"host", 0, "HOST", "start it on HOST", ARG_HOST},
 		     {"force", 0, NULL, "start it even if that host is cordoned", ARG_NONE},
 		     {"break-reserve", 0, NULL,
-		      "start it even if HA domains would no longer have room after a host failure", ARG_NONE},
+		      "start it even if HA domains would no longer have capacity after a host failure", ARG_NONE},
 		     {"no-start", 0, NULL, "only define it", ARG_NONE},
 		     {"no-ha", 0, NULL, "do not restart it on another host when its host fails", ARG_NONE},
 		     {"console", 'c', NULL, "attach to its console after the start", ARG_NONE},
@@ -48,7 +48,7 @@ const struct command commands_domain[] = {
 	 .options = {{"host", 0, "HOST", "where to start it", ARG_HOST},
 		     {"force", 0, NULL, "start it even if that host is cordoned", ARG_NONE},
 		     {"break-reserve", 0, NULL,
-		      "start it even if HA domains would no longer have room after a host failure", ARG_NONE},
+		      "start it even if HA domains would no longer have capacity after a host failure", ARG_NONE},
 		     {"paused", 'p', NULL, "start it paused, until 'unpause'", ARG_NONE},
 		     {"discard", 0, NULL, "delete the saved memory and boot", ARG_NONE}}},
 	{.name = "list",
@@ -218,7 +218,8 @@ const struct command commands_domain[] = {
 	 .kinds = {ARG_DOMAIN, ARG_TEXT},
 	 .run = cmd_clone,
 	 .summary = "Create domains from a template or a stopped domain, and start them",
-	 .details = "Each clone has its own UUID, MAC addresses and volumes, and runs on the host with the most room. "
+	 .details = "Each clone has its own UUID, MAC addresses and volumes, and runs on the host with the most free "
+		    "capacity. "
 		    "Settings inside the guest, such\nas a fixed IP address, are copied unchanged. Clones of a "
 		    "template are created immediately, because their volumes store only the differences.\n\n  "
 		    "clusterctl clone debian web[1-20] --ip 192.0.2.[11-30]/24 --set memory=2048 vcpus=2",
@@ -343,7 +344,7 @@ const struct command commands_domain[] = {
 		     {"force", 0, NULL,
 		      "restore even if the domain has run since; only if its disks were reset as well", ARG_NONE},
 		     {"break-reserve", 0, NULL,
-		      "start it even if HA domains would no longer have room after a host failure", ARG_NONE},
+		      "start it even if HA domains would no longer have capacity after a host failure", ARG_NONE},
 		     {"verify", 0, NULL, "only verify the whole image and show its contents", ARG_NONE}}},
 	{.name = "image create",
 	 .arguments = "FILE.iso --pool POOL",
@@ -368,7 +369,7 @@ const struct command commands_domain[] = {
 	 .kinds = {ARG_IMAGE},
 	 .run = cmd_image_check,
 	 .summary = "Verify the checksum of an ISO image",
-	 .details = "Needs room for a temporary copy in TMPDIR or /var/tmp."},
+	 .details = "Needs space for a temporary copy in TMPDIR or /var/tmp."},
 	{.name = "image delete",
 	 .arguments = "IMAGE",
 	 .min_args = 1,
@@ -487,7 +488,7 @@ const struct command commands_domain[] = {
 	 .kinds = {ARG_DOMAIN, ARG_TEXT},
 	 .run = cmd_sysrq,
 	 .summary = "Send a Magic SysRq command to a Linux guest",
-	 .details = "Sent as Alt-SysRq on the keyboard if the domain has a screen, otherwise as a break on the serial "
+	 .details = "Sent as Alt-SysRq on the keyboard if the domain has a display, otherwise as a break on the serial "
 		    "console."},
 	{.name = "send-key",
 	 .arguments = "DOMAIN KEYS...",
@@ -521,7 +522,7 @@ const struct command commands_domain[] = {
 	 .max_args = 1,
 	 .kinds = {ARG_DOMAIN},
 	 .run = cmd_vnc,
-	 .summary = "Show the VNC address of a domain's screen, or forward it to this host",
+	 .summary = "Show the VNC address of a domain's display, or forward it to this host",
 	 .details = "With --listen, VNC viewers can connect to a port of this host. They stay connected when the "
 		    "domain migrates or restarts on another host.",
 	 .options = {{"listen", 'l', "PORT", "listen on this port of this host (0: any free port) until Ctrl-C",
@@ -535,21 +536,22 @@ const struct command commands_domain[] = {
 	 .run = cmd_undefine,
 	 .summary = "Delete a stopped domain's definition; its volumes stay"},
 	{.name = "import",
-	 .arguments = "FILE|FOLDER|esxi://HOST/MACHINE [--pool POOL]",
+	 .arguments = "FILE|DIRECTORY|esxi://HOST/MACHINE [--pool POOL]",
 	 .min_args = 1,
 	 .max_args = 20,
 	 .kinds = {ARG_FILE, ARG_TEXT, ARG_TEXT},
 	 .run = cmd_import,
 	 .summary = "Import virtual machines from VirtualBox, VMware, Proxmox, libvirt or Xen, with their disks",
-	 .details = "FILE is an OVA, OVF or XVA, a .conf file of Proxmox, the output of 'virsh dumpxml', or an xl.cfg "
-		    "file; FOLDER contains such files. Disks become volumes of POOL. Unsupported settings are listed. "
-		    "If you import a folder again, only missing machines are imported.\n\nFrom ESXi, the guest also "
-		    "gets virtio drivers, and --dry-run names all that is missing. The source is only shut down, never "
-		    "changed; --warm needs a snapshot that you take there. The same command continues an interrupted "
-		    "import.\n\n  clusterctl import /etc/xen "
-		    "--pool vms --dry-run\n  clusterctl import web.ova --pool vms --network 'VM Network=lan' --set "
-		    "memory=4096\n  clusterctl import esxi://root@esx1 --list\n  clusterctl import "
-		    "esxi://root@esx1/web1 --pool vms --warm --start",
+	 .details =
+		 "FILE is an OVA, OVF or XVA, a .conf file of Proxmox, the output of 'virsh dumpxml', or an xl.cfg "
+		 "file; DIRECTORY contains such files. Disks become volumes of POOL. Unsupported settings are listed. "
+		 "If you import a directory again, only missing machines are imported.\n\nFrom ESXi, the guest also "
+		 "gets virtio drivers, and --dry-run names all that is missing. The source is only shut down, never "
+		 "changed; --warm needs a snapshot that you take there. The same command continues an interrupted "
+		 "import.\n\n  clusterctl import /etc/xen "
+		 "--pool vms --dry-run\n  clusterctl import web.ova --pool vms --network 'VM Network=lan' --set "
+		 "memory=4096\n  clusterctl import esxi://root@esx1 --list\n  clusterctl import "
+		 "esxi://root@esx1/web1 --pool vms --warm --start",
 	 .options = {{"pool", 0, "POOL", "pool for the disks; default: they stay files of this host", ARG_POOL},
 		     {"name", 0, "NAME", "name of the new domain", ARG_TEXT},
 		     {"network", 0, "THEIRS=OURS,...", "map their networks to the cluster's", ARG_TEXT},
@@ -567,9 +569,9 @@ const struct command commands_domain[] = {
 		     {"password-file", 0, "FILE", "ESXi: read the password from FILE", ARG_FILE},
 		     {"thumbprint", 0, "SHA256", "ESXi: trust the certificate with this thumbprint", ARG_TEXT},
 		     {"ca-file", 0, "FILE", "ESXi: trust this CA instead of the system's", ARG_FILE},
-		     {"virtio-win", 0, "PATH", "ESXi: ISO image or folder with the drivers for Windows", ARG_FILE},
-		     {"vddk", 0, "FOLDER", "ESXi: read the disks of a running machine with VMware's VDDK", ARG_FILE},
-		     {"datastore", 0, "NAME=FOLDER,...", "ESXi: read a datastore where this host has mounted it",
+		     {"virtio-win", 0, "PATH", "ESXi: ISO image or directory with the drivers for Windows", ARG_FILE},
+		     {"vddk", 0, "DIRECTORY", "ESXi: read the disks of a running machine with VMware's VDDK", ARG_FILE},
+		     {"datastore", 0, "NAME=DIRECTORY,...", "ESXi: read a datastore where this host has mounted it",
 		      ARG_TEXT},
 		     {"force", 0, NULL, "ESXi: go on although the disks may not fit", ARG_NONE}}},
 	{.name = "export",
@@ -602,10 +604,10 @@ const struct command commands_domain[] = {
 	 .kinds = {ARG_DOMAIN, ARG_TEXT, ARG_TEXT},
 	 .run = cmd_set_data,
 	 .summary = "Set or remove a key that the guest reads from XenStore",
-	 .details =
-		 "The guest finds KEY below data/, on every host, and may change it. A KEY that begins with / is "
-		 "below the domain's own folder:\nthe guest can only read /vm-data/role. 'clusterctl show' lists the "
-		 "keys, also those that the guest has written.\n\n  clusterctl set-data web1 role frontend",
+	 .details = "The guest finds KEY below data/, on every host, and may change it. A KEY that begins with / is "
+		    "below the domain's own directory:\nthe guest can only read /vm-data/role. 'clusterctl show' lists "
+		    "the "
+		    "keys, also those that the guest has written.\n\n  clusterctl set-data web1 role frontend",
 	 .options = {{"remove", 0, NULL, "remove the key, and all below it", ARG_NONE}}},
 	/* Changes to a domain that is there (cmd_change.c). */
 	{.name = "mem-set",
@@ -685,7 +687,7 @@ const struct command commands_domain[] = {
 	 .max_args = MANY,
 	 .kinds = {ARG_DOMAIN, ARG_TEXT, ARG_TEXT},
 	 .run = cmd_network_attach,
-	 .summary = "Attach a network card to a domain",
+	 .summary = "Attach a NIC to a domain",
 	 .details = "The keys are those of vif= in xl.cfg:\n\n  clusterctl network-attach web1 bridge=gbr1 "
 		    "mac=00:16:3e:01:02:03"},
 	{.name = "network-detach",
@@ -695,7 +697,7 @@ const struct command commands_domain[] = {
 	 .max_args = 2,
 	 .kinds = {ARG_DOMAIN, ARG_NIC},
 	 .run = cmd_network_detach,
-	 .summary = "Detach a network card from a domain"},
+	 .summary = "Detach a NIC from a domain"},
 	{.name = "network-list",
 	 .xl = "network-list",
 	 .arguments = "DOMAIN",
@@ -703,7 +705,7 @@ const struct command commands_domain[] = {
 	 .max_args = 1,
 	 .kinds = {ARG_DOMAIN},
 	 .run = cmd_network_list,
-	 .summary = "List a domain's network cards"},
+	 .summary = "List a domain's NICs"},
 	{.name = "cd-insert",
 	 .xl = "cd-insert",
 	 .arguments = "DOMAIN VDEV TARGET",

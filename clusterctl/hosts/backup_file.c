@@ -7,10 +7,10 @@
 
 #include "lib/base/credential.h"
 
-#define FIRST_WORDS "gantry cluster backup "
-#define WORDS_CHARS (sizeof(FIRST_WORDS) - 1)
+#define MAGIC "gantry cluster backup "
+#define MAGIC_CHARS (sizeof(MAGIC) - 1)
 #define HEX_CHARS 64
-#define LINE_CHARS (WORDS_CHARS + HEX_CHARS + 1)
+#define LINE_CHARS (MAGIC_CHARS + HEX_CHARS + 1)
 
 static void checksum(const uint8_t *data, size_t len, char ret[HEX_CHARS + 1])
 {
@@ -27,7 +27,7 @@ void backup_file_write(const struct buf *packed, struct buf *out)
 	char sum[HEX_CHARS + 1];
 
 	checksum(packed->data, packed->len, sum);
-	buf_printf(out, FIRST_WORDS "%s\n", sum);
+	buf_printf(out, MAGIC "%s\n", sum);
 	buf_append(out, packed->data, packed->len);
 }
 
@@ -35,12 +35,12 @@ int backup_file_read(const struct buf *file, const char *name, Gantry__ClusterBa
 {
 	char sum[HEX_CHARS + 1];
 
-	if (file->len < WORDS_CHARS || memcmp(file->data, FIRST_WORDS, WORDS_CHARS) != 0)
+	if (file->len < MAGIC_CHARS || memcmp(file->data, MAGIC, MAGIC_CHARS) != 0)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "%s is not a cluster backup from 'clusterctl cluster backup'", name);
 	if (file->len > LINE_CHARS)
 		checksum(file->data + LINE_CHARS, file->len - LINE_CHARS, sum);
-	if (file->len <= LINE_CHARS || memcmp(file->data + WORDS_CHARS, sum, HEX_CHARS) != 0)
+	if (file->len <= LINE_CHARS || memcmp(file->data + MAGIC_CHARS, sum, HEX_CHARS) != 0)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "%s is damaged or incomplete (wrong checksum): use another backup", name);
 	*ret = gantry__cluster_backup__unpack(NULL, file->len - LINE_CHARS, file->data + LINE_CHARS);

@@ -20,9 +20,9 @@
 #include "proto/model.pb-c.h"
 
 #define ANY_PORT "9"  /* no packet is sent */
-#define STACKED_MAX 4 /* levels of devices, such as a bridge on a VLAN on a bond on a card */
+#define STACKED_MAX 4 /* levels of devices, such as a bridge on a VLAN on a bond on a NIC */
 
-static void address_text(const struct sockaddr *address, char text[INET6_ADDRSTRLEN])
+static void address_to_string(const struct sockaddr *address, char text[INET6_ADDRSTRLEN])
 {
 	text[0] = '\0';
 	if (address && address->sa_family == AF_INET)
@@ -32,24 +32,24 @@ static void address_text(const struct sockaddr *address, char text[INET6_ADDRSTR
 		inet_ntop(AF_INET6, &((const struct sockaddr_in6 *)address)->sin6_addr, text, INET6_ADDRSTRLEN);
 }
 
-static bool leads_out(const char *interface, int depth)
+static bool has_physical_uplink(const char *interface, int depth)
 {
-	_cleanup_free_ char *folder = str_printf(PATH_SYS "/class/net/%s", interface);
-	_cleanup_free_ char *device = str_printf("%s/device", folder);
+	_cleanup_free_ char *directory = str_printf(PATH_SYS "/class/net/%s", interface);
+	_cleanup_free_ char *device = str_printf("%s/device", directory);
 	struct dirent *entry;
 	bool out = access(device, F_OK) == 0;
-	DIR *dir = out || depth == 0 ? NULL : opendir(folder);
+	DIR *dir = out || depth == 0 ? NULL : opendir(directory);
 
 	while (dir && !out && (entry = readdir(dir)))
-		out = strncmp(entry->d_name, "lower_", 6) == 0 && leads_out(entry->d_name + 6, depth - 1);
+		out = strncmp(entry->d_name, "lower_", 6) == 0 && has_physical_uplink(entry->d_name + 6, depth - 1);
 	if (dir)
 		closedir(dir);
 	return out;
 }
 
-bool host_interface_leads_out(const char *interface)
+bool host_interface_has_uplink(const char *interface)
 {
-	return leads_out(interface, STACKED_MAX);
+	return has_physical_uplink(interface, STACKED_MAX);
 }
 
 /* ---- choosing the cluster's address */
@@ -60,15 +60,15 @@ struct candidates {
 	size_t n;
 };
 
-static void look_for(const struct ifaddrs *list, int family, bool only_outward, struct candidates *c)
+static void find_candidate_addresses(const struct ifaddrs *list, int family, bool only_outward, struct candidates *c)
 {
 	char text[INET6_ADDRSTRLEN];
 
 	for (const struct ifaddrs *i = list; i; i = i->ifa_next) {
 		if (!i->ifa_addr || i->ifa_addr->sa_family != family || (i->ifa_flags & IFF_LOOPBACK))
 			continue;
-		address_text(i->ifa_addr, text);
-		if (text[0] == '\0' || (only_outward && !host_interface_leads_out(i->ifa_name)))
+		address_to_string(i->ifa_addr, text);
+		if (text[0] == '\0' || (only_outward && !host_interface_has_uplink(i->ifa_name)))
 			continue;
 		buf_printf(&c->all, "%s%s (%s)", c->n ? ", " : "", text, i->ifa_name);
 		if (c->n++ == 0)
@@ -76,7 +76,7 @@ static void look_for(const struct ifaddrs *list, int family, bool only_outward, 
 	}
 }
 
-static int find_only(char **ret, struct err *err)
+static int find_sole_address(char **ret, struct err *err)
 {
 	static const int families[] = {AF_INET, AF_INET6};
 	struct candidates c = {0};
@@ -86,9 +86,9 @@ static int find_only(char **ret, struct err *err)
 	if (getifaddrs(&list) < 0)
 		return err_set(err, errno, "cannot determine this host's addresses: %s; specify --address",
 			       strerror(errno));
-	/* In a container no interface is a physical card, so all interfaces count. */
+	/* In a container no interface is a physical NIC, so all interfaces count. */
 	for (size_t i = 0; i < 2 * ARRAY_SIZE(families) && c.n == 0; i++)
-		look_for(list, families[i % 2], i < ARRAY_SIZE(families), &c);
+		find_candidate_addresses(list, families[i % 2], i < ARRAY_SIZE(families), &c);
 	freeifaddrs(list);
 	if (c.n == 1)
 		*ret = str_dup(c.first);
@@ -105,7 +105,8 @@ static int find_only(char **ret, struct err *err)
 
 /* Finds the local and remote address of a connection: connect() on a datagram socket makes the kernel choose the local
  * one. */
-static int find_towards(const char *peer, char own[INET6_ADDRSTRLEN], char there[INET6_ADDRSTRLEN], struct err *err)
+static int find_route_addresses(const char *peer, char own[INET6_ADDRSTRLEN], char there[INET6_ADDRSTRLEN],
+				struct err *err)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_DGRAM};
 	struct addrinfo *to;
@@ -121,8 +122,8 @@ static int find_towards(const char *peer, char own[INET6_ADDRSTRLEN], char there
 	    getsockname(fd, (struct sockaddr *)&from, &len) < 0)
 		rc = err_set(err, errno, "no route from this host to %.60s: %s; see 'ip route'", peer, strerror(errno));
 	else
-		address_text((struct sockaddr *)&from, own);
-	address_text(to->ai_addr, there);
+		address_to_string((struct sockaddr *)&from, own);
+	address_to_string(to->ai_addr, there);
 	freeaddrinfo(to);
 	if (rc == 0 && (own[0] == '\0' || there[0] == '\0'))
 		rc = err_set_status(err, EINVAL, STATUS(USAGE), "%.60s is a link-local address: use another one", peer);
@@ -134,31 +135,31 @@ int host_address_find(const char *peer, char **ret, struct err *err)
 	char own[INET6_ADDRSTRLEN], there[INET6_ADDRSTRLEN];
 
 	if (!peer)
-		return find_only(ret, err);
-	int rc = find_towards(peer, own, there, err);
+		return find_sole_address(ret, err);
+	int rc = find_route_addresses(peer, own, there, err);
 	if (rc == 0)
 		*ret = str_dup(own);
 	return rc;
 }
 
-int host_address_of(const char *peer, char ret[INET6_ADDRSTRLEN], struct err *err)
+int host_address_resolve(const char *peer, char ret[INET6_ADDRSTRLEN], struct err *err)
 {
 	char own[INET6_ADDRSTRLEN];
 
-	return find_towards(peer, own, ret, err);
+	return find_route_addresses(peer, own, ret, err);
 }
 
 bool host_address_is_self(const char *peer)
 {
 	char own[INET6_ADDRSTRLEN], there[INET6_ADDRSTRLEN];
 
-	return find_towards(peer, own, there, NULL) == 0 &&
+	return find_route_addresses(peer, own, there, NULL) == 0 &&
 	       (strcmp(own, there) == 0 || host_address_is_loopback(there));
 }
 
 /* ---- properties of an address */
 
-static bool any_interface(const char *ip, const char *interface)
+static bool any_interface_matches(const char *ip, const char *interface)
 {
 	char text[INET6_ADDRSTRLEN];
 	struct ifaddrs *list;
@@ -167,25 +168,25 @@ static bool any_interface(const char *ip, const char *interface)
 	if (getifaddrs(&list) < 0)
 		return false;
 	for (const struct ifaddrs *i = list; i && !found; i = i->ifa_next) {
-		address_text(i->ifa_addr, text);
-		found = text[0] != '\0' && (!ip || ip_prefix_has(ip, text)) &&
+		address_to_string(i->ifa_addr, text);
+		found = text[0] != '\0' && (!ip || ip_prefix_contains(ip, text)) &&
 			(!interface || strcmp(i->ifa_name, interface) == 0);
 	}
 	freeifaddrs(list);
 	return found;
 }
 
-bool host_address_is_here(const char *ip)
+bool host_address_is_assigned(const char *ip)
 {
-	return any_interface(ip, NULL);
+	return any_interface_matches(ip, NULL);
 }
 
-bool host_address_on(const char *interface)
+bool host_interface_has_address(const char *interface)
 {
-	return any_interface(NULL, interface);
+	return any_interface_matches(NULL, interface);
 }
 
 bool host_address_is_loopback(const char *ip)
 {
-	return ip_prefix_has("127.0.0.0/8", ip) || ip_prefix_has("::1", ip);
+	return ip_prefix_contains("127.0.0.0/8", ip) || ip_prefix_contains("::1", ip);
 }

@@ -13,7 +13,7 @@ struct host_facts {
 	const struct host_setup *setup; /* the host's configuration to be */
 	const char *peer;		/* the host to join, as typed; NULL: none */
 	bool peer_is_self;		/* that address belongs to this host itself */
-	const struct host_peer *answer; /* the peer's answer; NULL: not asked */
+	const struct host_peer *reply;	/* the peer's answer; NULL: not asked */
 	/* address */
 	bool address_missing, address_loopback; /* no interface has it; only this host can reach it */
 	/* time */
@@ -24,7 +24,7 @@ struct host_facts {
 	/* the domains' network */
 	bool bridge_alone; /* the bridge has no uplink */
 	bool uplink_missing, uplink_has_address;
-	char other_bridge[IFNAMSIZ], free_card[IFNAMSIZ]; /* a better bridge; "": none */
+	char other_bridge[IFNAMSIZ], free_nic[IFNAMSIZ]; /* a better bridge; "": none */
 	/* files of a former cluster; --force moves them aside */
 	bool left_setup, left_log, left_corosync;
 };

@@ -15,7 +15,7 @@
 #define CPUINFO_MAX (16u << 20)
 #define NET PATH_SYS "/class/net"
 
-static bool interface_has(const char *interface, const char *file)
+static bool interface_has_sysfs_entry(const char *interface, const char *file)
 {
 	_cleanup_free_ char *path = str_printf(NET "/%s/%s", interface, file);
 
@@ -24,34 +24,35 @@ static bool interface_has(const char *interface, const char *file)
 
 /* Like the agent (hypervisor/network/bridge.h), counts a port that is not a tap, or an address of the host, which may
  * route. */
-static bool bridge_leads_out(const char *bridge)
+static bool bridge_has_uplink(const char *bridge)
 {
 	_cleanup_free_ char *path = str_printf(NET "/%s/brif", bridge);
-	bool out = host_address_on(bridge);
+	bool out = host_interface_has_address(bridge);
 	DIR *dir = out ? NULL : opendir(path);
 	struct dirent *port;
 
 	while (dir && !out && (port = readdir(dir)))
-		out = port->d_name[0] != '.' && !interface_has(port->d_name, "tun_flags");
+		out = port->d_name[0] != '.' && !interface_has_sysfs_entry(port->d_name, "tun_flags");
 	if (dir)
 		closedir(dir);
 	return out;
 }
 
 /* Finds an alternative to a bridge without an uplink. */
-static void look_for_others(struct host_facts *f)
+static void find_alternative_uplink(struct host_facts *f)
 {
 	DIR *dir = opendir(NET);
 	struct dirent *entry;
 
 	while (dir && (entry = readdir(dir))) {
 		const char *name = entry->d_name;
-		if (strlen(name) >= IFNAMSIZ || !host_interface_leads_out(name))
+		if (strlen(name) >= IFNAMSIZ || !host_interface_has_uplink(name))
 			continue;
-		if (interface_has(name, "bridge"))
+		if (interface_has_sysfs_entry(name, "bridge"))
 			strcpy(f->other_bridge, name);
-		else if (interface_has(name, "device") && !interface_has(name, "master") && !host_address_on(name))
-			strcpy(f->free_card, name);
+		else if (interface_has_sysfs_entry(name, "device") && !interface_has_sysfs_entry(name, "master") &&
+			 !host_interface_has_address(name))
+			strcpy(f->free_nic, name);
 	}
 	if (dir)
 		closedir(dir);
@@ -71,7 +72,7 @@ static const char *kvm_module(void)
 }
 
 /* Chrony, ntpd and systemd-timesyncd all set this state in the kernel. */
-static bool clock_is_kept(void)
+static bool is_clock_synchronized(void)
 {
 	struct timex clock = {0};
 
@@ -83,20 +84,20 @@ void host_facts_gather(const struct host_setup *setup, const char *peer, struct 
 	struct host_facts f = {.setup = setup, .peer = peer};
 
 	f.peer_is_self = peer && host_address_is_self(peer);
-	f.address_missing = !host_address_is_here(setup->address);
+	f.address_missing = !host_address_is_assigned(setup->address);
 	f.address_loopback = host_address_is_loopback(setup->address);
-	f.clock_alone = !clock_is_kept();
+	f.clock_alone = !is_clock_synchronized();
 	f.kvm_missing = access("/dev/kvm", F_OK) < 0;
 	f.kvm_module = kvm_module();
 	f.uplink_missing = if_nametoindex(setup->uplink) == 0;
-	f.uplink_has_address = host_address_on(setup->uplink);
-	f.bridge_alone = !bridge_leads_out(setup->bridge);
+	f.uplink_has_address = host_interface_has_address(setup->uplink);
+	f.bridge_alone = !bridge_has_uplink(setup->bridge);
 	if (f.bridge_alone)
-		look_for_others(&f);
+		find_alternative_uplink(&f);
 	if (!setup->set_aside) {
 		f.left_setup = host_setup_exists();
 		f.left_log = !f.left_setup && access(PATH_CLUSTER_DB, F_OK) == 0;
-		f.left_corosync = host_setup_foreign_corosync();
+		f.left_corosync = host_setup_has_foreign_corosync();
 	}
 	*ret = f;
 }

@@ -48,7 +48,7 @@ int host_identity_make(const char *cluster, const char *uuid, uint32_t node_id, 
 	if (rc == 0 && !id->ca.len)
 		rc = pki_make_ca(cluster, uuid ? uuid : made, &id->ca, &id->ca_key, err);
 	if (rc == 0)
-		rc = pki_make_request(s->name, &csr, &id->key, err);
+		rc = pki_make_csr(s->name, &csr, &id->key, err);
 	if (rc == 0)
 		rc = pki_sign(&id->ca, &id->ca_key, &csr, s->name, uuid ? uuid : made, &id->cert, err);
 	buf_free(&csr);

@@ -51,7 +51,7 @@ int host_peer_connect(struct invocation *inv, const char *token, struct tls_cont
 /* ---- opening ports for the peer's test */
 
 /* Listens on the ports of clusterd and the agent. -1: the port is already in use, which the peer notices as well. */
-static int listen_on(const char *address, int port)
+static int listen_on_port(const char *address, int port)
 {
 	struct sockaddr_storage at = {0};
 	int one = 1;
@@ -82,10 +82,10 @@ static void on_probed(void *data, const struct path_probe_result *result)
 	probe->ended = true;
 }
 
-static int ask(struct invocation *inv, struct ctl_client *c, const struct host_setup *s, const char *token,
-	       uint64_t secret, struct host_peer *ret)
+static int request_host_check(struct invocation *inv, struct ctl_client *c, const struct host_setup *s,
+			      const char *token, uint64_t secret, struct host_peer *ret)
 {
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlHostCheck body = GANTRY__CTL_HOST_CHECK__INIT;
 	Gantry__CtlJoin join = GANTRY__CTL_JOIN__INIT;
 	struct err err = {0};
@@ -95,21 +95,21 @@ static int ask(struct invocation *inv, struct ctl_client *c, const struct host_s
 	join.address = s->address;
 	join.replace = s->replace;
 	join.worker = s->worker;
-	join.level = level_supported();
+	join.level = feature_level_supported();
 	body.join = &join;
 	body.probe = secret;
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_HOST_CHECK;
 	request.host_check = &body;
-	int rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_HOST_CHECKED, &answer, &err);
+	int rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_HOST_CHECKED, &reply, &err);
 	if (rc == -EINTR) {
 		inv->err = err;
 		return rc;
 	}
 	if (rc == 0) {
-		ret->said = TAKE_PTR(answer->host_checked);
-		answer->body_case = GANTRY__CTL_MESSAGE__BODY__NOT_SET;
-		ret->clock_ahead_ms = (int64_t)clock_wall_ms() - (int64_t)ret->said->time_ms;
-		gantry__ctl_message__free_unpacked(answer, NULL);
+		ret->report = TAKE_PTR(reply->host_checked);
+		reply->body_case = GANTRY__CTL_MESSAGE__BODY__NOT_SET;
+		ret->clock_ahead_ms = (int64_t)clock_wall_ms() - (int64_t)ret->report->time_ms;
+		gantry__ctl_message__free_unpacked(reply, NULL);
 	} else {
 		ret->unable = rc == -EREMOTEIO;
 		snprintf(ret->error, sizeof(ret->error), "%s", err.text);
@@ -117,8 +117,8 @@ static int ask(struct invocation *inv, struct ctl_client *c, const struct host_s
 	return 0;
 }
 
-static int ask_and_probe(struct invocation *inv, struct ctl_client *c, const struct host_setup *s, const char *token,
-			 struct host_peer *ret)
+static int query_and_probe(struct invocation *inv, struct ctl_client *c, const struct host_setup *s, const char *token,
+			   struct host_peer *ret)
 {
 	struct path_probe_options options = {.peer = ret->ip,
 					     .udp_port = PORT_COROSYNC,
@@ -136,24 +136,25 @@ static int ask_and_probe(struct invocation *inv, struct ctl_client *c, const str
 	rc = path_probe_start(ctl_client_loop(c), &options, on_probed, &probe, &inv->err);
 	if (rc < 0)
 		return rc;
-	rc = ask(inv, c, s, token, options.secret, ret);
+	rc = request_host_check(inv, c, s, token, options.secret, ret);
 	while (!probe.ended)
 		uv_run(ctl_client_loop(c), UV_RUN_ONCE);
 	ret->here = probe.result;
 	return rc;
 }
 
-int host_peer_ask(struct invocation *inv, const struct host_setup *s, const char *token, struct host_peer *ret)
+int host_peer_run_check(struct invocation *inv, const struct host_setup *s, const char *token, struct host_peer *ret)
 {
-	_cleanup_close_ int ctl = listen_on(s->address, PORT_CTL), agent = listen_on(s->address, PORT_MIGRATION);
+	_cleanup_close_ int ctl = listen_on_port(s->address, PORT_CTL),
+			    agent = listen_on_port(s->address, PORT_MIGRATION);
 	struct tls_context *tls = NULL;
 	struct ctl_client *c = NULL;
-	int rc = host_address_of(inv->args[0], ret->ip, &inv->err);
+	int rc = host_address_resolve(inv->args[0], ret->ip, &inv->err);
 
 	if (rc == 0)
 		rc = host_peer_connect(inv, token, &tls, &c);
 	if (rc == 0)
-		rc = ask_and_probe(inv, c, s, token, ret);
+		rc = query_and_probe(inv, c, s, token, ret);
 	ret->mtu = path_probe_mtu(ret->ip);
 	ctl_client_free(c);
 	tls_context_free(tls);
@@ -164,7 +165,7 @@ int host_peer_ask(struct invocation *inv, const struct host_setup *s, const char
 
 void host_peer_free(struct host_peer *peer)
 {
-	if (peer->said)
-		gantry__ctl_host_checked__free_unpacked(peer->said, NULL);
+	if (peer->report)
+		gantry__ctl_host_checked__free_unpacked(peer->report, NULL);
 	*peer = (struct host_peer){0};
 }

@@ -12,18 +12,19 @@
 
 struct host_peer {
 	char ip[INET6_ADDRSTRLEN];
-	char error[ERR_TEXT_MAX];      /* why it did not answer; "": it answered */
-	bool unable;		       /* it answers but cannot run the check: see error */
-	Gantry__CtlHostChecked *said;  /* NULL: no answer */
-	int64_t clock_ahead_ms;	       /* this host's clock relative to the peer's */
-	uint32_t mtu;		       /* MTU towards the peer */
-	struct path_probe_result here; /* results of this host's probes */
+	char error[ERR_TEXT_MAX];	/* why it did not answer; "": it answered */
+	bool unable;			/* it answers but cannot run the check: see error */
+	Gantry__CtlHostChecked *report; /* NULL: no answer */
+	int64_t clock_ahead_ms;		/* this host's clock relative to the peer's */
+	uint32_t mtu;			/* MTU towards the peer */
+	struct path_probe_result here;	/* results of this host's probes */
 };
 
 /* Asks the host at inv->args[0] about this host with this setup and token. Errors are -EINVAL for an invalid token or
  * address, -EINTR, and the errors of path_probe_start(); a peer that does not answer is a fact. Always call
  * host_peer_free(). */
-int host_peer_ask(struct invocation *inv, const struct host_setup *setup, const char *token, struct host_peer *ret);
+int host_peer_run_check(struct invocation *inv, const struct host_setup *setup, const char *token,
+			struct host_peer *ret);
 void host_peer_free(struct host_peer *peer);
 struct ctl_client;
 struct tls_context;

@@ -16,7 +16,7 @@
 
 #define PID_MAX_BYTES 32
 
-static bool runs(const char *pid_path)
+static bool is_process_running(const char *pid_path)
 {
 	struct buf text = {0};
 	long pid = 0;
@@ -28,28 +28,28 @@ static bool runs(const char *pid_path)
 }
 
 /* Returns the domain's name from the agent's note beside the pid file, or its directory's name, which is the UUID. */
-static char *name_of(const char *pid_path)
+static char *domain_name_of_pid_file(const char *pid_path)
 {
-	_cleanup_free_ char *folder = strndup(pid_path, (size_t)(strrchr(pid_path, '/') - pid_path));
-	_cleanup_free_ char *path = str_printf("%s/state.json", folder);
+	_cleanup_free_ char *directory = strndup(pid_path, (size_t)(strrchr(pid_path, '/') - pid_path));
+	_cleanup_free_ char *path = str_printf("%s/state.json", directory);
 	json_t *note = json_load_file(path, 0, NULL);
 	const char *name = json_string_value(json_object_get(note, "name"));
-	char *ret = str_dup(name ? name : strrchr(folder, '/') + 1);
+	char *ret = str_dup(name ? name : strrchr(directory, '/') + 1);
 
 	json_decref(note);
 	return ret;
 }
 
-static int check_no_domain(struct err *err)
+static int check_no_running_domain(struct err *err)
 {
 	glob_t found = {0};
 	int rc = 0;
 
 	if (glob(PATH_DOMAINS "/*/pid", 0, NULL, &found) == 0)
 		for (size_t i = 0; rc == 0 && i < found.gl_pathc; i++) {
-			if (!runs(found.gl_pathv[i]))
+			if (!is_process_running(found.gl_pathv[i]))
 				continue;
-			_cleanup_free_ char *name = name_of(found.gl_pathv[i]);
+			_cleanup_free_ char *name = domain_name_of_pid_file(found.gl_pathv[i]);
 			rc = err_set_status(
 				err, EBUSY, STATUS(NEEDS_FORCE),
 				"domain '%s' still runs on this host, which was removed from the cluster, and joining "
@@ -60,7 +60,7 @@ static int check_no_domain(struct err *err)
 	return rc;
 }
 
-static void keep(struct invocation *inv, const char *option, const char *was, char **setting)
+static void keep_previous_setting(struct invocation *inv, const char *option, const char *was, char **setting)
 {
 	if (invocation_option(inv, option) || !was)
 		return;
@@ -71,18 +71,18 @@ static void keep(struct invocation *inv, const char *option, const char *was, ch
 int host_rejoin_prepare(struct invocation *inv, struct host_setup *s)
 {
 	struct hostconf was = {0};
-	int rc = s->force ? 0 : check_no_domain(&inv->err);
+	int rc = s->force ? 0 : check_no_running_domain(&inv->err);
 
 	if (rc < 0)
 		return rc;
 	if (hostconf_read(PATH_HOST_CONFIG, &was, NULL) == 0) {
-		keep(inv, "host-name", was.name, &s->name);
-		keep(inv, "address", was.address, &s->address);
-		keep(inv, "migration-address", was.migration_address, &s->migration_address);
-		keep(inv, "bridge", was.bridge, &s->bridge);
-		keep(inv, "uplink", was.uplink, &s->uplink);
-		keep(inv, "watchdog", was.watchdog, &s->watchdog);
-		keep(inv, "accel", was.accel, &s->accel);
+		keep_previous_setting(inv, "host-name", was.name, &s->name);
+		keep_previous_setting(inv, "address", was.address, &s->address);
+		keep_previous_setting(inv, "migration-address", was.migration_address, &s->migration_address);
+		keep_previous_setting(inv, "bridge", was.bridge, &s->bridge);
+		keep_previous_setting(inv, "uplink", was.uplink, &s->uplink);
+		keep_previous_setting(inv, "watchdog", was.watchdog, &s->watchdog);
+		keep_previous_setting(inv, "accel", was.accel, &s->accel);
 	}
 	hostconf_free(&was);
 	s->set_aside = true;

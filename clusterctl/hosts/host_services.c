@@ -17,11 +17,11 @@ struct run {
 	bool ended;
 };
 
-static void on_ended(void *data, const struct subprocess_result *result)
+static void on_systemctl_exit(void *data, const struct subprocess_result *result)
 {
 	struct run *run = data;
 
-	run->rc = subprocess_check(result, "systemctl", &run->err);
+	run->rc = subprocess_check_exit(result, "systemctl", &run->err);
 	run->ended = true;
 }
 
@@ -34,7 +34,7 @@ static int run_systemctl(struct invocation *inv, const char *const *argv)
 	int rc = invocation_client(inv, &c);
 
 	if (rc == 0)
-		rc = subprocess_run(ctl_client_loop(c), &options, on_ended, &run, NULL, &inv->err);
+		rc = subprocess_run(ctl_client_loop(c), &options, on_systemctl_exit, &run, NULL, &inv->err);
 	if (rc < 0)
 		return rc;
 	while (!run.ended)

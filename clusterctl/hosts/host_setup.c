@@ -22,7 +22,7 @@
 #define COROSYNC_CONF_MAX (256u << 10)
 #define MEMORY_RESERVE_MIB 512
 
-int host_setup_check_user(struct err *err)
+int host_setup_require_root(struct err *err)
 {
 	if (geteuid() != 0)
 		return err_set_status(err, EPERM, STATUS(PERMISSION),
@@ -32,7 +32,7 @@ int host_setup_check_user(struct err *err)
 
 /* ---- defaults of missing options */
 
-static int find_name(char **ret, struct err *err)
+static int default_host_name(char **ret, struct err *err)
 {
 	char name[256] = "";
 
@@ -75,8 +75,8 @@ int host_setup_read(struct invocation *inv, const char *peer, struct host_setup 
 	if (name)
 		s.name = str_dup(name);
 	else
-		rc = find_name(&s.name, err);
-	if (rc == 0 && !pki_host_name_ok(s.name))
+		rc = default_host_name(&s.name, err);
+	if (rc == 0 && !pki_host_name_is_valid(s.name))
 		rc = err_set_status(err, EINVAL, STATUS(USAGE),
 				    "invalid host name '%.60s': use letters, digits, '-', '.' and '_'; see --host-name",
 				    s.name);
@@ -132,7 +132,7 @@ bool host_setup_exists(void)
 	return access(PATH_HOST_CONFIG, F_OK) == 0;
 }
 
-bool host_setup_names_others(void)
+bool host_setup_has_other_nodes(void)
 {
 	struct buf text = {0};
 	struct corosync_conf_reader r;
@@ -140,7 +140,7 @@ bool host_setup_names_others(void)
 
 	if (atomic_file_read(PATH_COROSYNC_CONF, COROSYNC_CONF_MAX, &text, NULL) == 0) {
 		r = (struct corosync_conf_reader){.at = buf_str(&text)};
-		while (corosync_conf_next(&r))
+		while (corosync_conf_next_line(&r))
 			nodes += r.type == COROSYNC_CONF_OPEN && r.depth == 1 && !strcmp(r.section[0], "nodelist") &&
 				 !strcmp(r.key, "node");
 	}
@@ -149,7 +149,7 @@ bool host_setup_names_others(void)
 }
 
 /* Files of a former cluster are never deleted: they may be all that is left of it. */
-static int set_aside(const char *path, struct err *err)
+static int move_file_aside(const char *path, struct err *err)
 {
 	_cleanup_free_ char *aside = str_printf("%s.before-%lld", path, (long long)time(NULL));
 
@@ -161,7 +161,7 @@ static int set_aside(const char *path, struct err *err)
 	return 0;
 }
 
-int host_setup_set_aside(struct err *err)
+int host_setup_archive_old_state(struct err *err)
 {
 	static const char *const paths[] = {PATH_HOST_CONFIG,	    PATH_CLUSTER_DB, PATH_CLUSTER_DB "-wal",
 					    PATH_CLUSTER_DB "-shm", PATH_PKI_CA,     PATH_PKI_CA_KEY,
@@ -169,29 +169,29 @@ int host_setup_set_aside(struct err *err)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(paths); i++)
-		rc = set_aside(paths[i], err);
+		rc = move_file_aside(paths[i], err);
 	return rc;
 }
 
 /* Recognizes the example in Debian's package: one node on the loopback interface. */
-static bool is_example(const char *text)
+static bool is_example_corosync_conf(const char *text)
 {
 	return strstr(text, "cluster_name: debian") && strstr(text, "ring0_addr: 127.0.0.1");
 }
 
-bool host_setup_foreign_corosync(void)
+bool host_setup_has_foreign_corosync(void)
 {
 	struct buf text = {0};
 	bool foreign = atomic_file_read(PATH_COROSYNC_CONF, COROSYNC_CONF_MAX, &text, NULL) == 0 &&
-		       !is_example(buf_str(&text)) && !strstr(buf_str(&text), "Written by gantry");
+		       !is_example_corosync_conf(buf_str(&text)) && !strstr(buf_str(&text), "Written by gantry");
 
 	buf_free(&text);
 	return foreign;
 }
 
-int host_setup_take_corosync(struct err *err)
+int host_setup_move_corosync_aside(struct err *err)
 {
-	return set_aside(PATH_COROSYNC_CONF, err);
+	return move_file_aside(PATH_COROSYNC_CONF, err);
 }
 
 /* ---- writing */
@@ -214,7 +214,7 @@ void host_identity_free(struct host_identity *id)
 
 /* Configures the locks of shared volume groups: a host's locks are released only when the cluster has confirmed that
  * the host is off. An existing file is kept. */
-static int write_dlm(struct err *err)
+static int write_dlm_conf(struct err *err)
 {
 	static const char text[] =
 		"# Written by gantry. dlm_controld waits for the cluster's confirmation that a host is dead.\n"
@@ -253,9 +253,9 @@ int host_setup_write(const struct host_setup *s, const struct host_identity *id,
 	int rc = path_make_dirs(PATH_PKI, 0755, err);
 
 	if (rc == 0)
-		rc = write_dlm(err);
+		rc = write_dlm_conf(err);
 	if (rc == 0)
-		rc = s->worker ? set_aside(PATH_COROSYNC_AUTHKEY, err) : atomic_file_delete(PATH_WORKER, err);
+		rc = s->worker ? move_file_aside(PATH_COROSYNC_AUTHKEY, err) : atomic_file_delete(PATH_WORKER, err);
 	if (rc == 0)
 		rc = path_make_dirs(PATH_STATE, 0700, err);
 	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(files); i++)

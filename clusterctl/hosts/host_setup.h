@@ -23,17 +23,17 @@ struct host_setup {
 int host_setup_read(struct invocation *inv, const char *peer, struct host_setup *ret);
 void host_setup_clear(struct host_setup *s);
 /* Returns -EPERM unless root. */
-int host_setup_check_user(struct err *err);
+int host_setup_require_root(struct err *err);
 /* Returns whether this host is already configured. */
 bool host_setup_exists(void);
 /* Returns whether corosync.conf lists several hosts, so that this host joined a cluster and did not create it. */
-bool host_setup_names_others(void);
+bool host_setup_has_other_nodes(void);
 /* Removes host.yaml and moves the log aside (--force). Fails with the errno of rename(2). */
-int host_setup_set_aside(struct err *err);
+int host_setup_archive_old_state(struct err *err);
 /* Returns whether there is a corosync.conf that Gantry did not write. */
-bool host_setup_foreign_corosync(void);
+bool host_setup_has_foreign_corosync(void);
 /* Moves corosync.conf aside, if there is one. Fails with the errno of rename(2). */
-int host_setup_take_corosync(struct err *err);
+int host_setup_move_corosync_aside(struct err *err);
 
 struct host_identity {
 	struct buf ca, cert, key, authkey, corosync_conf;

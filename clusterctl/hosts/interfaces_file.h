@@ -4,7 +4,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/err.h"
 
-/* Appends `text` to ret, with `card` as the only port of a new bridge that takes over the card's addresses and
+/* Appends `text` to ret, with `nic` as the only port of a new bridge that takes over the NIC's addresses and
  * settings; everything else stays unchanged. The bridge does not need bridge-utils. -ENOENT: the file does not
- * configure the card. -ENOTSUP: the file has lines about it that cannot be changed safely. */
-int interfaces_file_bridge(const char *text, const char *card, const char *bridge, struct buf *ret, struct err *err);
+ * configure the NIC. -ENOTSUP: the file has lines about it that cannot be changed safely. */
+int interfaces_file_add_bridge(const char *text, const char *nic, const char *bridge, struct buf *ret, struct err *err);

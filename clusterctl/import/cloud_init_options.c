@@ -27,7 +27,7 @@ static int read_text(struct invocation *inv, const char *path, char **ret)
 	return rc;
 }
 
-static int take_user_data(struct invocation *inv, const char *path, Gantry__CloudInit *c)
+static int parse_user_data(struct invocation *inv, const char *path, Gantry__CloudInit *c)
 {
 	_cleanup_free_ char *text = NULL;
 	int rc = read_text(inv, path, &text);
@@ -40,7 +40,7 @@ static int take_user_data(struct invocation *inv, const char *path, Gantry__Clou
 }
 
 /* The file's keys replace the existing ones. */
-static int take_keys(struct invocation *inv, const char *path, Gantry__CloudInit *c)
+static int read_ssh_keys(struct invocation *inv, const char *path, Gantry__CloudInit *c)
 {
 	_cleanup_free_ char *text = NULL;
 	char *rest = NULL;
@@ -57,21 +57,21 @@ static int take_keys(struct invocation *inv, const char *path, Gantry__CloudInit
 		       : err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA), "%s contains no public key", path);
 }
 
-int cloud_init_take_network(const char *value, Gantry__CloudInit *c, struct err *err)
+int cloud_init_parse_network(const char *value, Gantry__CloudInit *c, struct err *err)
 {
 	_cleanup_free_ char *copy = str_dup(value);
-	char *rest = NULL, *word = strtok_r(copy, ",", &rest);
+	char *rest = NULL, *token = strtok_r(copy, ",", &rest);
 	struct err why;
 
-	pb_set_string(&c->address, word && strcmp(word, "dhcp") != 0 ? word : NULL);
+	pb_set_string(&c->address, token && strcmp(token, "dhcp") != 0 ? token : NULL);
 	pb_set_string(&c->gateway, NULL);
 	pb_strings_set(&c->dns, &c->n_dns, NULL, 0);
-	while ((word = strtok_r(NULL, ",", &rest)))
-		if ((strncmp(word, "gateway=", 8) != 0 && strncmp(word, "dns=", 4) != 0) ||
-		    cloud_init_add(c, word, &why) < 0)
+	while ((token = strtok_r(NULL, ",", &rest)))
+		if ((strncmp(token, "gateway=", 8) != 0 && strncmp(token, "dns=", 4) != 0) ||
+		    cloud_init_add_item(c, token, &why) < 0)
 			return err_set_status(err, EINVAL, STATUS(USAGE),
 					      "invalid --ip part '%.60s': use gateway=ADDRESS (once) or dns=ADDRESS",
-					      word);
+					      token);
 	return 0;
 }
 
@@ -92,11 +92,11 @@ int cloud_init_options_apply(struct invocation *inv, Gantry__DomainSpec *spec)
 	if (!spec->cloud_init)
 		spec->cloud_init = PB_NEW(Gantry__CloudInit, gantry__cloud_init__init);
 	if (keys)
-		rc = take_keys(inv, keys, spec->cloud_init);
+		rc = read_ssh_keys(inv, keys, spec->cloud_init);
 	if (rc == 0 && user_data)
-		rc = take_user_data(inv, user_data, spec->cloud_init);
+		rc = parse_user_data(inv, user_data, spec->cloud_init);
 	if (rc == 0 && ip)
-		rc = cloud_init_take_network(ip, spec->cloud_init, &inv->err);
+		rc = cloud_init_parse_network(ip, spec->cloud_init, &inv->err);
 	if (hostname)
 		pb_set_string(&spec->cloud_init->hostname, hostname);
 	return rc;

@@ -18,7 +18,7 @@
 /* Returns whether any of these options is given. */
 bool cloud_init_options_given(const struct invocation *inv);
 /* Parses the network of --ip: ADDRESS/PREFIX[,gateway=A][,dns=A...], or dhcp. -EINVAL. */
-int cloud_init_take_network(const char *value, Gantry__CloudInit *c, struct err *err);
+int cloud_init_parse_network(const char *value, Gantry__CloudInit *c, struct err *err);
 /* Replaces the specification's values by those of the given options. -EINVAL: a value or a file is invalid. Also fails
  * like cmd_read_file(). */
 int cloud_init_options_apply(struct invocation *inv, Gantry__DomainSpec *spec);

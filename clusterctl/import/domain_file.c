@@ -53,7 +53,7 @@ static int read_xm(struct invocation *inv, const char *path, const struct buf *t
 		   size_t n_extra, struct xlcfg_warnings *warnings, Gantry__DomainSpec **ret)
 {
 	struct buf settings = {0};
-	int rc = xm_run(path, text, extra, n_extra, &settings, &inv->err);
+	int rc = xm_run_config(path, text, extra, n_extra, &settings, &inv->err);
 
 	if (rc == 0)
 		rc = xlcfg_parse_xm(path, buf_str(&settings), settings.len, extra, n_extra, ret, warnings, &inv->err);
@@ -81,9 +81,9 @@ static int read_spec(struct invocation *inv, const char *path, const char *const
 	else if (rc == 0)
 		rc = xlcfg_parse(path, (const char *)text.data, text.len, extra, n_extra, ret, warnings, &inv->err);
 	buf_free(&text);
-	/* Only xl.cfg files get xl's default model for network cards; in others a missing model means virtio. */
+	/* Only xl.cfg files get xl's default model for NICs; in others a missing model means virtio. */
 	if (rc == 0 && !inv->python && (first == '<' || first == '{'))
-		spec_choose_cards(*ret, "e1000e");
+		spec_choose_nic_models(*ret, "e1000e");
 	return rc;
 }
 
@@ -100,7 +100,7 @@ static int make_absolute(struct invocation *inv, char **path)
 	return 0;
 }
 
-int domain_file_place_disk(struct invocation *inv, Gantry__Disk *disk)
+int domain_file_resolve_disk_path(struct invocation *inv, Gantry__Disk *disk)
 {
 	size_t here = strlen(XLCFG_HERE);
 
@@ -111,8 +111,8 @@ int domain_file_place_disk(struct invocation *inv, Gantry__Disk *disk)
 	return make_absolute(inv, &disk->path);
 }
 
-int domain_file_parse_noting(struct invocation *inv, const char *path, const char *const *extra, size_t n_extra,
-			     struct xlcfg_warnings *warnings, Gantry__DomainSpec **ret)
+int domain_file_parse_with_warnings(struct invocation *inv, const char *path, const char *const *extra, size_t n_extra,
+				    struct xlcfg_warnings *warnings, Gantry__DomainSpec **ret)
 {
 	Gantry__DomainSpec *spec = NULL;
 	int rc = read_spec(inv, path, extra, n_extra, warnings, &spec);
@@ -123,7 +123,7 @@ int domain_file_parse_noting(struct invocation *inv, const char *path, const cha
 	if (rc == 0)
 		rc = make_absolute(inv, &spec->ramdisk);
 	for (size_t i = 0; rc == 0 && i < spec->n_disks; i++)
-		rc = domain_file_place_disk(inv, spec->disks[i]);
+		rc = domain_file_resolve_disk_path(inv, spec->disks[i]);
 	if (rc < 0) {
 		gantry__domain_spec__free_unpacked(spec, NULL);
 		return rc;
@@ -136,7 +136,7 @@ int domain_file_parse(struct invocation *inv, const char *path, const char *cons
 		      Gantry__DomainSpec **ret)
 {
 	struct xlcfg_warnings warnings = {0};
-	int rc = domain_file_parse_noting(inv, path, extra, n_extra, &warnings, ret);
+	int rc = domain_file_parse_with_warnings(inv, path, extra, n_extra, &warnings, ret);
 
 	for (size_t i = 0; !inv->quiet && i < warnings.n; i++)
 		fprintf(stderr, "clusterctl: warning: %s\n", warnings.lines[i]);
@@ -154,7 +154,7 @@ int domain_file_read(struct invocation *inv, const char *path, const char *const
 		return rc;
 	if (rename)
 		pb_set_string(&spec->name, rename);
-	rc = domain_finish(spec, NULL, &inv->err);
+	rc = domain_finish_spec(spec, NULL, &inv->err);
 	if (rc < 0) {
 		gantry__domain_spec__free_unpacked(spec, NULL);
 		return rc;
@@ -164,7 +164,7 @@ int domain_file_read(struct invocation *inv, const char *path, const char *const
 }
 
 /* Omits empty texts and lists, zeros, and values that stand for a default. */
-static void prune(json_t *object)
+static void prune_default_values(json_t *object)
 {
 	const char *key;
 	json_t *value;
@@ -180,7 +180,7 @@ static void prune(json_t *object)
 	}
 }
 
-json_t *domain_file_json(const Gantry__DomainSpec *spec)
+json_t *domain_file_to_json(const Gantry__DomainSpec *spec)
 {
 	static const char *const lists[] = {"disks", "nics", "displays"};
 	json_t *json = pbjson_from_message(&spec->base, true), *item;
@@ -188,9 +188,9 @@ json_t *domain_file_json(const Gantry__DomainSpec *spec)
 
 	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
 		json_array_foreach (json_object_get(json, lists[i]), k, item)
-			prune(item);
-	prune(json_object_get(json, "cloud_init"));
-	prune(json);
+			prune_default_values(item);
+	prune_default_values(json_object_get(json, "cloud_init"));
+	prune_default_values(json);
 	return json;
 }
 

@@ -8,22 +8,22 @@
 #include "lib/spec/xlcfg.h"
 
 /* Reads path ("-": stdin) with "k=v" settings (only for xl and xm), prints warnings to stderr, and completes and checks
- * the specification. rename: its new name, or NULL. Fails like domain_file_parse() or domain_finish(). Owner of *ret:
- * caller. */
+ * the specification. rename: its new name, or NULL. Fails like domain_file_parse() or domain_finish_spec(). Owner of
+ * *ret: caller. */
 int domain_file_read(struct invocation *inv, const char *path, const char *const *extra, size_t n_extra,
 		     const char *rename, Gantry__DomainSpec **ret);
-/* Reads the file without calling domain_finish(). -EINVAL, -ERANGE: the file or a setting is invalid. Also fails like
- * cmd_read_file() or xm_run(). Owner of *ret: caller. */
+/* Reads the file without calling domain_finish_spec(). -EINVAL, -ERANGE: the file or a setting is invalid. Also fails
+ * like cmd_read_file() or xm_run_config(). Owner of *ret: caller. */
 int domain_file_parse(struct invocation *inv, const char *path, const char *const *extra, size_t n_extra,
 		      Gantry__DomainSpec **ret);
 /* Appends unsupported settings to warnings instead of printing them. Fails like domain_file_parse(). */
-int domain_file_parse_noting(struct invocation *inv, const char *path, const char *const *extra, size_t n_extra,
-			     struct xlcfg_warnings *warnings, Gantry__DomainSpec **ret);
+int domain_file_parse_with_warnings(struct invocation *inv, const char *path, const char *const *extra, size_t n_extra,
+				    struct xlcfg_warnings *warnings, Gantry__DomainSpec **ret);
 /* Makes the disks' paths absolute, relative to the current directory. Fails with the errno of getcwd(3). */
-int domain_file_place_disk(struct invocation *inv, Gantry__Disk *disk);
+int domain_file_resolve_disk_path(struct invocation *inv, Gantry__Disk *disk);
 /* Returns the specification as JSON for programs: enums and booleans are always included, empty values are not. New
  * reference. */
-json_t *domain_file_json(const Gantry__DomainSpec *spec);
+json_t *domain_file_to_json(const Gantry__DomainSpec *spec);
 /* Defines the domain in the cluster. Does not read any options of `inv`. */
 struct domain_file_way {
 	const char *host; /* NULL: any host */

@@ -23,11 +23,11 @@ int file_target_fail(struct invocation *inv, const char *what, const char *path)
 		       rc == ENOSPC ? "; TMPDIR can name a directory with more space for stdin and stdout" : "");
 }
 
-const char *file_target_spool_folder(void)
+const char *file_target_spool_directory(void)
 {
-	const char *folder = getenv("TMPDIR");
+	const char *directory = getenv("TMPDIR");
 
-	return folder && folder[0] != '\0' ? folder : SPOOL_DEFAULT;
+	return directory && directory[0] != '\0' ? directory : SPOOL_DEFAULT;
 }
 
 int file_target_copy(struct invocation *inv, int from, int to, bool holes)
@@ -39,26 +39,26 @@ int file_target_copy(struct invocation *inv, int from, int to, bool holes)
 	while ((n = read(from, block, STEP_BYTES)) > 0) {
 		if (holes && memcmp(block, zeros, (size_t)n) == 0) {
 			if (lseek(to, n, SEEK_CUR) < 0)
-				return file_target_fail(inv, "write to", file_target_spool_folder());
+				return file_target_fail(inv, "write to", file_target_spool_directory());
 			continue;
 		}
 		if (write_all(to, block, (size_t)n) < 0)
-			return file_target_fail(inv, "write to", holes ? file_target_spool_folder() : "stdout");
+			return file_target_fail(inv, "write to", holes ? file_target_spool_directory() : "stdout");
 	}
 	if (n < 0)
-		return file_target_fail(inv, "read", holes ? "stdin" : file_target_spool_folder());
+		return file_target_fail(inv, "read", holes ? "stdin" : file_target_spool_directory());
 	if (holes && ftruncate(to, lseek(to, 0, SEEK_CUR)) < 0)
-		return file_target_fail(inv, "write to", file_target_spool_folder());
+		return file_target_fail(inv, "write to", file_target_spool_directory());
 	return 0;
 }
 
-int file_target_spool(struct invocation *inv, int *ret)
+int file_target_open_temporary(struct invocation *inv, int *ret)
 {
-	_cleanup_free_ char *name = str_printf("%s/gantry-import-XXXXXX", file_target_spool_folder());
+	_cleanup_free_ char *name = str_printf("%s/gantry-import-XXXXXX", file_target_spool_directory());
 
 	*ret = mkostemp(name, O_CLOEXEC);
 	if (*ret < 0)
-		return file_target_fail(inv, "create a file in", file_target_spool_folder());
+		return file_target_fail(inv, "create a file in", file_target_spool_directory());
 	unlink(name);
 	return 0;
 }
@@ -67,11 +67,11 @@ void file_target_clear(struct file_target *t)
 {
 	if (t->file)
 		unlink(t->file);
-	if (t->folder)
-		rmdir(t->folder);
+	if (t->directory)
+		rmdir(t->directory);
 	if (t->fd >= 0)
 		close(t->fd);
-	free(t->folder);
+	free(t->directory);
 	free(t->file);
 	free(t->final);
 }
@@ -91,8 +91,8 @@ int file_target_open(struct invocation *inv, const char *path, bool force, struc
 	const char *given = path ? path : "-", *slash = strrchr(given, '/'), *base = slash ? slash + 1 : given;
 	bool out = strcmp(given, "-") == 0;
 	_cleanup_free_ char *beside = slash ? str_printf("%.*s", (int)(slash - path + 1), path) : str_dup("./");
-	_cleanup_free_ char *folder = out ? str_printf("%s/gantry-export-XXXXXX", file_target_spool_folder())
-					  : str_printf("%s.gantry-export-XXXXXX", beside);
+	_cleanup_free_ char *directory = out ? str_printf("%s/gantry-export-XXXXXX", file_target_spool_directory())
+					     : str_printf("%s.gantry-export-XXXXXX", beside);
 
 	if (!out && (base[0] == '\0' || base[0] == '.'))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "'%s' is not a valid file name", path);
@@ -102,19 +102,19 @@ int file_target_open(struct invocation *inv, const char *path, bool force, struc
 	if (!out && !force && access(path, F_OK) == 0)
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "%s already exists: --force replaces it",
 				      path);
-	if (!mkdtemp(folder))
-		return file_target_fail(inv, "create a directory in", out ? file_target_spool_folder() : beside);
-	t->folder = TAKE_PTR(folder);
-	t->file = str_printf("%s/%s", t->folder, out ? "image" : base);
+	if (!mkdtemp(directory))
+		return file_target_fail(inv, "create a directory in", out ? file_target_spool_directory() : beside);
+	t->directory = TAKE_PTR(directory);
+	t->file = str_printf("%s/%s", t->directory, out ? "image" : base);
 	t->final = out ? NULL : str_dup(path);
 	t->force = force;
-	t->fd = open(t->folder, O_DIRECTORY | O_RDONLY | O_CLOEXEC);
+	t->fd = open(t->directory, O_DIRECTORY | O_RDONLY | O_CLOEXEC);
 	if (t->fd < 0)
-		return file_target_fail(inv, "open", t->folder);
+		return file_target_fail(inv, "open", t->directory);
 	return file_target_make(inv, t->file);
 }
 
-int file_target_publish(struct invocation *inv, const struct file_target *t)
+int file_target_commit(struct invocation *inv, const struct file_target *t)
 {
 	_cleanup_close_ int fd = open(t->file, O_RDONLY | O_CLOEXEC);
 

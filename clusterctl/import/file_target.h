@@ -8,9 +8,9 @@
 /* A temporary directory beside the target. The file already has its final name there, because some image formats store
  * it. */
 struct file_target {
-	char *folder, *file, *final; /* final: NULL for stdout */
-	int fd;			     /* the directory */
-	bool force;		     /* replace an existing file */
+	char *directory, *file, *final; /* final: NULL for stdout */
+	int fd;				/* the directory */
+	bool force;			/* replace an existing file */
 };
 
 /* Creates an empty file. path: "-" is stdout; NULL: a temporary file that never gets another name. Always call
@@ -21,13 +21,13 @@ int file_target_open(struct invocation *inv, const char *path, bool force, struc
 int file_target_make(struct invocation *inv, const char *path);
 /* Syncs the file to disk and gives it its name. Replaces an existing file only if requested. Fails with the errno of
  * fsync(2), rename(2) or link(2), or the errors of file_target_copy(). */
-int file_target_publish(struct invocation *inv, const struct file_target *t);
+int file_target_commit(struct invocation *inv, const struct file_target *t);
 void file_target_clear(struct file_target *t);
-/* Returns the folder for large temporary files: TMPDIR, or /var/tmp. */
-const char *file_target_spool_folder(void);
+/* Returns the directory for large temporary files: TMPDIR, or /var/tmp. */
+const char *file_target_spool_directory(void);
 /* Opens an unnamed file in TMPDIR, which disappears with this process. Fails with the errno of mkstemp(3). Owner of
  * *ret: caller. */
-int file_target_spool(struct invocation *inv, int *ret);
+int file_target_open_temporary(struct invocation *inv, int *ret);
 /* Copies everything until the end. holes: write zeros as holes. Fails with the errno of read(2) or write(2). */
 int file_target_copy(struct invocation *inv, int from, int to, bool holes);
 /* Sets err to "cannot `what` `path`: " and the text of errno. Returns -errno. */

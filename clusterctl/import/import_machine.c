@@ -24,7 +24,7 @@
 #include "lib/spec/spec.h"
 #include "lib/formats/xva.h"
 
-#define LOOK_BYTES 65536u
+#define PROBE_BYTES 65536u
 
 /* ---- the file ---- */
 
@@ -37,11 +37,11 @@ enum form {
 	FORM_REMOTE, /* no file: import_machine_plan() */
 };
 
-static enum form form_of(const char *path)
+static enum form detect_source_format(const char *path)
 {
-	_cleanup_free_ char *text = mem_alloc(LOOK_BYTES + 1);
+	_cleanup_free_ char *text = mem_alloc(PROBE_BYTES + 1);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
-	ssize_t n = fd < 0 ? 0 : pread(fd, text, LOOK_BYTES, 0);
+	ssize_t n = fd < 0 ? 0 : pread(fd, text, PROBE_BYTES, 0);
 
 	if (n <= 0)
 		return FORM_DOMAIN;
@@ -55,15 +55,15 @@ static enum form form_of(const char *path)
 		   *domain = strstr(text, "<domain");
 	if (*first == '<')
 		return envelope && (!domain || envelope < domain) ? FORM_PACKAGE : FORM_DOMAIN;
-	return *first != '{' && qm_config_is(text, (size_t)n) ? FORM_PROXMOX : FORM_DOMAIN;
+	return *first != '{' && qm_config_detect(text, (size_t)n) ? FORM_PROXMOX : FORM_DOMAIN;
 }
 
 bool import_is_package(const char *path)
 {
-	return form_of(path) == FORM_PACKAGE;
+	return detect_source_format(path) == FORM_PACKAGE;
 }
 
-static void say_checked(void *data, const char *name)
+static void print_checksum_result(void *data, const char *name)
 {
 	const struct invocation *inv = data;
 
@@ -77,7 +77,7 @@ static int read_xva(struct invocation *inv, struct import_machine *m)
 	_cleanup_free_ uint64_t *sizes = NULL;
 	const struct ova_part *part = NULL;
 	struct buf text = {0};
-	int rc = ova_find(&m->package, "ova.xml", &part, &inv->err);
+	int rc = ova_find_part(&m->package, "ova.xml", &part, &inv->err);
 
 	if (rc == 0)
 		rc = ova_read(&m->package, part, &text, &inv->err);
@@ -89,7 +89,7 @@ static int read_xva(struct invocation *inv, struct import_machine *m)
 		uint64_t bytes;
 		rc = *disk ? xva_disk_bytes(&m->package, disk, &bytes, &inv->err) : 0;
 		/* The last piece of a disk is always present. */
-		if (rc == 0 && *disk && bytes > sizes[i] + LOOK_BYTES * 16)
+		if (rc == 0 && *disk && bytes > sizes[i] + PROBE_BYTES * 16)
 			rc = err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
 					    "%s is damaged: %s has %llu of %llu MiB; copy the file again", m->file,
 					    disk, (unsigned long long)bytes >> 20, (unsigned long long)sizes[i] >> 20);
@@ -99,7 +99,7 @@ static int read_xva(struct invocation *inv, struct import_machine *m)
 					    m->file, disk, (unsigned long long)bytes >> 20,
 					    (unsigned long long)sizes[i] >> 20);
 	}
-	return rc == 0 ? xva_check(&m->package, say_checked, inv, &inv->err) : rc;
+	return rc == 0 ? xva_verify_checksums(&m->package, print_checksum_result, inv, &inv->err) : rc;
 }
 
 static int read_package(struct invocation *inv, const char *path, struct import_machine *m)
@@ -108,14 +108,14 @@ static int read_package(struct invocation *inv, const char *path, struct import_
 	struct buf text = {0};
 	int rc = ova_open(path, &m->package, &inv->err);
 
-	if (rc == 0 && xva_is(&m->package))
+	if (rc == 0 && xva_is_archive(&m->package))
 		return read_xva(inv, m);
 	if (rc == 0)
-		rc = ova_envelope(&m->package, &name, &text, &inv->err);
+		rc = ova_read_envelope(&m->package, &name, &text, &inv->err);
 	if (rc == 0)
 		rc = ovf_read(name, buf_str(&text), text.len, &m->spec, &m->notes, &inv->err);
 	buf_free(&text);
-	return rc == 0 ? ova_check(&m->package, say_checked, inv, &inv->err) : rc;
+	return rc == 0 ? ova_verify_checksums(&m->package, print_checksum_result, inv, &inv->err) : rc;
 }
 
 static int read_proxmox(struct invocation *inv, const char *path, const struct import_options *w,
@@ -131,8 +131,8 @@ static int read_proxmox(struct invocation *inv, const char *path, const struct i
 	return rc;
 }
 
-static int read_form(struct invocation *inv, const char *path, const struct import_options *w, struct import_machine *m,
-		     enum form form)
+static int read_by_format(struct invocation *inv, const char *path, const struct import_options *w,
+			  struct import_machine *m, enum form form)
 {
 	const char *dot = strrchr(path, '.');
 
@@ -150,7 +150,7 @@ static int read_form(struct invocation *inv, const char *path, const struct impo
 	if (dot && strcasecmp(dot, ".ova") == 0 && access(path, R_OK) == 0)
 		return err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
 				      "%s is not an OVA, because it is not a tar archive; copy the file again", path);
-	return domain_file_parse_noting(inv, path, NULL, 0, &m->notes, &m->spec);
+	return domain_file_parse_with_warnings(inv, path, NULL, 0, &m->notes, &m->spec);
 }
 
 /* ---- its networks ---- */
@@ -164,9 +164,10 @@ static void choose_networks(const struct import_options *w, struct import_machin
 		const char *chosen = key_value_find(w->networks, w->n_networks, nic->bridge);
 		if (chosen) {
 			pb_set_string(&nic->bridge, chosen);
-		} else if (foreign && nic->bridge[0] != '\0' && (!w->model || !view_network(w->model, nic->bridge))) {
+		} else if (foreign && nic->bridge[0] != '\0' &&
+			   (!w->model || !view_find_network(w->model, nic->bridge))) {
 			xlcfg_warnings_add(&m->notes,
-					   str_printf("%s: card %zu: network '%s' does not exist, so the card uses the "
+					   str_printf("%s: NIC %zu: network '%s' does not exist, so the NIC uses the "
 						      "hosts' own bridge (or use --network '%s=NAME')",
 						      m->file, i + 1, nic->bridge, nic->bridge));
 			pb_set_string(&nic->bridge, NULL);
@@ -184,7 +185,7 @@ static bool is_mac_taken(const struct import_options *w, const struct import_mac
 			if (strcmp(other->nics[k]->mac, mac) == 0 && strcmp(other->name, m->spec->name) != 0)
 				return true;
 	}
-	return pb_string_among(w->macs, w->n_macs, mac);
+	return pb_strings_contain(w->macs, w->n_macs, mac);
 }
 
 /* The machines may come from the same file, or one is a copy with the same settings. */
@@ -196,9 +197,8 @@ static void renew_macs(const struct import_options *w, struct import_machine *m)
 			continue;
 		xlcfg_warnings_add(
 			&m->notes,
-			str_printf(
-				"%s: card %zu: another domain already uses the address %s, so the card gets a new one",
-				m->file, i + 1, nic->mac));
+			str_printf("%s: NIC %zu: another domain already uses the address %s, so the NIC gets a new one",
+				   m->file, i + 1, nic->mac));
 		pb_set_string(&nic->mac, NULL);
 	}
 }
@@ -206,7 +206,7 @@ static void renew_macs(const struct import_options *w, struct import_machine *m)
 /* ---- its disks ---- */
 
 /* Files use "raw" also for unknown formats. The image is only taken as raw if its name or type confirms it. */
-static const char *format_of(enum form form, const Gantry__Disk *disk, const char *path, int fd)
+static const char *detect_disk_format(enum form form, const Gantry__Disk *disk, const char *path, int fd)
 {
 	const char *dot = strrchr(path, '.');
 	struct stat st;
@@ -221,8 +221,8 @@ static const char *format_of(enum form form, const Gantry__Disk *disk, const cha
 }
 
 /* Opens the disk only to examine it. */
-static int look_at_disk(struct invocation *inv, struct import_machine *m, enum form form, const Gantry__Disk *disk,
-			struct import_disk *ret)
+static int probe_disk(struct invocation *inv, struct import_machine *m, enum form form, const Gantry__Disk *disk,
+		      struct import_disk *ret)
 {
 	const struct ova_part *part;
 	struct ova_part file = {.name = disk->path};
@@ -230,12 +230,12 @@ static int look_at_disk(struct invocation *inv, struct import_machine *m, enum f
 
 	if (form == FORM_REMOTE)
 		return 0;
-	if (form == FORM_PACKAGE && xva_is(&m->package)) {
+	if (form == FORM_PACKAGE && xva_is_archive(&m->package)) {
 		ret->format = "raw";
 		return xva_disk_bytes(&m->package, disk->path, &ret->size_bytes, &inv->err);
 	}
 	if (form == FORM_PACKAGE) {
-		rc = ova_find(&m->package, disk->path, &part, &inv->err);
+		rc = ova_find_part(&m->package, disk->path, &part, &inv->err);
 		if (rc < 0)
 			return rc;
 		ret->size_bytes = ova_disk_bytes(part);
@@ -245,7 +245,7 @@ static int look_at_disk(struct invocation *inv, struct import_machine *m, enum f
 	if (rc < 0)
 		return err_prefix(&inv->err, rc, "%s: disk %s", m->file, disk->vdev);
 	file.size = (uint64_t)lseek(file.fd, 0, SEEK_END);
-	ret->format = format_of(form, disk, disk->path, file.fd);
+	ret->format = detect_disk_format(form, disk, disk->path, file.fd);
 	ret->size_bytes = ret->format ? file.size : ova_disk_bytes(&file);
 	close(file.fd);
 	return 0;
@@ -266,8 +266,8 @@ static int plan_disk(struct invocation *inv, const char *pool, struct import_mac
 	*plan = (struct import_disk){.file = str_dup(disk->path), .vdev = str_dup(disk->vdev)};
 	plan->volume =
 		disk == boot_disk_of(m->spec) ? str_dup(m->spec->name) : str_printf("%s-%s", m->spec->name, disk->vdev);
-	int rc = look_at_disk(inv, m, form, disk, plan);
-	if (rc == 0 && !volume_name_ok(plan->volume))
+	int rc = probe_disk(inv, m, form, disk, plan);
+	if (rc == 0 && !volume_name_is_valid(plan->volume))
 		rc = err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
 				    "invalid volume name '%s': use " VOLUME_NAME_RULE
 				    "; choose another name with --name",
@@ -305,7 +305,7 @@ static int plan_disks(struct invocation *inv, const char *pool, struct import_ma
 }
 
 /* Xen boots a paravirtualized machine from the first disk in its list, whatever its name is. */
-static void note_boot_disk(struct import_machine *m)
+static void record_boot_disk(struct import_machine *m)
 {
 	const Gantry__Disk *boot = boot_disk_of(m->spec);
 	size_t i = 0;
@@ -356,10 +356,10 @@ static int plan_machine(struct invocation *inv, const struct import_options *w, 
 	choose_networks(w, m, form != FORM_DOMAIN);
 	if (!w->keep_macs)
 		renew_macs(w, m);
-	note_boot_disk(m);
+	record_boot_disk(m);
 	int rc = plan_disks(inv, w->pool, m, form);
 	if (rc == 0)
-		rc = domain_finish(m->spec, NULL, &inv->err);
+		rc = domain_finish_spec(m->spec, NULL, &inv->err);
 	if (rc == 0 && w->n_settings > 0)
 		rc = cmd_spec_change(inv, m->spec, w->settings, w->n_settings);
 	if (rc == 0)
@@ -370,10 +370,10 @@ static int plan_machine(struct invocation *inv, const struct import_options *w, 
 int import_machine_read(struct invocation *inv, const char *path, const struct import_options *w,
 			struct import_machine *m)
 {
-	enum form form = form_of(path);
+	enum form form = detect_source_format(path);
 
 	*m = (struct import_machine){.file = str_dup(path), .package.fd = -1};
-	int rc = read_form(inv, path, w, m, form);
+	int rc = read_by_format(inv, path, w, m, form);
 	return rc < 0 ? rc : plan_machine(inv, w, m, form);
 }
 
@@ -409,9 +409,9 @@ static bool has_disk(const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
 	return false;
 }
 
-bool import_machine_is_here(const struct import_options *w, const struct import_machine *m)
+bool import_machine_exists(const struct import_options *w, const struct import_machine *m)
 {
-	const Gantry__Domain *d = view_domain(w->model, m->spec->name);
+	const Gantry__Domain *d = view_find_domain(w->model, m->spec->name);
 
 	for (size_t i = 0; d && i < m->spec->n_disks; i++)
 		if (!has_disk(d->spec, m->spec->disks[i]))
@@ -421,22 +421,22 @@ bool import_machine_is_here(const struct import_options *w, const struct import_
 
 int import_machine_check(struct invocation *inv, const struct import_options *w, const struct import_machine *m)
 {
-	if (pb_string_among(w->taken, w->n_taken, m->spec->name))
+	if (pb_strings_contain(w->taken, w->n_taken, m->spec->name))
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
-				      "another file in this folder also describes a machine '%s': import this one "
+				      "another file in this directory also describes a machine '%s': import this one "
 				      "separately, with --name",
 				      m->spec->name);
 	if (!w->model)
 		return 0;
 	const Gantry__ClusterModel *model = w->model->model;
-	if (view_domain(w->model, m->spec->name))
+	if (view_find_domain(w->model, m->spec->name))
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
 				      "domain '%s' already exists: choose another name with --name", m->spec->name);
-	if (view_domain(w->model, m->spec->uuid))
+	if (view_find_domain(w->model, m->spec->uuid))
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
 				      "%s: domain '%s' has the same UUID: the machine is already imported", m->file,
-				      view_domain(w->model, m->spec->uuid)->spec->name);
-	if (w->pool && !view_pool(w->model, w->pool))
+				      view_find_domain(w->model, m->spec->uuid)->spec->name);
+	if (w->pool && !view_find_pool(w->model, w->pool))
 		return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no pool '%.60s'; see 'clusterctl pool list'",
 				      w->pool);
 	for (size_t i = 0; i < model->n_volumes; i++)
@@ -450,14 +450,14 @@ int import_machine_check(struct invocation *inv, const struct import_options *w,
 	return 0;
 }
 
-static int copy_out(struct import_machine *m, const char *file, int fd, struct err *err)
+static int extract_disk(struct import_machine *m, const char *file, int fd, struct err *err)
 {
 	const struct ova_part *part;
 
-	if (xva_is(&m->package))
-		return xva_copy(&m->package, file, fd, err);
-	int rc = ova_find(&m->package, file, &part, err);
-	return rc == 0 ? ova_copy(part, fd, err) : rc;
+	if (xva_is_archive(&m->package))
+		return xva_extract_disk(&m->package, file, fd, err);
+	int rc = ova_find_part(&m->package, file, &part, err);
+	return rc == 0 ? ova_extract_part(part, fd, err) : rc;
 }
 
 /* qemu-img cannot read parts of files, so a disk is first copied out of its archive. */
@@ -468,20 +468,20 @@ static int open_disk(struct invocation *inv, struct import_machine *m, const str
 
 	if (!m->package.path)
 		return cmd_open_image(inv, disk->file, ret);
-	if (m->package.folder) {
-		rc = ova_find(&m->package, disk->file, &part, &inv->err);
+	if (m->package.directory) {
+		rc = ova_find_part(&m->package, disk->file, &part, &inv->err);
 		if (rc < 0)
 			return rc;
 		*ret = dup(part->fd);
 		return *ret < 0 ? err_set(&inv->err, errno, "%s: %s", disk->file, strerror(errno)) : 0;
 	}
-	rc = file_target_spool(inv, ret);
+	rc = file_target_open_temporary(inv, ret);
 	if (rc == 0 && inv->progress != PROGRESS_NONE && inv->progress != PROGRESS_JSON)
 		fprintf(stderr, "extracting %s\n", disk->file);
-	return rc == 0 ? copy_out(m, disk->file, *ret, &inv->err) : rc;
+	return rc == 0 ? extract_disk(m, disk->file, *ret, &inv->err) : rc;
 }
 
-int import_machine_volumes(struct invocation *inv, const char *pool, struct import_machine *m)
+int import_machine_create_volumes(struct invocation *inv, const char *pool, struct import_machine *m)
 {
 	bool quiet = inv->quiet;
 	int rc = 0;
@@ -497,7 +497,7 @@ int import_machine_volumes(struct invocation *inv, const char *pool, struct impo
 		volume.format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 		rc = open_disk(inv, m, &m->disks[i], &fd);
 		if (rc == 0)
-			rc = cmd_volume_of_file(inv, &volume, fd, m->disks[i].format);
+			rc = cmd_volume_from_file(inv, &volume, fd, m->disks[i].format);
 		/* A volume that failed is already deleted; one that was interrupted (rc > 0) is still being created. */
 		for (size_t k = 0; rc != 0 && k < i + (rc > 0); k++)
 			cmd_volume_drop(inv, pool, m->disks[k].volume);
@@ -506,7 +506,7 @@ int import_machine_volumes(struct invocation *inv, const char *pool, struct impo
 	return rc;
 }
 
-void import_machine_drop(struct invocation *inv, const char *pool, const struct import_machine *m)
+void import_machine_delete_volumes(struct invocation *inv, const char *pool, const struct import_machine *m)
 {
 	for (size_t i = 0; i < m->n_disks; i++)
 		cmd_volume_drop(inv, pool, m->disks[i].volume);

@@ -31,7 +31,7 @@ struct import_options {
 	size_t n_networks, n_disks;
 	const char **settings; /* "memory=2048" */
 	size_t n_settings;
-	bool many;    /* the file is one of a folder */
+	bool many;    /* the file is one of a directory */
 	char **taken; /* names of the machines before it */
 	size_t n_taken;
 	char **macs; /* and their MAC addresses */
@@ -52,13 +52,13 @@ int import_machine_read(struct invocation *inv, const char *path, const struct i
  * not fit, or the result is no valid domain; -ENOENT: a volume that it names is missing. */
 int import_machine_plan(struct invocation *inv, const struct import_options *options, struct import_machine *m);
 /* Returns whether the cluster has a domain of this name with these disks, so that the machine was already imported. */
-bool import_machine_is_here(const struct import_options *options, const struct import_machine *m);
+bool import_machine_exists(const struct import_options *options, const struct import_machine *m);
 /* Checks that the cluster can take the machine. -EEXIST: its name, its UUID or the name of a volume is in use; -ENOENT:
  * there is no such pool. */
 int import_machine_check(struct invocation *inv, const struct import_options *options, const struct import_machine *m);
 /* Prints to stderr what is not imported, and creates the volumes. If one of them fails, all are deleted. If a later
- * step fails, call import_machine_drop() to delete them. Fails like cmd_open_image(), ova_copy() or
- * cmd_volume_of_file(). */
-int import_machine_volumes(struct invocation *inv, const char *pool, struct import_machine *m);
-void import_machine_drop(struct invocation *inv, const char *pool, const struct import_machine *m);
+ * step fails, call import_machine_delete_volumes() to delete them. Fails like cmd_open_image(), ova_extract_part() or
+ * cmd_volume_from_file(). */
+int import_machine_create_volumes(struct invocation *inv, const char *pool, struct import_machine *m);
+void import_machine_delete_volumes(struct invocation *inv, const char *pool, const struct import_machine *m);
 void import_machine_clear(struct import_machine *m);

@@ -19,8 +19,8 @@ static json_t *to_json(const char *pool, const struct import_machine *m, const c
 	for (size_t i = 0; i < m->notes.n; i++)
 		json_array_append_new(notes, json_string(m->notes.lines[i]));
 	return json_pack("{s:s, s:o?, s:o, s:o, s:s?}", "file", m->file, "spec",
-			 m->spec ? domain_file_json(m->spec) : NULL, "disks", disks, "not_taken_over", notes, "problem",
-			 problem);
+			 m->spec ? domain_file_to_json(m->spec) : NULL, "disks", disks, "not_taken_over", notes,
+			 "problem", problem);
 }
 
 static void print_disks(const char *pool, const struct import_machine *m)
@@ -50,8 +50,8 @@ void import_view_print(const struct invocation *inv, const char *pool, const str
 		return;
 	}
 	if (m->spec)
-		printf("%s, of %s: vCPUs: %u, memory: %" PRIu64 " MiB, firmware: %s, network cards: %zu\n",
-		       m->spec->name, m->file, m->spec->vcpus, m->spec->memory_bytes >> 20,
+		printf("%s, of %s: vCPUs: %u, memory: %" PRIu64 " MiB, firmware: %s, NICs: %zu\n", m->spec->name,
+		       m->file, m->spec->vcpus, m->spec->memory_bytes >> 20,
 		       m->spec->firmware[0] != '\0' ? m->spec->firmware : "bios", m->spec->n_nics);
 	else
 		printf("%s:\n", m->file);

@@ -65,7 +65,7 @@ static int read_at(const char *path, int fd, void *data, size_t len, uint64_t of
 
 static void add_part(struct ova_package *p, const char *name, int fd, uint64_t offset, uint64_t size)
 {
-	p->parts = mem_realloc(p->parts, mem_room(p->n_parts + 1) * sizeof(*p->parts));
+	p->parts = mem_realloc(p->parts, mem_grow_array(p->n_parts + 1) * sizeof(*p->parts));
 	p->parts[p->n_parts++] = (struct ova_part){.name = str_dup(name), .fd = fd, .offset = offset, .size = size};
 }
 
@@ -124,7 +124,7 @@ int ova_open(const char *path, struct ova_package *p, struct err *err)
 	ssize_t n = pread(p->fd, block, BLOCK, 0);
 	if (n > 0 && ova_is_tar(block, (size_t)n))
 		return read_archive(p, (uint64_t)st.st_size, err);
-	p->folder = slash ? str_printf("%.*s", (int)(slash - path + 1), path) : str_dup("./");
+	p->directory = slash ? str_printf("%.*s", (int)(slash - path + 1), path) : str_dup("./");
 	add_part(p, slash ? slash + 1 : path, p->fd, 0, (uint64_t)st.st_size);
 	return 0;
 }
@@ -140,13 +140,13 @@ void ova_close(struct ova_package *p)
 		close(p->fd);
 	free(p->parts);
 	free(p->path);
-	free(p->folder);
+	free(p->directory);
 	*p = (struct ova_package){.fd = -1};
 }
 
-int ova_find(struct ova_package *p, const char *name, const struct ova_part **ret, struct err *err)
+int ova_find_part(struct ova_package *p, const char *name, const struct ova_part **ret, struct err *err)
 {
-	_cleanup_free_ char *path = p->folder ? str_printf("%s%s", p->folder, name) : NULL;
+	_cleanup_free_ char *path = p->directory ? str_printf("%s%s", p->directory, name) : NULL;
 	struct stat st;
 
 	for (size_t i = 0; i < p->n_parts; i++) {
@@ -176,8 +176,8 @@ int ova_read(const struct ova_package *p, const struct ova_part *part, struct bu
 {
 	if (part->size > TEXT_MAX_BYTES)
 		return BAD("%s: %.100s is larger than %u bytes", p->path, part->name, TEXT_MAX_BYTES);
-	void *room = buf_reserve(out, (size_t)part->size + 1);
-	int rc = read_at(p->path, part->fd, room, (size_t)part->size, part->offset, err);
+	void *dest = buf_reserve(out, (size_t)part->size + 1);
+	int rc = read_at(p->path, part->fd, dest, (size_t)part->size, part->offset, err);
 	out->len += rc == 0 ? (size_t)part->size : 0;
 	return rc;
 }
@@ -189,10 +189,10 @@ static bool ends_with(const char *name, const char *end)
 	return n > k && strcasecmp(name + n - k, end) == 0;
 }
 
-int ova_envelope(struct ova_package *p, const char **ret_name, struct buf *out, struct err *err)
+int ova_read_envelope(struct ova_package *p, const char **ret_name, struct buf *out, struct err *err)
 {
 	for (size_t i = 0; i < p->n_parts; i++) {
-		if (!ends_with(p->parts[i].name, ".ovf") && !p->folder)
+		if (!ends_with(p->parts[i].name, ".ovf") && !p->directory)
 			continue;
 		if (ret_name)
 			*ret_name = p->parts[i].name;
@@ -226,8 +226,8 @@ int ova_digest(const char *path, const struct ova_part *part, const EVP_MD *kind
 }
 
 /* "SHA256(web-disk1.vmdk)= 3a7b..." */
-static int check_line(struct ova_package *p, char *line, void (*before)(void *data, const char *name), void *data,
-		      struct err *err)
+static int check_manifest_line(struct ova_package *p, char *line, void (*before)(void *data, const char *name),
+			       void *data, struct err *err)
 {
 	char *open = strchr(line, '('), *close = open ? strstr(open, ")=") : NULL, sum[OVA_DIGEST_CHARS] = "";
 	const struct ova_part *part;
@@ -241,7 +241,7 @@ static int check_line(struct ova_package *p, char *line, void (*before)(void *da
 	const EVP_MD *kind = EVP_get_digestbyname(line);
 	if (!kind)
 		return BAD("%s: the manifest has checksums of an unknown type, '%.20s'", p->path, line);
-	int rc = ova_find(p, open + 1, &part, err);
+	int rc = ova_find_part(p, open + 1, &part, err);
 	if (rc == 0 && before)
 		before(data, part->name);
 	if (rc == 0)
@@ -251,7 +251,8 @@ static int check_line(struct ova_package *p, char *line, void (*before)(void *da
 	return rc;
 }
 
-int ova_check(struct ova_package *p, void (*before)(void *data, const char *name), void *data, struct err *err)
+int ova_verify_checksums(struct ova_package *p, void (*before)(void *data, const char *name), void *data,
+			 struct err *err)
 {
 	const struct ova_part *manifest = NULL;
 	struct buf text = {0};
@@ -260,18 +261,18 @@ int ova_check(struct ova_package *p, void (*before)(void *data, const char *name
 	for (size_t i = 0; i < p->n_parts; i++)
 		if (ends_with(p->parts[i].name, ".mf"))
 			manifest = &p->parts[i];
-	if (p->folder) {
+	if (p->directory) {
 		const char *own = p->parts[0].name;
 		size_t stem = strlen(own) - (ends_with(own, ".ovf") ? 4 : 0);
 		_cleanup_free_ char *name = str_printf("%.*s.mf", (int)stem, own);
-		ova_find(p, name, &manifest, &none);
+		ova_find_part(p, name, &manifest, &none);
 	}
 	if (!manifest)
 		return 0;
 	int rc = ova_read(p, manifest, &text, err);
 	char *rest = rc == 0 ? (char *)buf_str(&text) : NULL;
 	for (char *line = strsep(&rest, "\n"); rc == 0 && line; line = strsep(&rest, "\n"))
-		rc = check_line(p, line, before, data, err);
+		rc = check_manifest_line(p, line, before, data, err);
 	buf_free(&text);
 	return rc;
 }
@@ -282,7 +283,7 @@ static int write_failed(int code, struct err *err)
 		       code == ENOSPC ? "; TMPDIR can name a directory with more space" : "");
 }
 
-int ova_copy(const struct ova_part *part, int fd, struct err *err)
+int ova_extract_part(const struct ova_part *part, int fd, struct err *err)
 {
 	_cleanup_free_ uint8_t *data = mem_alloc(STEP_BYTES);
 	int rc = 0;
@@ -296,7 +297,7 @@ int ova_copy(const struct ova_part *part, int fd, struct err *err)
 	return rc < 0 ? err_prefix(err, rc, "%s", part->name) : 0;
 }
 
-static uint64_t number_at(const uint8_t *p, bool little)
+static uint64_t decode_integer(const uint8_t *p, bool little)
 {
 	uint64_t value = 0;
 
@@ -311,15 +312,15 @@ uint64_t ova_disk_bytes(const struct ova_part *part)
 	ssize_t n = pread(part->fd, head, sizeof(head), (off_t)part->offset);
 
 	if (n == sizeof(head) && memcmp(head, "QFI\xfb", 4) == 0)
-		return number_at(head + 24, false);
+		return decode_integer(head + 24, false);
 	if (n == sizeof(head) && memcmp(head, "KDMV", 4) == 0)
-		return number_at(head + 12, true) * 512;
+		return decode_integer(head + 12, true) * 512;
 	return part->size;
 }
 
 /* ---- writing a package ---- */
 
-int ova_sum(const char *name, int fd, uint64_t size, char *ret, struct err *err)
+int ova_checksum(const char *name, int fd, uint64_t size, char *ret, struct err *err)
 {
 	return ova_digest(name, &(struct ova_part){.fd = fd, .size = size}, EVP_sha256(), ret, err);
 }

@@ -71,7 +71,7 @@ def as_setting(value):
     return "[[]]" if text == "[]" else text
 
 
-def look_through(tree):
+def inspect_tree(tree):
     """Where each name gets its last value, and the names that the program reads."""
     places, read = {}, set()
     for node in ast.walk(tree):
@@ -113,7 +113,7 @@ def run(source, file_name, arguments):
 
 def settings(tree, names, arguments):
     """The lines of the answer. What the file has not changed since the command line said it, the command line says."""
-    places, read = look_through(tree)
+    places, read = inspect_tree(tree)
     lines = {}
     for name, value in names.items():
         if name.startswith(("_", "xm_")) or value is None or isinstance(value, PARTS_OF_PROGRAM):
@@ -137,7 +137,7 @@ def main():
         name, _, value = argument.partition("=")
         arguments[name] = int(value) if value.isdecimal() and value.isascii() else value
     source = sys.stdin.buffer.read()
-    answer = os.fdopen(os.dup(1), "wb")
+    reply = os.fdopen(os.dup(1), "wb")
     os.dup2(2, 1)  # what the program itself prints is for the user
     give_up_rights()
     try:
@@ -145,8 +145,8 @@ def main():
         text = "\n".join(settings(tree, names, arguments))
     except Refused as refused:
         text = "# error {} {}".format(refused.args[0] or 1, " ".join(str(refused.args[1]).split()))
-    answer.write(text.encode("utf-8", "surrogatepass") + b"\n")
-    answer.close()
+    reply.write(text.encode("utf-8", "surrogatepass") + b"\n")
+    reply.close()
 
 
 main()

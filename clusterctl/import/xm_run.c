@@ -13,7 +13,7 @@
 #include "proto/model.pb-c.h"
 
 #define XM_TIMEOUT_MS 20000
-#define OWN_WORDS 6 /* comes before the variables */
+#define FIXED_ARGS 6 /* comes before the variables */
 
 extern const char xm_program[]; /* xm_program.py */
 
@@ -25,7 +25,7 @@ struct run {
 };
 
 /* The last line proves that the output is complete; otherwise the domain could lack a disk. */
-static bool is_whole(const char *out)
+static bool is_output_complete(const char *out)
 {
 	static const char end[] = "\n# end\n";
 	size_t len = strlen(out);
@@ -33,7 +33,7 @@ static bool is_whole(const char *out)
 	return len >= strlen(end) && strcmp(out + len - strlen(end), end) == 0;
 }
 
-static void on_ended(void *data, const struct subprocess_result *result)
+static void on_process_exit(void *data, const struct subprocess_result *result)
 {
 	static const char error[] = "# error ";
 	struct run *run = data;
@@ -45,7 +45,7 @@ static void on_ended(void *data, const struct subprocess_result *result)
 		unsigned long line = strtoul(result->out + strlen(error), &text, 10);
 		run->rc = err_set_status(run->err, EINVAL, STATUS(BAD_DATA), "%s:%lu:%.*s", run->path, line,
 					 (int)strcspn(text, "\n"), text);
-	} else if (result->rc < 0 || !is_whole(result->out)) {
+	} else if (result->rc < 0 || !is_output_complete(result->out)) {
 		run->rc = err_set_status(
 			run->err, EINVAL, STATUS(BAD_DATA),
 			"%s: the program exceeded its limits: 5 s of CPU time, 1 GiB of memory, %u bytes of output",
@@ -55,11 +55,11 @@ static void on_ended(void *data, const struct subprocess_result *result)
 	}
 }
 
-int xm_run(const char *path, const struct buf *program, const char *const *variables, size_t n, struct buf *ret,
-	   struct err *err)
+int xm_run_config(const char *path, const struct buf *program, const char *const *variables, size_t n, struct buf *ret,
+		  struct err *err)
 {
-	_cleanup_free_ const char **argv = mem_alloc((OWN_WORDS + n + 2) * sizeof(*argv));
-	const char *const own[OWN_WORDS] = {"/usr/bin/python3", "-I", "-S", "-c", xm_program, path};
+	_cleanup_free_ const char **argv = mem_alloc((FIXED_ARGS + n + 2) * sizeof(*argv));
+	const char *const own[FIXED_ARGS] = {"/usr/bin/python3", "-I", "-S", "-c", xm_program, path};
 	struct subprocess_options options = {
 		.argv = argv, .output_bytes = LIMIT_XLCFG_BYTES, .timeout_ms = XM_TIMEOUT_MS};
 	struct run run = {.path = path, .out = ret, .err = err};
@@ -72,13 +72,13 @@ int xm_run(const char *path, const struct buf *program, const char *const *varia
 				      "%s contains a null byte, so it is not a text file", path);
 	memcpy(argv, own, sizeof(own));
 	for (size_t i = 0; i < n; i++)
-		argv[OWN_WORDS + i] = variables[i];
-	argv[OWN_WORDS + n] = NULL;
+		argv[FIXED_ARGS + i] = variables[i];
+	argv[FIXED_ARGS + n] = NULL;
 	options.stdin_text = text;
 	int rc = uv_loop_init(&loop);
 	if (rc < 0)
 		return err_set(err, -rc, "cannot run python3: %s", uv_strerror(rc));
-	rc = subprocess_run(&loop, &options, on_ended, &run, NULL, err);
+	rc = subprocess_run(&loop, &options, on_process_exit, &run, NULL, err);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	uv_loop_close(&loop);
 	if (rc == -ENOENT)

@@ -12,9 +12,9 @@
 #define PIECE_MAX_BYTES (1u << 20)
 #define BAD(...) err_set_status(err, EINVAL, STATUS(BAD_DATA), __VA_ARGS__)
 
-bool xva_is(const struct ova_package *p)
+bool xva_is_archive(const struct ova_package *p)
 {
-	for (size_t i = 0; !p->folder && i < p->n_parts; i++)
+	for (size_t i = 0; !p->directory && i < p->n_parts; i++)
 		if (strcmp(p->parts[i].name, "ova.xml") == 0)
 			return true;
 	return false;
@@ -32,20 +32,20 @@ struct walk {
 };
 
 /* "Ref:4/00000012": 12. */
-static bool piece_number(const char *name, const char *disk, uint64_t *ret)
+static bool chunk_number(const char *name, const char *disk, uint64_t *ret)
 {
 	size_t len = strlen(disk);
 
-	return strncmp(name, disk, len) == 0 && name[len] == '/' && (name += len + 1, str_take_number(&name, ret)) &&
+	return strncmp(name, disk, len) == 0 && name[len] == '/' && (name += len + 1, str_parse_number(&name, ret)) &&
 	       *name == '\0';
 }
 
 /* Returns 1 for a piece, with its place in the disk, and 0 at the end. */
-static int walk(struct walk *w, const struct ova_part **ret, uint64_t *ret_at, struct err *err)
+static int next_disk_chunk(struct walk *w, const struct ova_part **ret, uint64_t *ret_at, struct err *err)
 {
 	uint64_t no = 0, skipped;
 
-	while (w->i < w->p->n_parts && !piece_number(w->p->parts[w->i].name, w->disk, &no))
+	while (w->i < w->p->n_parts && !chunk_number(w->p->parts[w->i].name, w->disk, &no))
 		w->i++;
 	if (w->i == w->p->n_parts)
 		return 0;
@@ -70,22 +70,22 @@ int xva_disk_bytes(const struct ova_package *p, const char *disk, uint64_t *ret,
 	int rc;
 
 	do
-		rc = walk(&w, &part, &at, err);
+		rc = next_disk_chunk(&w, &part, &at, err);
 	while (rc > 0);
 	*ret = w.end;
 	return rc;
 }
 
-int xva_copy(const struct ova_package *p, const char *disk, int fd, struct err *err)
+int xva_extract_disk(const struct ova_package *p, const char *disk, int fd, struct err *err)
 {
 	struct walk w = {.p = p, .disk = disk};
 	const struct ova_part *part;
 	uint64_t at;
 	int rc;
 
-	while ((rc = walk(&w, &part, &at, err)) > 0) {
+	while ((rc = next_disk_chunk(&w, &part, &at, err)) > 0) {
 		rc = lseek(fd, (off_t)at, SEEK_SET) < 0 ? err_set(err, errno, "%s: %s", disk, strerror(errno))
-							: ova_copy(part, fd, err);
+							: ova_extract_part(part, fd, err);
 		if (rc < 0)
 			return rc;
 	}
@@ -96,8 +96,8 @@ int xva_copy(const struct ova_package *p, const char *disk, int fd, struct err *
 
 /* ---- checksums: each one is in a file after its piece ---- */
 
-static int check_piece(const struct ova_package *p, const struct ova_part *part, const struct ova_part *sum, bool xxh,
-		       struct err *err)
+static int verify_chunk(const struct ova_package *p, const struct ova_part *part, const struct ova_part *sum, bool xxh,
+			struct err *err)
 {
 	char text[OVA_DIGEST_CHARS] = "";
 	struct buf data = {0}, want = {0};
@@ -116,26 +116,27 @@ static int check_piece(const struct ova_package *p, const struct ova_part *part,
 	return rc;
 }
 
-int xva_check(const struct ova_package *p, void (*before)(void *data, const char *name), void *data, struct err *err)
+int xva_verify_checksums(const struct ova_package *p, void (*before)(void *data, const char *name), void *data,
+			 struct err *err)
 {
 	_cleanup_free_ char *disk = str_dup("");
 	int rc = 0;
 
 	for (size_t i = 0; i + 1 < p->n_parts && rc == 0; i++) {
 		const struct ova_part *part = &p->parts[i], *sum = part + 1;
-		size_t len = strlen(part->name), folder = strcspn(part->name, "/");
+		size_t len = strlen(part->name), dir_len = strcspn(part->name, "/");
 		if (strncmp(sum->name, part->name, len) != 0)
 			continue;
 		bool xxh = strcmp(sum->name + len, ".xxhash") == 0;
 		if (!xxh && strcmp(sum->name + len, ".checksum") != 0)
 			continue;
-		if (strncmp(part->name, disk, folder) != 0 || disk[folder] != '\0') {
+		if (strncmp(part->name, disk, dir_len) != 0 || disk[dir_len] != '\0') {
 			str_set(&disk, NULL);
-			disk = str_printf("%.*s", (int)folder, part->name);
+			disk = str_printf("%.*s", (int)dir_len, part->name);
 			if (before)
 				before(data, disk);
 		}
-		rc = check_piece(p, part, sum, xxh, err);
+		rc = verify_chunk(p, part, sum, xxh, err);
 	}
 	return rc;
 }

@@ -35,7 +35,7 @@ unsigned rfb_pixel_bytes(const uint8_t format[RFB_FORMAT_BYTES])
 }
 
 /* The length of a message is known once its first `head` bytes are available. */
-static int whole(size_t size, size_t len, size_t *ret_len)
+static int check_message_complete(size_t size, size_t len, size_t *ret_len)
 {
 	if (len < size)
 		return 0;
@@ -43,17 +43,17 @@ static int whole(size_t size, size_t len, size_t *ret_len)
 	return 1;
 }
 
-static int text_message(const char *who, const uint8_t *data, size_t len, size_t *ret_len, struct err *err)
+static int measure_cut_text(const char *who, const uint8_t *data, size_t len, size_t *ret_len, struct err *err)
 {
 	uint32_t text = len < 8 ? 0 : rfb_get32(data + 4);
 
 	if (text > LIMIT_RFB_TEXT_BYTES)
 		return err_set(err, EPROTO, "%s sent a text of %u bytes, but the limit is %u", who, text,
 			       LIMIT_RFB_TEXT_BYTES);
-	return len < 8 ? 0 : whole(8 + (size_t)text, len, ret_len);
+	return len < 8 ? 0 : check_message_complete(8 + (size_t)text, len, ret_len);
 }
 
-int rfb_client_message(const uint8_t *data, size_t len, size_t *ret_len, struct err *err)
+int rfb_measure_client_message(const uint8_t *data, size_t len, size_t *ret_len, struct err *err)
 {
 	if (!len)
 		return 0;
@@ -63,21 +63,21 @@ int rfb_client_message(const uint8_t *data, size_t len, size_t *ret_len, struct 
 			return err_set(err, EPROTO,
 				       "the viewer requested %u bits per pixel, but only 8, 16 and 32 are supported",
 				       data[4]);
-		return whole(4 + RFB_FORMAT_BYTES, len, ret_len);
+		return check_message_complete(4 + RFB_FORMAT_BYTES, len, ret_len);
 	case RFB_SET_ENCODINGS:
-		return len < 4 ? 0 : whole(4 + 4 * (size_t)rfb_get16(data + 2), len, ret_len);
+		return len < 4 ? 0 : check_message_complete(4 + 4 * (size_t)rfb_get16(data + 2), len, ret_len);
 	case RFB_UPDATE_REQUEST:
-		return whole(10, len, ret_len);
+		return check_message_complete(10, len, ret_len);
 	case RFB_KEY:
-		return whole(8, len, ret_len);
+		return check_message_complete(8, len, ret_len);
 	case RFB_POINTER:
-		return whole(6, len, ret_len);
+		return check_message_complete(6, len, ret_len);
 	case RFB_CLIENT_TEXT:
-		return text_message("the viewer", data, len, ret_len, err);
+		return measure_cut_text("the viewer", data, len, ret_len, err);
 	case RFB_QEMU:
 		if (len > 1 && data[1] != 0) /* 0: a key with its scan code */
 			return err_set(err, EPROTO, "the viewer sent the unsupported message 255/%u", data[1]);
-		return whole(12, len, ret_len);
+		return check_message_complete(12, len, ret_len);
 	default:
 		return err_set(err, EPROTO, "the viewer sent the unsupported message %u", data[0]);
 	}
@@ -86,7 +86,8 @@ int rfb_client_message(const uint8_t *data, size_t len, size_t *ret_len, struct 
 /* ---- the parts of an update: return 1 and the length after a rectangle's header, or 0 if more data are needed */
 
 /* RFC 6143 section 7.7.4 */
-static int hextile(const uint8_t *data, size_t len, unsigned width, unsigned height, unsigned pixel, size_t *ret_len)
+static int measure_hextile(const uint8_t *data, size_t len, unsigned width, unsigned height, unsigned pixel,
+			   size_t *ret_len)
 {
 	size_t at = 0;
 
@@ -109,41 +110,41 @@ static int hextile(const uint8_t *data, size_t len, unsigned width, unsigned hei
 			uint8_t n = data[at++];
 			at += (size_t)n * (2 + (kind & TILE_COLOURED ? pixel : 0));
 		}
-	return whole(at, len, ret_len);
+	return check_message_complete(at, len, ret_len);
 }
 
-static int rect_body(const uint8_t *head, unsigned pixel, const uint8_t *data, size_t len, size_t *ret_len,
-		     struct err *err)
+static int measure_rect_body(const uint8_t *head, unsigned pixel, const uint8_t *data, size_t len, size_t *ret_len,
+			     struct err *err)
 {
 	unsigned width = rfb_get16(head + 4), height = rfb_get16(head + 6);
 	int32_t encoding = (int32_t)rfb_get32(head + 8);
 	size_t pixels = (size_t)width * height * pixel;
 
 	if (pixels > LIMIT_RFB_UPDATE_BYTES)
-		return err_set(err, EPROTO, "the domain's screen sent an image that is too large: %ux%u", width,
+		return err_set(err, EPROTO, "the domain's display sent an image that is too large: %ux%u", width,
 			       height);
 	switch (encoding) {
 	case RFB_RAW:
-		return whole(pixels, len, ret_len);
+		return check_message_complete(pixels, len, ret_len);
 	case RFB_COPY_RECT:
-		return whole(4, len, ret_len);
+		return check_message_complete(4, len, ret_len);
 	case RFB_HEXTILE:
-		return hextile(data, len, width, height, pixel, ret_len);
+		return measure_hextile(data, len, width, height, pixel, ret_len);
 	case RFB_CURSOR: /* its pixels, and a bit mask */
-		return whole(pixels + (size_t)(width + 7) / 8 * height, len, ret_len);
+		return check_message_complete(pixels + (size_t)(width + 7) / 8 * height, len, ret_len);
 	case RFB_QEMU_LEDS:
-		return whole(1, len, ret_len);
+		return check_message_complete(1, len, ret_len);
 	case RFB_DESKTOP_SIZE:
 	case RFB_QEMU_POINTER:
 	case RFB_QEMU_KEYS:
-		return whole(0, len, ret_len);
+		return check_message_complete(0, len, ret_len);
 	default:
-		return err_set(err, EPROTO, "the domain's screen sent an image in encoding %d, which was not requested",
-			       encoding);
+		return err_set(err, EPROTO,
+			       "the domain's display sent an image in encoding %d, which was not requested", encoding);
 	}
 }
 
-static void note_rect(struct rfb_update *u, const uint8_t *head)
+static void record_rect(struct rfb_update *u, const uint8_t *head)
 {
 	int32_t encoding = (int32_t)rfb_get32(head + 8);
 
@@ -154,8 +155,8 @@ static void note_rect(struct rfb_update *u, const uint8_t *head)
 	u->has_pixels |= encoding >= 0;
 }
 
-static int update(struct rfb_update *u, unsigned pixel, const uint8_t *data, size_t len, size_t *ret_len,
-		  struct err *err)
+static int measure_framebuffer_update(struct rfb_update *u, unsigned pixel, const uint8_t *data, size_t len,
+				      size_t *ret_len, struct err *err)
 {
 	if (len < 4)
 		return 0;
@@ -170,14 +171,14 @@ static int update(struct rfb_update *u, unsigned pixel, const uint8_t *data, siz
 		int rc;
 
 		if (len > LIMIT_RFB_UPDATE_BYTES)
-			return err_set(err, EPROTO, "the domain's screen sent an update of more than %u MiB",
+			return err_set(err, EPROTO, "the domain's display sent an update of more than %u MiB",
 				       LIMIT_RFB_UPDATE_BYTES >> 20);
 		if (len < u->at + RFB_RECT_BYTES)
 			return 0;
-		rc = rect_body(head, pixel, head + RFB_RECT_BYTES, len - u->at - RFB_RECT_BYTES, &body, err);
+		rc = measure_rect_body(head, pixel, head + RFB_RECT_BYTES, len - u->at - RFB_RECT_BYTES, &body, err);
 		if (rc <= 0)
 			return rc;
-		note_rect(u, head);
+		record_rect(u, head);
 		u->at += RFB_RECT_BYTES + body;
 		u->rects_left--;
 	}
@@ -185,26 +186,26 @@ static int update(struct rfb_update *u, unsigned pixel, const uint8_t *data, siz
 	return 1;
 }
 
-int rfb_server_message(struct rfb_update *u, unsigned pixel_bytes, const uint8_t *data, size_t len, size_t *ret_len,
-		       struct err *err)
+int rfb_measure_server_message(struct rfb_update *u, unsigned pixel_bytes, const uint8_t *data, size_t len,
+			       size_t *ret_len, struct err *err)
 {
 	if (!len)
 		return 0;
 	switch (data[0]) {
 	case RFB_UPDATE:
-		return update(u, pixel_bytes, data, len, ret_len, err);
+		return measure_framebuffer_update(u, pixel_bytes, data, len, ret_len, err);
 	case RFB_COLOURS:
-		return len < 6 ? 0 : whole(6 + 6 * (size_t)rfb_get16(data + 4), len, ret_len);
+		return len < 6 ? 0 : check_message_complete(6 + 6 * (size_t)rfb_get16(data + 4), len, ret_len);
 	case RFB_BELL:
-		return whole(1, len, ret_len);
+		return check_message_complete(1, len, ret_len);
 	case RFB_SERVER_TEXT:
-		return text_message("the domain's screen", data, len, ret_len, err);
+		return measure_cut_text("the domain's display", data, len, ret_len, err);
 	default:
-		return err_set(err, EPROTO, "the domain's screen sent the unexpected message %u", data[0]);
+		return err_set(err, EPROTO, "the domain's display sent the unexpected message %u", data[0]);
 	}
 }
 
-size_t rfb_keep_encodings(uint8_t *message, bool *ret_resize)
+size_t rfb_filter_encodings(uint8_t *message, bool *ret_resize)
 {
 	static const int32_t known[] = {RFB_RAW,    RFB_COPY_RECT,    RFB_HEXTILE,   RFB_DESKTOP_SIZE,
 					RFB_CURSOR, RFB_QEMU_POINTER, RFB_QEMU_KEYS, RFB_QEMU_LEDS};

@@ -1,6 +1,6 @@
 /* Finds the ends of RFB messages (VNC, RFC 6143) in both directions. This only works for encodings whose length follows
- * from their header and that keep no state between updates; rfb_keep_encodings() removes all others from the viewer's
- * list. So the screen can be replaced between any two messages. Pure. Limits: LIMIT_RFB_UPDATE_BYTES,
+ * from their header and that keep no state between updates; rfb_filter_encodings() removes all others from the viewer's
+ * list. So the display can be replaced between any two messages. Pure. Limits: LIMIT_RFB_UPDATE_BYTES,
  * LIMIT_RFB_TEXT_BYTES. */
 #pragma once
 
@@ -37,7 +37,7 @@ struct rfb_update {
 	size_t at;
 	unsigned rects_left;
 	bool begun, has_pixels;
-	uint16_t width, height; /* the screen's new size; 0: unchanged */
+	uint16_t width, height; /* the display's new size; 0: unchanged */
 };
 
 unsigned rfb_get16(const uint8_t *p);
@@ -50,11 +50,11 @@ unsigned rfb_pixel_bytes(const uint8_t format[RFB_FORMAT_BYTES]);
 
 /* Measures the viewer's message that data begins with. Returns 1 if it is complete, and its length in *ret_len; 0 if
  * more data are needed; -EPROTO if it is invalid. */
-int rfb_client_message(const uint8_t *data, size_t len, size_t *ret_len, struct err *err);
+int rfb_measure_client_message(const uint8_t *data, size_t len, size_t *ret_len, struct err *err);
 /* The same for a message of the server. -EPROTO: it is invalid or too large. */
-int rfb_server_message(struct rfb_update *u, unsigned pixel_bytes, const uint8_t *data, size_t len, size_t *ret_len,
-		       struct err *err);
+int rfb_measure_server_message(struct rfb_update *u, unsigned pixel_bytes, const uint8_t *data, size_t len,
+			       size_t *ret_len, struct err *err);
 
 /* Removes unsupported encodings from a complete SetEncodings message. Returns its new length; *ret_resize: the viewer
  * supports changes of the size */
-size_t rfb_keep_encodings(uint8_t *message, bool *ret_resize);
+size_t rfb_filter_encodings(uint8_t *message, bool *ret_resize);

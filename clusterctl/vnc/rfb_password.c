@@ -8,8 +8,8 @@
 
 /* VNC reverses the bits of each byte of the key (RFC 6143 errata 4951). OpenSSL 3 has plain DES only in its legacy
  * provider; triple DES with three equal keys gives the same result. */
-void rfb_password_answer(const char *password, const uint8_t challenge[RFB_CHALLENGE_BYTES],
-			 uint8_t ret[RFB_CHALLENGE_BYTES])
+void rfb_password_response(const char *password, const uint8_t challenge[RFB_CHALLENGE_BYTES],
+			   uint8_t ret[RFB_CHALLENGE_BYTES])
 {
 	EVP_CIPHER_CTX *des = EVP_CIPHER_CTX_new();
 	uint8_t key[3 * DES_KEY_BYTES] = {0};

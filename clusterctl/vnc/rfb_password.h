@@ -6,5 +6,5 @@
 #define RFB_CHALLENGE_BYTES 16
 
 /* Computes the response of VNC authentication. Only the first eight characters of the password count. */
-void rfb_password_answer(const char *password, const uint8_t challenge[RFB_CHALLENGE_BYTES],
-			 uint8_t ret[RFB_CHALLENGE_BYTES]);
+void rfb_password_response(const char *password, const uint8_t challenge[RFB_CHALLENGE_BYTES],
+			   uint8_t ret[RFB_CHALLENGE_BYTES]);

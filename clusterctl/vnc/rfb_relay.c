@@ -25,20 +25,20 @@ static void put32(struct buf *out, uint32_t value)
 	buf_append(out, bytes, sizeof(bytes));
 }
 
-/* ---- messages to the viewer and requests to the screen */
+/* ---- messages to the viewer and requests to the display */
 
-static void ask_all(struct rfb_relay *r)
+static void request_full_update(struct rfb_relay *r)
 {
 	uint8_t request[REQUEST_BYTES] = {RFB_UPDATE_REQUEST};
 
 	rfb_put16(request + 6, r->width);
 	rfb_put16(request + 8, r->height);
-	buf_append(&r->to_screen, request, sizeof(request));
+	buf_append(&r->to_display, request, sizeof(request));
 	r->needs_all = false;
 }
 
-/* Tells the viewer the new screen's size with an empty update. The viewer then requests a picture. */
-static void tell_size(struct rfb_relay *r)
+/* Tells the viewer the new display's size with an empty update. The viewer then requests a picture. */
+static void send_desktop_size(struct rfb_relay *r)
 {
 	uint8_t update[4 + RFB_RECT_BYTES] = {RFB_UPDATE, 0, 0, 1};
 
@@ -49,16 +49,16 @@ static void tell_size(struct rfb_relay *r)
 	rfb_put16(update + 10, r->height);
 	rfb_put32(update + 12, (uint32_t)RFB_DESKTOP_SIZE);
 	buf_append(&r->to_viewer, update, sizeof(update));
-	r->asked = false;
+	r->requested = false;
 	r->needs_all = true;
 }
 
-static void tell_format(struct rfb_relay *r)
+static void send_pixel_format(struct rfb_relay *r)
 {
 	uint8_t head[4] = {RFB_SET_PIXEL_FORMAT};
 
-	buf_append(&r->to_screen, head, sizeof(head));
-	buf_append(&r->to_screen, r->format, sizeof(r->format));
+	buf_append(&r->to_display, head, sizeof(head));
+	buf_append(&r->to_display, r->format, sizeof(r->format));
 }
 
 /* ---- the viewer */
@@ -82,14 +82,14 @@ void rfb_relay_free(struct rfb_relay *r)
 	set_password(r, "");
 	free(r->password);
 	buf_free(&r->to_viewer);
-	buf_free(&r->to_screen);
+	buf_free(&r->to_display);
 	buf_free(&r->from_viewer);
-	buf_free(&r->from_screen);
+	buf_free(&r->from_display);
 	buf_free(&r->encodings);
 	buf_free(&r->init);
 }
 
-static int viewer_version(struct rfb_relay *r, const uint8_t *data, struct err *err)
+static int on_viewer_version(struct rfb_relay *r, const uint8_t *data, struct err *err)
 {
 	uint8_t type = *r->password ? SECURITY_PASSWORD : SECURITY_NONE, offer[2] = {1, type};
 
@@ -112,7 +112,7 @@ static int viewer_version(struct rfb_relay *r, const uint8_t *data, struct err *
 	return 0;
 }
 
-static int viewer_security(struct rfb_relay *r, uint8_t type, struct err *err)
+static int on_viewer_security(struct rfb_relay *r, uint8_t type, struct err *err)
 {
 	if (type != (*r->password ? SECURITY_PASSWORD : SECURITY_NONE))
 		return err_set(err, EPROTO, "the viewer selected security type %u, which was not offered", type);
@@ -124,13 +124,13 @@ static int viewer_security(struct rfb_relay *r, uint8_t type, struct err *err)
 	return 0;
 }
 
-static int viewer_password(struct rfb_relay *r, const uint8_t *answer, struct err *err)
+static int check_viewer_password(struct rfb_relay *r, const uint8_t *reply, struct err *err)
 {
 	static const char wrong[] = "wrong password";
 	uint8_t right[RFB_CHALLENGE_BYTES];
 
-	rfb_password_answer(r->password, r->challenge, right);
-	if (CRYPTO_memcmp(answer, right, sizeof(right)) == 0) {
+	rfb_password_response(r->password, r->challenge, right);
+	if (CRYPTO_memcmp(reply, right, sizeof(right)) == 0) {
 		put32(&r->to_viewer, 0);
 		r->viewer = VIEWER_INIT;
 		return 0;
@@ -144,7 +144,7 @@ static int viewer_password(struct rfb_relay *r, const uint8_t *answer, struct er
 }
 
 /* Handles one step of the viewer's handshake. Returns the number of bytes used, or 0 if more data are needed. */
-static int viewer_greets(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
+static int on_viewer_handshake(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
 {
 	static const int bytes[] = {[VIEWER_VERSION] = VERSION_BYTES,
 				    [VIEWER_SECURITY] = 1,
@@ -155,53 +155,53 @@ static int viewer_greets(struct rfb_relay *r, const uint8_t *data, size_t len, s
 	if (len < (size_t)take)
 		return 0;
 	if (r->viewer == VIEWER_VERSION) {
-		rc = viewer_version(r, data, err);
+		rc = on_viewer_version(r, data, err);
 	} else if (r->viewer == VIEWER_SECURITY) {
-		rc = viewer_security(r, *data, err);
+		rc = on_viewer_security(r, *data, err);
 	} else if (r->viewer == VIEWER_PASSWORD) {
-		rc = viewer_password(r, data, err);
+		rc = check_viewer_password(r, data, err);
 	} else {
 		r->viewer = VIEWER_WAITS;
 	}
 	return rc < 0 ? rc : take;
 }
 
-static void viewer_asks(struct rfb_relay *r, uint8_t *request)
+static void on_viewer_update_request(struct rfb_relay *r, uint8_t *request)
 {
-	r->asked = true;
+	r->requested = true;
 	if (r->new_width) {
-		tell_size(r);
-	} else if (r->screen == SCREEN_OPEN && r->needs_all) {
-		ask_all(r);
-	} else if (r->screen == SCREEN_OPEN) {
-		buf_append(&r->to_screen, request, REQUEST_BYTES);
+		send_desktop_size(r);
+	} else if (r->display == DISPLAY_OPEN && r->needs_all) {
+		request_full_update(r);
+	} else if (r->display == DISPLAY_OPEN) {
+		buf_append(&r->to_display, request, REQUEST_BYTES);
 	}
 }
 
-static void viewer_says(struct rfb_relay *r, uint8_t *message, size_t len)
+static void on_viewer_message(struct rfb_relay *r, uint8_t *message, size_t len)
 {
 	switch (message[0]) {
 	case RFB_UPDATE_REQUEST:
-		viewer_asks(r, message);
+		on_viewer_update_request(r, message);
 		return;
 	case RFB_SET_PIXEL_FORMAT:
 		memcpy(r->format, message + 4, sizeof(r->format));
 		break;
 	case RFB_SET_ENCODINGS:
-		len = rfb_keep_encodings(message, &r->follows_size);
+		len = rfb_filter_encodings(message, &r->follows_size);
 		r->encodings.len = 0;
 		buf_append(&r->encodings, message, len);
 		break;
 	default:
 		break;
 	}
-	/* Without a screen input events are dropped; the viewer's settings are kept for the next screen. */
-	if (r->screen == SCREEN_OPEN)
-		buf_append(&r->to_screen, message, len);
+	/* Without a display input events are dropped; the viewer's settings are kept for the next display. */
+	if (r->display == DISPLAY_OPEN)
+		buf_append(&r->to_display, message, len);
 }
 
 /* Tells the viewer about the first size, or a changed one. */
-static int bring_together(struct rfb_relay *r, struct err *err)
+static int sync_viewer_size(struct rfb_relay *r, struct err *err)
 {
 	const uint8_t *init = r->init.data;
 	uint16_t width = (uint16_t)rfb_get16(init), height = (uint16_t)rfb_get16(init + 2);
@@ -217,19 +217,19 @@ static int bring_together(struct rfb_relay *r, struct err *err)
 	if (width != r->width || height != r->height) {
 		if (!r->follows_size)
 			return err_set(err, EPROTO,
-				       "the screen's size changed to %ux%u pixels from %ux%u, which the viewer does "
+				       "the display's size changed to %ux%u pixels from %ux%u, which the viewer does "
 				       "not support: connect it again",
 				       width, height, r->width, r->height);
 		r->new_width = width;
 		r->new_height = height;
 	}
-	tell_format(r);
+	send_pixel_format(r);
 	if (r->encodings.len)
-		buf_append(&r->to_screen, r->encodings.data, r->encodings.len);
-	if (r->asked && r->new_width)
-		tell_size(r);
-	else if (r->asked)
-		ask_all(r);
+		buf_append(&r->to_display, r->encodings.data, r->encodings.len);
+	if (r->requested && r->new_width)
+		send_desktop_size(r);
+	else if (r->requested)
+		request_full_update(r);
 	else
 		r->needs_all = true;
 	return 0;
@@ -247,119 +247,119 @@ int rfb_relay_from_viewer(struct rfb_relay *r, const void *data, size_t len, str
 		uint8_t *next = in->data + at;
 
 		if (r->viewer == VIEWER_OPEN) {
-			rc = rfb_client_message(next, in->len - at, &size, err);
+			rc = rfb_measure_client_message(next, in->len - at, &size, err);
 			if (rc > 0)
-				viewer_says(r, next, size);
+				on_viewer_message(r, next, size);
 		} else {
-			rc = viewer_greets(r, next, in->len - at, err);
+			rc = on_viewer_handshake(r, next, in->len - at, err);
 			size = rc > 0 ? (size_t)rc : 0;
 		}
 		at += rc > 0 ? size : 0;
-		if (r->viewer == VIEWER_WAITS && r->screen == SCREEN_OPEN)
-			rc = bring_together(r, err) < 0 ? -EPROTO : 1;
+		if (r->viewer == VIEWER_WAITS && r->display == DISPLAY_OPEN)
+			rc = sync_viewer_size(r, err) < 0 ? -EPROTO : 1;
 	}
 	buf_consume(in, at);
 	if (rc >= 0 && in->len > LIMIT_RFB_TEXT_BYTES + 8)
-		return err_set(err, EPROTO, "the viewer sent too much data before its screen was available");
+		return err_set(err, EPROTO, "the viewer sent too much data before its display was available");
 	return rc < 0 ? rc : 0;
 }
 
-/* ---- the screen */
+/* ---- the display */
 
-void rfb_relay_screen_gone(struct rfb_relay *r)
+void rfb_relay_display_closed(struct rfb_relay *r)
 {
-	r->screen = SCREEN_NONE;
-	r->from_screen.len = r->to_screen.len = 0;
+	r->display = DISPLAY_NONE;
+	r->from_display.len = r->to_display.len = 0;
 	r->update = (struct rfb_update){0};
 }
 
-void rfb_relay_screen_comes(struct rfb_relay *r, const char *password)
+void rfb_relay_display_connected(struct rfb_relay *r, const char *password)
 {
-	rfb_relay_screen_gone(r);
+	rfb_relay_display_closed(r);
 	set_password(r, password);
-	r->screen = SCREEN_VERSION;
+	r->display = DISPLAY_VERSION;
 }
 
 /* These functions return the number of bytes used, or 0 if more data are needed. */
 
-static int screen_security(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
+static int on_server_security(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
 {
 	uint8_t wanted = *r->password ? SECURITY_PASSWORD : SECURITY_NONE;
 
 	if (!data[0])
-		return err_set(err, EPROTO, "the domain's screen does not accept viewers now");
+		return err_set(err, EPROTO, "the domain's display does not accept viewers now");
 	if (len < 1 + (size_t)data[0])
 		return 0;
 	if (!memchr(data + 1, wanted, data[0]))
-		return err_set(err, EPROTO, "the domain's screen requires %s password, but its configuration has %s",
+		return err_set(err, EPROTO, "the domain's display requires %s password, but its configuration has %s",
 			       *r->password ? "no" : "a", *r->password ? "one" : "none");
-	buf_append(&r->to_screen, &wanted, 1);
-	r->screen = wanted == SECURITY_PASSWORD ? SCREEN_PASSWORD : SCREEN_RESULT;
+	buf_append(&r->to_display, &wanted, 1);
+	r->display = wanted == SECURITY_PASSWORD ? DISPLAY_PASSWORD : DISPLAY_RESULT;
 	return 1 + data[0];
 }
 
-static int screen_result(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
+static int on_server_auth_result(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
 {
 	static const uint8_t shared = 1;
 
 	if (len < 4)
 		return 0;
 	if (rfb_get32(data) != 0)
-		return err_set(err, EACCES, "the domain's screen rejects the password in its configuration");
-	buf_append(&r->to_screen, &shared, 1);
-	r->screen = SCREEN_INIT;
+		return err_set(err, EACCES, "the domain's display rejects the password in its configuration");
+	buf_append(&r->to_display, &shared, 1);
+	r->display = DISPLAY_INIT;
 	return 4;
 }
 
-static int screen_init(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
+static int on_server_init(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
 {
 	uint32_t name = len < INIT_BYTES ? 0 : rfb_get32(data + INIT_BYTES - 4);
 	int rc;
 
 	if (name > LIMIT_NAME_CHARS * 4 || (len >= INIT_BYTES && !rfb_pixel_bytes(data + 4)))
-		return err_set(err, EPROTO, "the domain's screen reports invalid properties");
+		return err_set(err, EPROTO, "the domain's display reports invalid properties");
 	if (len < INIT_BYTES + name)
 		return 0;
 	r->init.len = 0;
 	buf_append(&r->init, data, INIT_BYTES + name);
-	r->screen = SCREEN_OPEN;
-	rc = r->viewer >= VIEWER_WAITS ? bring_together(r, err) : 0;
+	r->display = DISPLAY_OPEN;
+	rc = r->viewer >= VIEWER_WAITS ? sync_viewer_size(r, err) : 0;
 	return rc < 0 ? rc : (int)(INIT_BYTES + name);
 }
 
-static int screen_greets(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
+static int on_server_handshake(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
 {
-	uint8_t answer[RFB_CHALLENGE_BYTES];
+	uint8_t reply[RFB_CHALLENGE_BYTES];
 
-	switch (r->screen) {
-	case SCREEN_VERSION:
+	switch (r->display) {
+	case DISPLAY_VERSION:
 		if (len < VERSION_BYTES)
 			return 0;
 		if (memcmp(data, VERSION, VERSION_BYTES) != 0)
-			return err_set(err, EPROTO, "the domain's screen does not support RFB 3.8");
-		buf_append(&r->to_screen, VERSION, VERSION_BYTES);
-		r->screen = SCREEN_SECURITY;
+			return err_set(err, EPROTO, "the domain's display does not support RFB 3.8");
+		buf_append(&r->to_display, VERSION, VERSION_BYTES);
+		r->display = DISPLAY_SECURITY;
 		return VERSION_BYTES;
-	case SCREEN_SECURITY:
-		return len < 1 ? 0 : screen_security(r, data, len, err);
-	case SCREEN_PASSWORD:
+	case DISPLAY_SECURITY:
+		return len < 1 ? 0 : on_server_security(r, data, len, err);
+	case DISPLAY_PASSWORD:
 		if (len < RFB_CHALLENGE_BYTES)
 			return 0;
-		rfb_password_answer(r->password, data, answer);
-		buf_append(&r->to_screen, answer, sizeof(answer));
-		r->screen = SCREEN_RESULT;
+		rfb_password_response(r->password, data, reply);
+		buf_append(&r->to_display, reply, sizeof(reply));
+		r->display = DISPLAY_RESULT;
 		return RFB_CHALLENGE_BYTES;
-	case SCREEN_RESULT:
-		return screen_result(r, data, len, err);
-	case SCREEN_INIT:
-		return screen_init(r, data, len, err);
+	case DISPLAY_RESULT:
+		return on_server_auth_result(r, data, len, err);
+	case DISPLAY_INIT:
+		return on_server_init(r, data, len, err);
 	default:
 		return 0;
 	}
 }
 
-/* Only complete messages are forwarded, so that a new screen does not have to finish a message of the old one. */
-static void screen_says(struct rfb_relay *r, const uint8_t *message, size_t len)
+/* Only complete messages are forwarded, so that a new display does not have to finish a message of the old one. */
+static void on_server_message(struct rfb_relay *r, const uint8_t *message, size_t len)
 {
 	const struct rfb_update *u = &r->update;
 
@@ -369,29 +369,30 @@ static void screen_says(struct rfb_relay *r, const uint8_t *message, size_t len)
 		r->new_width = r->new_height = 0;
 	}
 	if (u->has_pixels)
-		r->asked = false;
+		r->requested = false;
 	buf_append(&r->to_viewer, message, len);
 	r->update = (struct rfb_update){0};
 }
 
-int rfb_relay_from_screen(struct rfb_relay *r, const void *data, size_t len, struct err *err)
+int rfb_relay_from_display(struct rfb_relay *r, const void *data, size_t len, struct err *err)
 {
-	struct buf *in = &r->from_screen;
+	struct buf *in = &r->from_display;
 	size_t at = 0, size = 0;
 	int rc = 1;
 
-	if (r->screen == SCREEN_NONE)
+	if (r->display == DISPLAY_NONE)
 		return 0;
 	buf_append(in, data, len);
 	while (rc > 0) {
 		const uint8_t *next = in->data + at;
 
-		if (r->screen == SCREEN_OPEN) {
-			rc = rfb_server_message(&r->update, rfb_pixel_bytes(r->format), next, in->len - at, &size, err);
+		if (r->display == DISPLAY_OPEN) {
+			rc = rfb_measure_server_message(&r->update, rfb_pixel_bytes(r->format), next, in->len - at,
+							&size, err);
 			if (rc > 0)
-				screen_says(r, next, size);
+				on_server_message(r, next, size);
 		} else {
-			rc = screen_greets(r, next, in->len - at, err);
+			rc = on_server_handshake(r, next, in->len - at, err);
 			size = rc > 0 ? (size_t)rc : 0;
 		}
 		at += rc > 0 ? size : 0;

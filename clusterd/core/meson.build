@@ -1,7 +1,7 @@
 # The core of clusterd: pure (tools/check-pure).
 clusterd_core_sources = files(
   # log
-  'log/clog.c', 'log/clog_actions.c', 'log/clog_adopt.c', 'log/clog_log.c', 'log/clog_normal.c', 'log/clog_sync.c',
+  'log/clog.c', 'log/clog_actions.c', 'log/clog_catchup.c', 'log/clog_log.c', 'log/clog_normal.c', 'log/clog_sync.c',
   'log/clog_round.c',
   # model
   'model/goals_sent.c', 'model/model.c', 'model/model_apply.c', 'model/model_check_state.c',
@@ -9,7 +9,7 @@ clusterd_core_sources = files(
   'model/marks.c', 'model/model_report.c',
   'model/model_requests.c', 'model/tasks.c',
   'model/access/access.c', 'model/access/access_commands.c',
-  'model/access/access_questions.c', 'model/access/model_access.c',
+  'model/access/access_queries.c', 'model/access/model_access.c',
   'model/access/access_view.c',
   'model/backups/model_backup_plans.c', 'model/backups/model_backup_restore.c',
   'model/backups/model_domain_backup.c',
@@ -25,7 +25,8 @@ clusterd_core_sources = files(
   'model/domains/model_xenstore.c',
   'model/domains/model_edit.c', 'model/domains/model_ha.c', 'model/domains/model_resources.c',
   'model/domains/model_rules.c', 'model/domains/placement.c',
-  'model/hosts/cpu_baseline.c', 'model/hosts/host_mode.c', 'model/hosts/host_use.c', 'model/hosts/model_disk_fence.c',
+  'model/hosts/cpu_baseline.c', 'model/hosts/host_mode.c', 'model/hosts/host_allocation.c',
+  'model/hosts/model_disk_fence.c',
   'model/hosts/model_host_remove.c', 'model/hosts/model_host_role.c', 'model/hosts/model_hosts.c',
   'model/hosts/model_epoch.c',
   'model/hosts/model_roll.c',
@@ -38,9 +39,9 @@ clusterd_core_sources = files(
   'model/volumes/model_replicas.c',
   'model/volumes/model_storage.c',
   'model/volumes/model_volume_report.c',
-  'model/volumes/model_volume_fill.c', 'model/volumes/model_volume_move.c',
+  'model/volumes/model_live_restore.c', 'model/volumes/model_volume_move.c',
   # sched
-  'sched/sched_balance.c', 'sched/sched_conflicts.c', 'sched/sched_doubt.c',
+  'sched/sched_balance.c', 'sched/sched_conflicts.c', 'sched/sched_reserve_bound.c',
   'sched/sched_filters.c',
   'sched/sched_place.c', 'sched/sched_plan.c', 'sched/sched_reserve.c', 'sched/sched_rules.c',
   'sched/sched_state.c',
@@ -57,12 +58,12 @@ clusterd_core_sources = files(
   'manager/planner_moves.c', 'manager/whatif.c',
   # member
   'member/node.c', 'member/node_state.c', 'member/node_agent.c', 'member/node_checksum.c', 'member/node_schedule.c',
-  'member/node_lead.c',
+  'member/node_leader.c',
   'member/node_level.c', 'member/node_membership.c', 'member/node_propose.c', 'member/node_recover.c',
   'member/node_ring.c',
   'member/node_roster.c', 'member/node_serve.c', 'member/node_send.c', 'member/node_snapshot.c',
   'member/node_status_text.c',
-  'member/node_tie.c',
+  'member/node_tiebreak.c',
   'member/node_worker.c', 'member/proposals.c',
 )
 lib_clusterd_core = static_library('clusterd_core', clusterd_core_sources,

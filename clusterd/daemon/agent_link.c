@@ -6,7 +6,7 @@
 
 #include "clusterd/daemon/jobs/repo_syncer.h"
 #include "clusterd/daemon/goals_sender.h"
-#include "clusterd/daemon/jobs/role_keeper.h"
+#include "clusterd/daemon/jobs/role_controller.h"
 #include "clusterd/daemon/soft_pace.h"
 #include "clusterd/daemon/usage/usage_sync.h"
 #include "lib/base/clock.h"
@@ -30,17 +30,17 @@ struct agent_link {
 	struct soft_pace pace;
 	const struct repo_syncer *syncer;
 	struct usage_sync *usage;
-	struct role_keeper *role;
+	struct role_controller *role;
 };
 
 bool agent_link_is_connected(const struct agent_link *al)
 {
-	return al->open && node_agent_reports(cluster_node_core(al->node));
+	return al->open && node_is_agent_reporting(cluster_node_core(al->node));
 }
 
 /* ---- messages to the agent */
 
-static int send_agent(struct agent_link *al, Gantry__AgentMessage *m)
+static int send_to_agent(struct agent_link *al, Gantry__AgentMessage *m)
 {
 	return rpc_send_message(al->conn, FRAME_AGENT, &m->base);
 }
@@ -65,33 +65,33 @@ static void on_quorum(void *data, bool quorate, uint64_t epoch)
 	quorum.epoch = epoch;
 	m.body_case = GANTRY__AGENT_MESSAGE__BODY_QUORUM;
 	m.quorum = &quorum;
-	send_agent(al, &m);
+	send_to_agent(al, &m);
 }
 
 /* ---- gossip about this host */
 
-void agent_link_quorum(struct agent_link *al, const struct quorum_info *info)
+void agent_link_set_quorum(struct agent_link *al, const struct quorum_info *info)
 {
 	al->quorum = *info;
 }
 
 /* While all hosts are up, each of them should have the device's vote. A host without it would lose the quorum when
  * half of the hosts fail. */
-static bool add_device_trouble(const struct quorum_info *info, Gantry__HostTrouble *trouble, char text[256])
+static bool add_device_problem(const struct quorum_info *info, Gantry__HostProblem *problem, char text[256])
 {
 	if (!info->known || !info->device_configured || info->device_votes)
 		return false;
-	trouble->kind = (char *)"quorum-device";
-	trouble->text = text;
+	problem->kind = (char *)"quorum-device";
+	problem->text = text;
 	if (info->device_runs) {
 		snprintf(text, 256,
 			 "it does not have the quorum device's vote: corosync-qnetd%s%s does not respond, or gives the "
 			 "vote to other hosts",
 			 info->device_server[0] ? " on " : "", info->device_server);
-		trouble->remedy = (char *)"see corosync-qnetd there, and 'corosync-qdevice-tool -sv' here";
+		problem->remedy = (char *)"see corosync-qnetd there, and 'corosync-qdevice-tool -sv' here";
 	} else {
 		snprintf(text, 256, "corosync.conf names a quorum device, and corosync-qdevice does not run");
-		trouble->remedy = (char *)"systemctl enable --now corosync-qdevice";
+		problem->remedy = (char *)"systemctl enable --now corosync-qdevice";
 	}
 	return true;
 }
@@ -106,7 +106,7 @@ static void send_gossip(struct agent_link *al, Gantry__HostSoft *soft)
 		soft->n_domains = 0;
 	/* Without a member the report only reaches this host, and is due again as soon as it has one. */
 	if (node_is_worker(core) && node_is_current(core)) {
-		soft_pace_pack(&al->pace, soft, node_model(core)->state->n_hosts, uv_now(al->loop), &packed);
+		soft_pace_pack_report(&al->pace, soft, node_model(core)->state->n_hosts, uv_now(al->loop), &packed);
 	} else {
 		al->pace = (struct soft_pace){0};
 		pb_pack(soft, &packed);
@@ -116,11 +116,11 @@ static void send_gossip(struct agent_link *al, Gantry__HostSoft *soft)
 	buf_free(&packed);
 }
 
-static void gossip(struct agent_link *al)
+static void gossip_host_status(struct agent_link *al)
 {
-	char goals_text[GOALS_TROUBLE_CHARS];
-	Gantry__HostTrouble goals = GANTRY__HOST_TROUBLE__INIT;
-	Gantry__HostTrouble device = GANTRY__HOST_TROUBLE__INIT, **troubles;
+	char goals_text[GOALS_ERROR_CHARS];
+	Gantry__HostProblem goals = GANTRY__HOST_PROBLEM__INIT;
+	Gantry__HostProblem device = GANTRY__HOST_PROBLEM__INIT, **problems;
 	char device_text[256];
 	Gantry__HostSoft soft = GANTRY__HOST_SOFT__INIT;
 	const Gantry__AgentReport *report = node_agent_report(cluster_node_core(al->node));
@@ -130,17 +130,17 @@ static void gossip(struct agent_link *al)
 		return;
 	soft.version = (char *)GANTRY_VERSION;
 	soft.clock_ms = clock_wall_ms();
-	troubles = mem_alloc(((report ? report->n_troubles : 0) + 3) * sizeof(*troubles));
-	soft.troubles = troubles;
-	for (size_t i = 0; report && i < report->n_troubles; i++)
-		troubles[soft.n_troubles++] = report->troubles[i];
-	if (add_device_trouble(&al->quorum, &device, device_text))
-		troubles[soft.n_troubles++] = &device;
-	if (goals_sender_trouble(&al->goals, uv_now(al->loop), &goals, goals_text))
-		troubles[soft.n_troubles++] = &goals;
-	if (role_keeper_trouble(al->role))
-		troubles[soft.n_troubles++] = role_keeper_trouble(al->role);
-	soft.follows = node_member(cluster_node_core(al->node));
+	problems = mem_alloc(((report ? report->n_problems : 0) + 3) * sizeof(*problems));
+	soft.problems = problems;
+	for (size_t i = 0; report && i < report->n_problems; i++)
+		problems[soft.n_problems++] = report->problems[i];
+	if (add_device_problem(&al->quorum, &device, device_text))
+		problems[soft.n_problems++] = &device;
+	if (goals_sender_get_problem(&al->goals, uv_now(al->loop), &goals, goals_text))
+		problems[soft.n_problems++] = &goals;
+	if (role_controller_problem(al->role))
+		problems[soft.n_problems++] = role_controller_problem(al->role);
+	soft.follows = node_upstream_member(cluster_node_core(al->node));
 	if (report) {
 		soft.memory_free_bytes = report->memory_free_bytes;
 		soft.load = report->load;
@@ -163,7 +163,7 @@ static void gossip(struct agent_link *al)
 	repo_syncer_progress(al->syncer, &soft);
 	send_gossip(al, &soft);
 	free(soft.progress);
-	free(troubles);
+	free(problems);
 }
 
 static void on_gossip(uv_timer_t *timer)
@@ -172,10 +172,10 @@ static void on_gossip(uv_timer_t *timer)
 	const Gantry__AgentReport *report = node_agent_report(cluster_node_core(al->node));
 	bool migrating = report && (report->n_migrations || report->n_images);
 
-	gossip(al);
+	gossip_host_status(al);
 	/* If the agent has refused its goals, sends all of them again. */
 	if (al->open && al->goals.refused[0])
-		cluster_node_agent(al->node, true);
+		cluster_node_agent_connected(al->node, true);
 	uv_timer_start(timer, on_gossip, migrating ? DEADLINE_GOSSIP_MIGRATION_MS : DEADLINE_GOSSIP_MS, 0);
 }
 
@@ -195,21 +195,21 @@ static void on_open(struct rpc_conn *conn, void *data)
 	hello.program = (char *)"clusterd";
 	hello.version = (char *)GANTRY_VERSION;
 	hello.host = (char *)cluster_node_host(al->node);
-	hello.level = level_supported();
+	hello.level = feature_level_supported();
 	m.body_case = GANTRY__AGENT_MESSAGE__BODY_HELLO;
 	m.hello = &hello;
-	send_agent(al, &m);
-	cluster_node_agent(al->node, true);
+	send_to_agent(al, &m);
+	cluster_node_agent_connected(al->node, true);
 }
 
 static void on_drain(struct rpc_conn *conn, void *data)
 {
 	struct agent_link *al = data;
 
-	goals_sender_go_on(&al->goals);
+	goals_sender_flush(&al->goals);
 }
 
-static void take_report(struct agent_link *al, Gantry__AgentMessage *m)
+static void handle_agent_report(struct agent_link *al, Gantry__AgentMessage *m)
 {
 	const Gantry__AgentReport *last = node_agent_report(cluster_node_core(al->node));
 	bool was_migrating = last && (last->n_migrations || last->n_images),
@@ -218,10 +218,10 @@ static void take_report(struct agent_link *al, Gantry__AgentMessage *m)
 
 	m->report = NULL;
 	m->body_case = GANTRY__AGENT_MESSAGE__BODY__NOT_SET;
-	goals_sender_report(&al->goals, report, uv_now(al->loop));
+	goals_sender_on_report(&al->goals, report, uv_now(al->loop));
 	if (migrating && !was_migrating)
 		uv_timer_start(&al->gossip, on_gossip, 0, 0);
-	cluster_node_report(al->node, report);
+	cluster_node_agent_report(al->node, report);
 }
 
 static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -240,17 +240,17 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		if (m->hello->host[0] && strcmp(m->hello->host, cluster_node_host(al->node)) != 0)
 			log_warning("the agent says that this is host %s, host.yaml says %s", m->hello->host,
 				    cluster_node_host(al->node));
-		if (m->hello->level < model_level(cluster_node_model(al->node)))
+		if (m->hello->level < model_feature_level(cluster_node_model(al->node)))
 			log_error("this host's gantry-agent is %s, older than the cluster: what came since does not "
 				  "work here; install the cluster's release and restart it",
 				  m->hello->version);
 		goals_sender_open(&al->goals, conn);
 		break;
 	case GANTRY__AGENT_MESSAGE__BODY_REPORT:
-		take_report(al, m);
+		handle_agent_report(al, m);
 		break;
 	case GANTRY__AGENT_MESSAGE__BODY_USAGE:
-		usage_sync_measured(al->usage, m->usage);
+		usage_sync_add_local(al->usage, m->usage);
 		break;
 	case GANTRY__AGENT_MESSAGE__BODY_ERROR:
 		goals_sender_refused(&al->goals, m->error);
@@ -267,7 +267,7 @@ static void on_handle_closed(uv_handle_t *handle)
 
 	if (--al->handles)
 		return;
-	goals_sender_forget(&al->goals);
+	goals_sender_reset(&al->goals);
 	free(al->path);
 	free(al);
 }
@@ -286,10 +286,10 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 	struct agent_link *al = data;
 
 	if (al->open && !al->closing)
-		cluster_node_agent(al->node, false);
+		cluster_node_agent_connected(al->node, false);
 	al->open = false;
 	al->conn = NULL;
-	goals_sender_forget(&al->goals);
+	goals_sender_reset(&al->goals);
 	if (al->closing) {
 		finish_close(al);
 		return;
@@ -330,7 +330,8 @@ static void on_stopped(void *data)
 }
 
 struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, struct cluster_node *node,
-				  const struct repo_syncer *syncer, struct usage_sync *usage, struct role_keeper *role)
+				  const struct repo_syncer *syncer, struct usage_sync *usage,
+				  struct role_controller *role)
 {
 	struct agent_link *al = mem_alloc(sizeof(*al));
 	struct cluster_node_listener listener = {
@@ -349,7 +350,7 @@ struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, stru
 	if (!al->left)
 		uv_timer_start(&al->retry, on_retry, 0, 0);
 	uv_timer_start(&al->gossip, on_gossip, DEADLINE_GOSSIP_MS, 0);
-	cluster_node_listen(node, &listener);
+	cluster_node_add_listener(node, &listener);
 	return al;
 }
 

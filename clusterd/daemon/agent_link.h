@@ -12,17 +12,18 @@
 #define AGENT_LINK_RETRY_MS 500
 
 struct agent_link;
-struct role_keeper;
+struct role_controller;
 struct repo_syncer;
 struct usage_sync;
 
 /* Creates the link to this host's agent. syncer: its progress belongs to the gossip. usage: gets the agent's
  * measurements. */
 struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, struct cluster_node *node,
-				  const struct repo_syncer *syncer, struct usage_sync *usage, struct role_keeper *role);
+				  const struct repo_syncer *syncer, struct usage_sync *usage,
+				  struct role_controller *role);
 /* Stores the state of the quorum device. If the device gives this host no vote, the gossip reports this as a problem
  * of the host. */
-void agent_link_quorum(struct agent_link *al, const struct quorum_info *info);
+void agent_link_set_quorum(struct agent_link *al, const struct quorum_info *info);
 bool agent_link_is_connected(const struct agent_link *al);
 /* Call this before closing the node. Frees al later, on the loop. */
 void agent_link_close(struct agent_link *al);

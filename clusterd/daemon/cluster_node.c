@@ -33,7 +33,7 @@ struct cluster_node {
 	struct cpg_link *link; /* NULL on a worker */
 	struct member_links *links, *workers;
 	struct fence_runner *fences;
-	struct membership_client *asks;
+	struct membership_client *membership_client;
 	struct audit_log *audit;
 	struct corosync_config *corosync;
 	struct soft_state soft;
@@ -49,7 +49,7 @@ struct cluster_node {
 	void *closed_data;
 };
 
-bool cluster_node_leads(const struct cluster_node *node)
+bool cluster_node_is_leader(const struct cluster_node *node)
 {
 	struct clog_status st;
 
@@ -57,7 +57,7 @@ bool cluster_node_leads(const struct cluster_node *node)
 	return node_is_current(node->core) && st.leader == cluster_node_id(node);
 }
 
-int32_t cluster_node_zone_s(void)
+int32_t cluster_node_utc_offset_s(void)
 {
 	time_t now = time(NULL);
 	struct tm local;
@@ -65,19 +65,19 @@ int32_t cluster_node_zone_s(void)
 	return localtime_r(&now, &local) ? (int32_t)local.tm_gmtoff : 0;
 }
 
-static void give(struct cluster_node *node, struct node_event *event)
+static void dispatch_event(struct cluster_node *node, struct node_event *event)
 {
 	if (node->closing)
 		return;
 	event->now_ms = uv_now(node->loop);
-	event->zone_s = cluster_node_zone_s();
+	event->zone_s = cluster_node_utc_offset_s();
 	event->wall_ms = clock_wall_ms();
 	node_step(node->core, event);
 }
 
 /* ---- actions of the core */
 
-static void send_table(struct cluster_node *node, uint32_t worker)
+static void send_host_reports(struct cluster_node *node, uint32_t worker)
 {
 	struct node_event event = {.type = NODE_EVENT_SOFT};
 
@@ -86,26 +86,27 @@ static void send_table(struct cluster_node *node, uint32_t worker)
 	for (size_t i = 0; i < node->soft.n; i++) {
 		struct buf packed = {0};
 
-		soft_state_repeat(&node->soft, i, uv_now(node->loop), &packed);
+		soft_state_pack_report(&node->soft, i, uv_now(node->loop), &packed);
 		event.u.soft.sender = node->soft.hosts[i].soft->node_id;
 		event.u.soft.data = packed.data;
 		event.u.soft.len = packed.len;
-		give(node, &event);
+		dispatch_event(node, &event);
 		buf_free(&packed);
 	}
 	event.u.soft.kind = SOFT_KIND_TABLE_END;
 	event.u.soft.sender = node_id(node->core);
 	event.u.soft.data = (const uint8_t *)"";
 	event.u.soft.len = 0;
-	give(node, &event);
+	dispatch_event(node, &event);
 }
 
-static void on_soft(struct cluster_node *node, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len)
+static void on_gossip_received(struct cluster_node *node, uint32_t sender, uint32_t kind, const uint8_t *data,
+			       size_t len)
 {
 	if (kind == SOFT_KIND_HOST)
 		soft_state_put(&node->soft, sender, data, len, uv_now(node->loop), clock_wall_ms());
 	else if (kind == NODE_SOFT_KIND_LISTENS)
-		send_table(node, sender);
+		send_host_reports(node, sender);
 	else if (kind == SOFT_KIND_TABLE_END)
 		soft_state_table_ended(&node->soft);
 	else
@@ -117,7 +118,7 @@ static void on_soft(struct cluster_node *node, uint32_t sender, uint32_t kind, c
 static void on_changed(struct cluster_node *node, bool model, bool membership)
 {
 	if (node_is_current(node->core) && node->corosync)
-		corosync_config_follow(node->corosync, node_model(node->core));
+		corosync_config_sync(node->corosync, node_model(node->core));
 	for (size_t i = 0; i < node->n_listeners; i++) {
 		const struct cluster_node_listener *l = &node->listeners[i];
 
@@ -149,7 +150,7 @@ static void inform_agent(struct cluster_node *node, const struct node_action *a)
 	}
 }
 
-static void note(enum node_level level, const char *text)
+static void log_node_message(enum node_level level, const char *text)
 {
 	switch (level) {
 	case NODE_ERROR:
@@ -173,15 +174,15 @@ static void note(enum node_level level, const char *text)
 /* Tells a device that fences by means of disks why it could not confirm anything (fencing/fence_pool). */
 static void start_fencing(struct cluster_node *node, const struct node_action *a)
 {
-	enum fence_run_kind kind = a->u.fence.on ? FENCE_RUN_ON : a->u.fence.look ? FENCE_RUN_LOOK : FENCE_RUN_OFF;
+	enum fence_run_kind kind = a->u.fence.on ? FENCE_RUN_ON : a->u.fence.check ? FENCE_RUN_CHECK : FENCE_RUN_OFF;
 	Gantry__Host *h = (Gantry__Host *)pb_clone(a->u.fence.host);
 
 	for (size_t i = 0; i < h->n_fence; i++) {
 		if (strcmp(h->fence[i]->agent, MODEL_DISK_DEVICE) != 0)
 			continue;
-		char *why = kind == FENCE_RUN_LOOK
+		char *why = kind == FENCE_RUN_CHECK
 				    ? str_dup("its disks cannot tell whether a host is off")
-				    : model_writes_elsewhere(node_model(node->core), h->name, h->fence[i]);
+				    : model_find_unfenced_storage(node_model(node->core), h->name, h->fence[i]);
 		if (why) {
 			Gantry__FenceParam *p = PB_NEW(Gantry__FenceParam, gantry__fence_param__init);
 
@@ -197,14 +198,14 @@ static void start_fencing(struct cluster_node *node, const struct node_action *a
 
 static void check_membership(struct cluster_node *node, const struct node_action *a)
 {
-	Gantry__CtlMessage question = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlMessage query = GANTRY__CTL_MESSAGE__INIT;
 
-	question.body_case = GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK;
-	question.membership_check = (Gantry__CtlMembershipCheck *)a->u.ask.question;
-	membership_client_start(node->asks, a->u.ask.host, &question);
+	query.body_case = GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK;
+	query.membership_check = (Gantry__CtlMembershipCheck *)a->u.request.query;
+	membership_client_start(node->membership_client, a->u.request.host, &query);
 }
 
-static void act_for_workers(struct cluster_node *node, const struct node_action *a)
+static void run_worker_action(struct cluster_node *node, const struct node_action *a)
 {
 	if (a->type == NODE_ACTION_WORKER_CONNECT)
 		member_links_connect(node->workers, node_id(node->core), a->u.connect);
@@ -226,7 +227,7 @@ static void send_message(struct cluster_node *node, const struct node_action *a)
 			  a->u.send.reason);
 }
 
-static void act(void *data, const struct node_action *a)
+static void run_action(void *data, const struct node_action *a)
 {
 	struct cluster_node *node = data;
 
@@ -247,12 +248,12 @@ static void act(void *data, const struct node_action *a)
 	case NODE_ACTION_FENCE_CANCEL:
 		fence_runner_cancel_all(node->fences);
 		break;
-	case NODE_ACTION_ASK:
+	case NODE_ACTION_REQUEST:
 		check_membership(node, a);
 		break;
 	case NODE_ACTION_OUT:
 		if (node->store)
-			store_out(node->store);
+			store_mark_expelled(node->store);
 		break;
 	case NODE_ACTION_RANDOM:
 		*a->u.random.done = getrandom(a->u.random.data, a->u.random.len, 0) == (ssize_t)a->u.random.len;
@@ -262,12 +263,12 @@ static void act(void *data, const struct node_action *a)
 		inform_agent(node, a);
 		break;
 	case NODE_ACTION_SOFT:
-		on_soft(node, a->u.soft.sender, a->u.soft.kind, a->u.soft.data, a->u.soft.len);
+		on_gossip_received(node, a->u.soft.sender, a->u.soft.kind, a->u.soft.data, a->u.soft.len);
 		break;
 	case NODE_ACTION_APPLIED:
 		if (!a->u.applied.installed)
-			audit_log_applied(node->audit, a->u.applied.index, a->u.applied.command, a->u.applied.len,
-					  a->u.applied.result, node_is_worker(node->core));
+			audit_log_add_command(node->audit, a->u.applied.index, a->u.applied.command, a->u.applied.len,
+					      a->u.applied.result, node_is_worker(node->core));
 		break;
 	case NODE_ACTION_CHANGED:
 		on_changed(node, a->u.changed.model, a->u.changed.membership);
@@ -276,13 +277,13 @@ static void act(void *data, const struct node_action *a)
 		on_stopped(node);
 		break;
 	case NODE_ACTION_NOTE:
-		note(a->u.note.level, a->u.note.text);
+		log_node_message(a->u.note.level, a->u.note.text);
 		break;
 	case NODE_ACTION_WORKER_CONNECT:
 	case NODE_ACTION_WORKER_CLOSE:
 	case NODE_ACTION_WORKER_SEND:
 	case NODE_ACTION_ROLE:
-		act_for_workers(node, a);
+		run_worker_action(node, a);
 		break;
 	}
 }
@@ -299,7 +300,7 @@ const struct model *cluster_node_model(const struct cluster_node *node)
 	return node_model(node->core);
 }
 
-const struct soft_state *cluster_node_soft(const struct cluster_node *node)
+const struct soft_state *cluster_node_host_reports(const struct cluster_node *node)
 {
 	return &node->soft;
 }
@@ -346,12 +347,12 @@ static bool on_connected(void *data, uint32_t id)
 		node_stop(node->core, why);
 		return false;
 	}
-	give(node, &(struct node_event){.type = NODE_EVENT_CONNECTED});
+	dispatch_event(node, &(struct node_event){.type = NODE_EVENT_CONNECTED});
 	log_notice("joining corosync's group as node %" PRIu32, id);
 	return true;
 }
 
-static void on_ring(void *data, const struct cpg_link_ring *ring)
+static void on_ring_change(void *data, const struct cpg_link_ring *ring)
 {
 	struct cluster_node *node = data;
 	struct node_event event = {.type = NODE_EVENT_RING};
@@ -359,112 +360,114 @@ static void on_ring(void *data, const struct cpg_link_ring *ring)
 	node->ring_node = ring->node;
 	node->ring_seq = ring->seq;
 	if (node->corosync)
-		corosync_config_ring(node->corosync, node_model(node->core), ring->members, ring->n_members);
+		corosync_config_on_ring(node->corosync, node_model(node->core), ring->members, ring->n_members);
 	event.u.ring.nodes = ring->members;
 	event.u.ring.n = ring->n_members;
 	event.u.ring.ended = ring->ended;
 	event.u.ring.n_ended = ring->n_ended;
-	give(node, &event);
+	dispatch_event(node, &event);
 }
 
-static void on_view(void *data, uint64_t id, const uint32_t *members, size_t n)
+static void on_view_change(void *data, uint64_t id, const uint32_t *members, size_t n)
 {
 	log_info("view %016" PRIx64 " with %zu members", id, n);
-	give(data,
-	     &(struct node_event){.type = NODE_EVENT_VIEW, .u.view = {.id = id, .members = members, .n_members = n}});
+	dispatch_event(data, &(struct node_event){.type = NODE_EVENT_VIEW,
+						  .u.view = {.id = id, .members = members, .n_members = n}});
 }
 
 static void on_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
 {
-	give(data, &(struct node_event){.type = NODE_EVENT_MESSAGE,
-					.u.message = {.sender = sender, .data = message, .len = len}});
+	dispatch_event(data, &(struct node_event){.type = NODE_EVENT_MESSAGE,
+						  .u.message = {.sender = sender, .data = message, .len = len}});
 }
 
 static void on_disconnected(void *data, bool ended, const char *why)
 {
 	log_warning("corosync: %s; trying again every %d ms", why, CPG_LINK_RETRY_MS);
-	give(data,
-	     &(struct node_event){.type = NODE_EVENT_DISCONNECTED, .u.disconnected = {.ended = ended, .text = why}});
+	dispatch_event(data, &(struct node_event){.type = NODE_EVENT_DISCONNECTED,
+						  .u.disconnected = {.ended = ended, .text = why}});
 }
 
 /* ---- direct connections */
 
 static void on_link(void *data, uint32_t node_id, bool up, bool closed)
 {
-	give(data, &(struct node_event){.type = NODE_EVENT_LINK, .u.link = {.node_id = node_id, .up = up}});
+	dispatch_event(data, &(struct node_event){.type = NODE_EVENT_LINK, .u.link = {.node_id = node_id, .up = up}});
 }
 
-static void on_direct(void *data, uint32_t sender, const uint8_t *message, size_t len)
+static void on_direct_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
 {
-	give(data, &(struct node_event){.type = NODE_EVENT_MESSAGE,
-					.u.message = {.sender = sender, .data = message, .len = len, .direct = true}});
+	dispatch_event(data, &(struct node_event){
+				     .type = NODE_EVENT_MESSAGE,
+				     .u.message = {.sender = sender, .data = message, .len = len, .direct = true}});
 }
 
 static void on_worker_link(void *data, uint32_t node_id, bool up, bool closed)
 {
-	give(data, &(struct node_event){.type = NODE_EVENT_WORKER_LINK,
-					.u.link = {.node_id = node_id, .up = up, .closed = closed}});
+	dispatch_event(data, &(struct node_event){.type = NODE_EVENT_WORKER_LINK,
+						  .u.link = {.node_id = node_id, .up = up, .closed = closed}});
 }
 
 static void on_worker_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
 {
-	give(data, &(struct node_event){.type = NODE_EVENT_WORKER_MESSAGE,
-					.u.message = {.sender = sender, .data = message, .len = len}});
+	dispatch_event(data, &(struct node_event){.type = NODE_EVENT_WORKER_MESSAGE,
+						  .u.message = {.sender = sender, .data = message, .len = len}});
 }
 
 void cluster_node_take_link(struct cluster_node *node, uint32_t node_id, bool worker, struct rpc_conn *conn)
 {
-	member_links_take(worker ? node->workers : node->links, node_id, conn);
+	member_links_accept(worker ? node->workers : node->links, node_id, conn);
 }
 
-static void look_at_links(struct cluster_node *node)
+static void update_member_links(struct cluster_node *node)
 {
 	struct clog_status st;
 
 	if (!node->store || node_is_stopped(node->core))
 		return;
 	node_log_status(node->core, &st);
-	member_links_look(node->links, node_id(node->core), node_model(node->core)->state, st.members, st.n_members);
+	member_links_connect_missing(node->links, node_id(node->core), node_model(node->core)->state, st.members,
+				     st.n_members);
 }
 
 /* ---- the disk */
 
-static void on_batch(void *data, uint64_t serial, int rc, const struct err *err)
+static void on_batch_written(void *data, uint64_t serial, int rc, const struct err *err)
 {
-	give(data,
-	     &(struct node_event){.type = NODE_EVENT_DISK_DONE,
-				  .u.disk_done = {.serial = serial, .rc = rc, .text = rc < 0 ? err->text : NULL}});
+	dispatch_event(data, &(struct node_event){
+				     .type = NODE_EVENT_DISK_DONE,
+				     .u.disk_done = {.serial = serial, .rc = rc, .text = rc < 0 ? err->text : NULL}});
 }
 
 static void on_snapshot(void *data, uint64_t index, int rc, const struct err *err)
 {
-	give(data,
-	     &(struct node_event){.type = NODE_EVENT_SNAPSHOT_DONE, .u.snapshot_done = {.index = index, .rc = rc}});
+	dispatch_event(data, &(struct node_event){.type = NODE_EVENT_SNAPSHOT_DONE,
+						  .u.snapshot_done = {.index = index, .rc = rc}});
 }
 
 /* ---- fencing */
 
 static void on_fenced(void *data, const char *host, int rc, Gantry__FenceMethod confirmed_by, const char *text)
 {
-	give(data,
-	     &(struct node_event){.type = NODE_EVENT_FENCED,
-				  .u.fenced = {.host = host, .rc = rc, .text = text, .confirmed_by = confirmed_by}});
+	dispatch_event(data, &(struct node_event){
+				     .type = NODE_EVENT_FENCED,
+				     .u.fenced = {.host = host, .rc = rc, .text = text, .confirmed_by = confirmed_by}});
 }
 
 /* ---- questions to other hosts */
 
-static void on_membership(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *answer, const char *text)
+static void on_membership(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *reply, const char *text)
 {
-	struct node_event event = {.type = NODE_EVENT_ANSWER, .u.answer = {.node_id = node_id, .rc = rc, .text = text}};
+	struct node_event event = {.type = NODE_EVENT_REPLY, .u.reply = {.node_id = node_id, .rc = rc, .text = text}};
 
-	if (answer && answer->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP) {
-		event.u.answer.out = answer->membership->out;
-		event.u.answer.worker = answer->membership->worker;
-		event.u.answer.members = answer->membership->members;
-		event.u.answer.n_members = answer->membership->n_members;
-		event.u.answer.text = answer->membership->text;
+	if (reply && reply->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP) {
+		event.u.reply.out = reply->membership->out;
+		event.u.reply.worker = reply->membership->worker;
+		event.u.reply.members = reply->membership->members;
+		event.u.reply.n_members = reply->membership->n_members;
+		event.u.reply.text = reply->membership->text;
 	}
-	give(data, &event);
+	dispatch_event(data, &event);
 }
 
 /* ---- start */
@@ -473,7 +476,7 @@ static void on_membership(void *data, uint32_t node_id, int rc, const Gantry__Ct
 static int begin_log(struct cluster_node *node, uint32_t id, struct err *err)
 {
 	static const struct store_callbacks callbacks = {
-		.on_batch = on_batch, .on_snapshot = on_snapshot, .on_closed = on_store_closed};
+		.on_batch = on_batch_written, .on_snapshot = on_snapshot, .on_closed = on_store_closed};
 	struct clog_disk_state disk = node->file.disk;
 	int rc = store_db_set_node_id(node->file.db, id, err);
 
@@ -489,7 +492,7 @@ static int begin_log(struct cluster_node *node, uint32_t id, struct err *err)
 	return 0;
 }
 
-static void give_loads(struct cluster_node *node)
+static void dispatch_host_loads(struct cluster_node *node)
 {
 	const Gantry__HostSoft *hosts[LIMIT_HOSTS];
 	struct node_event event = {.type = NODE_EVENT_LOADS, .u.loads = {.hosts = hosts, .n = node->soft.n}};
@@ -499,20 +502,20 @@ static void give_loads(struct cluster_node *node)
 	node->loads_ms = uv_now(node->loop) + DEADLINE_LOADS_MS;
 	for (size_t i = 0; i < node->soft.n; i++)
 		hosts[i] = node->soft.hosts[i].soft;
-	give(node, &event);
+	dispatch_event(node, &event);
 }
 
 static void on_tick(uv_timer_t *timer)
 {
 	struct cluster_node *node = timer->data;
-	bool changed = soft_state_age(&node->soft, uv_now(node->loop));
+	bool changed = soft_state_expire(&node->soft, uv_now(node->loop));
 
 	for (size_t i = 0; changed && i < node->n_listeners; i++)
 		if (node->listeners[i].on_soft)
 			node->listeners[i].on_soft(node->listeners[i].data);
-	give(node, &(struct node_event){.type = NODE_EVENT_TICK});
-	look_at_links(node);
-	give_loads(node);
+	dispatch_event(node, &(struct node_event){.type = NODE_EVENT_TICK});
+	update_member_links(node);
+	dispatch_host_loads(node);
 }
 
 static int open_log(struct cluster_node *node, const struct cluster_node_options *options, struct err *err)
@@ -521,7 +524,7 @@ static int open_log(struct cluster_node *node, const struct cluster_node_options
 	int rc = log_file_open(options->db_path, options->corosync_path, &node->file, err);
 
 	if (rc == 0 && node->file.snapshot.len)
-		rc = node_install(node->core, node->file.snapshot.data, node->file.snapshot.len, err);
+		rc = node_load_snapshot(node->core, node->file.snapshot.data, node->file.snapshot.len, err);
 	buf_free(&node->file.snapshot);
 	/* This release is older than the cluster's: the member does not take part, and reports this to clients. The
 	 * host's domains keep running. */
@@ -534,7 +537,7 @@ static int open_log(struct cluster_node *node, const struct cluster_node_options
 }
 
 /* Also cancels the fence agents that are running. */
-static void end_programs(struct cluster_node *node)
+static void cancel_subprocesses(struct cluster_node *node)
 {
 	corosync_config_free(TAKE_PTR(node->corosync));
 	fence_runner_free(TAKE_PTR(node->fences));
@@ -552,16 +555,16 @@ int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options
 		     struct err *err)
 {
 	static const struct cpg_link_callbacks callbacks = {.on_connected = on_connected,
-							    .on_ring = on_ring,
-							    .on_view = on_view,
+							    .on_ring = on_ring_change,
+							    .on_view = on_view_change,
 							    .on_message = on_message,
 							    .on_disconnected = on_disconnected,
 							    .on_closed = on_link_closed};
-	static const struct member_links_callbacks links = {.on_link = on_link, .on_message = on_direct};
+	static const struct member_links_callbacks links = {.on_link = on_link, .on_message = on_direct_message};
 	static const struct member_links_callbacks workers = {.on_link = on_worker_link,
 							      .on_message = on_worker_message};
 	struct cluster_node *node = mem_alloc(sizeof(*node));
-	struct node_options core = {.host = options->host, .act = act, .data = node};
+	struct node_options core = {.host = options->host, .act = run_action, .data = node};
 	const struct worker_file *worker = options->worker;
 	int rc;
 
@@ -572,14 +575,14 @@ int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options
 	node->fences = fence_runner_new(loop, on_fenced, node);
 	rc = worker ? 0 : open_log(node, options, err);
 	if (rc < 0) {
-		end_programs(node);
+		cancel_subprocesses(node);
 		cluster_node_free(node);
 		return rc;
 	}
 	node->link = worker ? NULL : cpg_link_new(loop, &callbacks, node);
 	node->links = member_links_new(loop, &links, node);
 	node->workers = member_links_new(loop, &workers, node);
-	node->asks = membership_client_new(loop, on_membership, node);
+	node->membership_client = membership_client_new(loop, on_membership, node);
 	if (worker)
 		node_begin_worker(node->core, worker->node_id, worker->members, worker->n_members, uv_now(loop));
 	else if (node_is_stopped(node->core))
@@ -591,7 +594,7 @@ int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options
 	return 0;
 }
 
-void cluster_node_listen(struct cluster_node *node, const struct cluster_node_listener *listener)
+void cluster_node_add_listener(struct cluster_node *node, const struct cluster_node_listener *listener)
 {
 	assert(node->n_listeners < CLUSTER_NODE_LISTENERS);
 	node->listeners[node->n_listeners++] = *listener;
@@ -601,42 +604,44 @@ void cluster_node_listen(struct cluster_node *node, const struct cluster_node_li
 
 void cluster_node_propose(struct cluster_node *node, Gantry__Command *command, proposal_cb cb, void *data)
 {
-	give(node, &(struct node_event){.type = NODE_EVENT_PROPOSE,
-					.u.propose = {.command = command, .patient = true, .cb = cb, .data = data}});
+	dispatch_event(
+		node, &(struct node_event){.type = NODE_EVENT_PROPOSE,
+					   .u.propose = {.command = command, .patient = true, .cb = cb, .data = data}});
 }
 
 void cluster_node_recover(struct cluster_node *node, char *const *hosts, size_t n, proposal_cb cb, void *data)
 {
-	give(node, &(struct node_event){.type = NODE_EVENT_RECOVER,
-					.u.recover = {.hosts = hosts, .n = n, .cb = cb, .data = data}});
+	dispatch_event(node, &(struct node_event){.type = NODE_EVENT_RECOVER,
+						  .u.recover = {.hosts = hosts, .n = n, .cb = cb, .data = data}});
 }
 
 void cluster_node_gossip(struct cluster_node *node, uint32_t kind, const uint8_t *data, size_t len)
 {
-	give(node, &(struct node_event){.type = NODE_EVENT_SOFT, .u.soft = {.kind = kind, .data = data, .len = len}});
+	dispatch_event(node, &(struct node_event){.type = NODE_EVENT_SOFT,
+						  .u.soft = {.kind = kind, .data = data, .len = len}});
 }
 
-bool cluster_node_want_soft(struct cluster_node *node)
+bool cluster_node_want_reports(struct cluster_node *node)
 {
 	if (!node_is_worker(node->core))
 		return true;
-	give(node, &(struct node_event){.type = NODE_EVENT_LISTEN});
+	dispatch_event(node, &(struct node_event){.type = NODE_EVENT_LISTEN});
 	return soft_state_listen(&node->soft, uv_now(node->loop), NODE_LISTEN_MS) || !node_is_current(node->core);
 }
 
-void cluster_node_agent(struct cluster_node *node, bool connected)
+void cluster_node_agent_connected(struct cluster_node *node, bool connected)
 {
-	give(node, &(struct node_event){.type = NODE_EVENT_AGENT, .u.agent.connected = connected});
+	dispatch_event(node, &(struct node_event){.type = NODE_EVENT_AGENT, .u.agent.connected = connected});
 }
 
-void cluster_node_report(struct cluster_node *node, Gantry__AgentReport *report)
+void cluster_node_agent_report(struct cluster_node *node, Gantry__AgentReport *report)
 {
 	struct node_event event = {.type = NODE_EVENT_REPORT, .u.report.report = report};
 
 	if (node->closing)
 		gantry__agent_report__free_unpacked(report, NULL);
 	else
-		give(node, &event);
+		dispatch_event(node, &event);
 }
 
 void cluster_node_votequorum(struct cluster_node *node, const struct quorum_info *info)
@@ -648,7 +653,7 @@ void cluster_node_votequorum(struct cluster_node *node, const struct quorum_info
 		info->quorate && info->ring_node == node->ring_node && info->ring_seq == node->ring_seq;
 	event.u.votequorum.device_configured = info->device_configured;
 	event.u.votequorum.device_votes = info->device_votes;
-	give(node, &event);
+	dispatch_event(node, &event);
 }
 
 /* ---- end */
@@ -659,7 +664,7 @@ static void part_closed(void *data)
 
 	if (--node->open_parts)
 		return;
-	end_programs(node);
+	cancel_subprocesses(node);
 	node->on_closed(node->closed_data);
 }
 
@@ -684,7 +689,7 @@ void cluster_node_close(struct cluster_node *node, void (*on_closed)(void *data)
 	node->on_closed = on_closed;
 	node->closed_data = data;
 	node->open_parts = 4;
-	membership_client_close(node->asks, part_closed, node);
+	membership_client_close(node->membership_client, part_closed, node);
 	member_links_close(node->links, part_closed, node);
 	member_links_close(node->workers, part_closed, node);
 	if (node->link) {

@@ -10,14 +10,14 @@
 #include "clusterd/daemon/agent_link.h"
 #include "clusterd/daemon/api/api.h"
 #include "clusterd/daemon/audit/audit_peers.h"
-#include "clusterd/daemon/jobs/backup_keeper.h"
+#include "clusterd/daemon/jobs/backup_controller.h"
 #include "clusterd/daemon/jobs/repo_syncer.h"
 #include "clusterd/daemon/cluster_node.h"
-#include "clusterd/daemon/jobs/notify_keeper.h"
-#include "clusterd/daemon/jobs/peer_keeper.h"
+#include "clusterd/daemon/jobs/notify_controller.h"
+#include "clusterd/daemon/jobs/peer_controller.h"
 #include "clusterd/daemon/jobs/restore_tester.h"
 #include "clusterd/daemon/corosync/quorum_link.h"
-#include "clusterd/daemon/jobs/role_keeper.h"
+#include "clusterd/daemon/jobs/role_controller.h"
 #include "clusterd/daemon/usage/usage_sync.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
@@ -34,21 +34,21 @@ struct daemon_parts {
 	struct cluster_node *node;
 	struct agent_link *agent;
 	struct quorum_link *quorum; /* NULL on a worker */
-	struct role_keeper *role;
+	struct role_controller *role;
 	struct usage_store *usage_store;
 	struct usage_sync *usage;
 	struct api *api;
 	struct audit_log *audit;
 	struct audit_peers *audit_peers;
-	struct backup_keeper *keeper;
+	struct backup_controller *controller;
 	struct restore_tester *restore_tester;
 	struct repo_syncer *syncer;
-	struct notify_keeper *notices;
-	struct peer_keeper *peers;
+	struct notify_controller *notices;
+	struct peer_controller *peers;
 	uv_timer_t tls_retry;
 	bool logged_tls;
 	size_t n_hosts;
-	uint64_t layout; /* model_layout() when they were counted */
+	uint64_t layout; /* model_layout_version() when they were counted */
 	uint64_t hosts_changed_ms;
 	unsigned open_parts;
 	void (*on_stopped)(void *data);
@@ -62,21 +62,21 @@ static const struct model *ops_model(void *data)
 	return cluster_node_model(((struct daemon_parts *)data)->node);
 }
 
-static const struct soft_state *ops_soft(void *data)
+static const struct soft_state *ops_host_reports(void *data)
 {
-	return cluster_node_soft(((struct daemon_parts *)data)->node);
+	return cluster_node_host_reports(((struct daemon_parts *)data)->node);
 }
 
-static bool ops_want_soft(void *data)
+static bool ops_want_host_reports(void *data)
 {
-	return cluster_node_want_soft(((struct daemon_parts *)data)->node);
+	return cluster_node_want_reports(((struct daemon_parts *)data)->node);
 }
 
-static bool ops_member(void *data, uint32_t *ret)
+static bool ops_upstream_member(void *data, uint32_t *ret)
 {
 	const struct node *core = cluster_node_core(((struct daemon_parts *)data)->node);
 
-	*ret = node_member(core);
+	*ret = node_upstream_member(core);
 	return node_is_worker(core);
 }
 
@@ -90,14 +90,14 @@ static void ops_propose(void *data, Gantry__Command *command, proposal_cb cb, vo
 	cluster_node_propose(((struct daemon_parts *)data)->node, command, cb, cb_data);
 }
 
-static bool ops_place_of(void *data, const Gantry__CtlMembershipCheck *ask, struct buf *why)
+static bool ops_is_host_expelled(void *data, const Gantry__CtlMembershipCheck *request, struct buf *why)
 {
-	return node_membership_of(cluster_node_core(((struct daemon_parts *)data)->node), ask, why);
+	return node_is_host_expelled(cluster_node_core(((struct daemon_parts *)data)->node), request, why);
 }
 
-static bool ops_demoted(void *data, const Gantry__CtlMembershipCheck *ask)
+static bool ops_is_host_demoted(void *data, const Gantry__CtlMembershipCheck *request)
 {
-	return node_demoted(cluster_node_core(((struct daemon_parts *)data)->node), ask);
+	return node_is_host_demoted(cluster_node_core(((struct daemon_parts *)data)->node), request);
 }
 
 static const Gantry__Host *ops_known_member(void *data, size_t i)
@@ -118,10 +118,10 @@ static int ops_what_if(void *data, char *const *failed, size_t n, Gantry__CtlPla
 
 static char *ops_usage_note(void *data)
 {
-	return usage_sync_note(((struct daemon_parts *)data)->usage);
+	return usage_sync_gap_reason(((struct daemon_parts *)data)->usage);
 }
 
-static bool listed(const uint32_t *list, size_t n, uint32_t node_id)
+static bool contains_id(const uint32_t *list, size_t n, uint32_t node_id)
 {
 	for (size_t i = 0; i < n; i++)
 		if (list[i] == node_id)
@@ -136,15 +136,15 @@ static Gantry__MemberInfo *member_info(const struct clog_status *st, const Gantr
 	m->node_id = host->node_id;
 	pb_set_string(&m->name, host->name);
 	pb_set_string(&m->address, host->address);
-	m->member = listed(st->members, st->n_members, host->node_id);
-	m->synced = listed(st->synced, st->n_synced, host->node_id);
-	m->voter = listed(st->voters, st->n_voters, host->node_id);
+	m->member = contains_id(st->members, st->n_members, host->node_id);
+	m->synced = contains_id(st->synced, st->n_synced, host->node_id);
+	m->voter = contains_id(st->voters, st->n_voters, host->node_id);
 	m->leader = st->leader == host->node_id;
 	return m;
 }
 
 /* Returns how many hosts corosync.conf should contain. */
-static size_t hosts_of_ring(const Gantry__ClusterModel *s)
+static size_t count_corosync_hosts(const Gantry__ClusterModel *s)
 {
 	size_t n = 0;
 
@@ -154,7 +154,7 @@ static size_t hosts_of_ring(const Gantry__ClusterModel *s)
 }
 
 /* Returns whether corosync expects other votes than those of the cluster's hosts. A quorum device adds any number. */
-static bool expects_others(const struct quorum_info *info, size_t n_hosts)
+static bool expected_votes_differ(const struct quorum_info *info, size_t n_hosts)
 {
 	if (!info->known || !n_hosts)
 		return false;
@@ -170,7 +170,7 @@ static void ops_take_link(void *data, uint32_t node_id, bool worker, struct rpc_
 static void add_hosts(Gantry__CtlStatus *status, const struct node *node, const struct clog_status *st)
 {
 	const Gantry__ClusterModel *s = node_model(node)->state;
-	const Gantry__Host *followed = model_host_by_node(node_model(node), node_member(node));
+	const Gantry__Host *followed = model_host_by_node(node_model(node), node_upstream_member(node));
 
 	status->worker = node_is_worker(node);
 	if (followed)
@@ -198,32 +198,33 @@ static Gantry__CtlStatus *ops_status(void *data)
 
 	node_log_status(cluster_node_core(parts->node), &st);
 	node_state_text(cluster_node_core(parts->node), &text);
-	if (expects_others(&corosync, hosts_of_ring(s)) &&
+	if (expected_votes_differ(&corosync, count_corosync_hosts(s)) &&
 	    uv_now(parts->loop) - parts->hosts_changed_ms > RELOAD_TAKES_MS)
 		buf_printf(&text,
 			   " (corosync expects %u votes, the cluster has %zu members: it has not read its new "
 			   "configuration)",
-			   corosync.expected_votes, hosts_of_ring(s));
+			   corosync.expected_votes, count_corosync_hosts(s));
 	pb_set_string(&status->cluster_name, s->cluster_name);
 	pb_set_string(&status->cluster_uuid, s->cluster_uuid);
 	pb_set_string(&status->host, parts->conf->name);
 	pb_set_string(&status->version, GANTRY_VERSION);
 	pb_set_string(&status->log_state, buf_str(&text));
 	pb_set_string(&status->faults, node_faults(cluster_node_core(parts->node)));
-	pb_set_string(&status->release, level_release(model_level(cluster_node_model(parts->node))));
+	pb_set_string(&status->release,
+		      feature_level_first_release(model_feature_level(cluster_node_model(parts->node))));
 	text.len = 0;
-	if (s->n_hosts && model_level(cluster_node_model(parts->node)) < level_supported())
+	if (s->n_hosts && model_feature_level(cluster_node_model(parts->node)) < feature_level_supported())
 		pb_set_string(&status->held_back,
-			      node_level_text(cluster_node_core(parts->node), level_supported(), &text));
+			      node_level_text(cluster_node_core(parts->node), feature_level_supported(), &text));
 	status->quorate = node_is_current(cluster_node_core(parts->node));
-	status->out = node_is_out(cluster_node_core(parts->node));
-	status->guests_end = node_agent_ends_guests(cluster_node_core(parts->node), &status->guests_end_ms);
+	status->out = node_is_expelled(cluster_node_core(parts->node));
+	status->guests_end = node_agent_will_self_fence(cluster_node_core(parts->node), &status->guests_end_ms);
 	status->epoch = st.epoch;
 	status->commit_index = st.commit_index;
 	status->applied_index = s->applied_index;
 	status->agent_connected = agent_link_is_connected(parts->agent);
 	status->quorum = (uint32_t)st.quorum;
-	status->current_ms = node_current_until(cluster_node_core(parts->node));
+	status->current_ms = node_last_in_sync_ms(cluster_node_core(parts->node));
 	add_hosts(status, cluster_node_core(parts->node), &st);
 	buf_free(&text);
 	return status;
@@ -260,13 +261,14 @@ static void on_tls_retry(uv_timer_t *timer)
 	listen_tls(timer->data);
 }
 
-static void on_model(void *data)
+static void on_model_changed(void *data)
 {
 	struct daemon_parts *parts = data;
 	const struct model *m = cluster_node_model(parts->node);
-	size_t n_hosts = parts->layout && parts->layout == model_layout(m) ? parts->n_hosts : hosts_of_ring(m->state);
+	size_t n_hosts = parts->layout && parts->layout == model_layout_version(m) ? parts->n_hosts
+										   : count_corosync_hosts(m->state);
 
-	parts->layout = model_layout(m);
+	parts->layout = model_layout_version(m);
 	if (n_hosts != parts->n_hosts) {
 		parts->n_hosts = n_hosts;
 		parts->hosts_changed_ms = uv_now(parts->loop);
@@ -274,20 +276,20 @@ static void on_model(void *data)
 	api_model_changed(parts->api);
 }
 
-static void on_soft(void *data)
+static void on_host_reports(void *data)
 {
-	api_soft_changed(((struct daemon_parts *)data)->api);
+	api_host_reports_changed(((struct daemon_parts *)data)->api);
 }
 
 static void on_membership(void *data)
 {
-	usage_sync_follow_members(((struct daemon_parts *)data)->usage);
+	usage_sync_update_members(((struct daemon_parts *)data)->usage);
 }
 
 static void on_gossip(void *data, uint32_t node_id, uint32_t kind, const uint8_t *bytes, size_t len)
 {
 	if (kind == SOFT_KIND_USAGE)
-		usage_sync_heard(((struct daemon_parts *)data)->usage, node_id, bytes, len);
+		usage_sync_on_gossip(((struct daemon_parts *)data)->usage, node_id, bytes, len);
 }
 
 static void on_quorum_info(void *data, const struct quorum_info *info)
@@ -295,7 +297,7 @@ static void on_quorum_info(void *data, const struct quorum_info *info)
 	struct daemon_parts *parts = data;
 
 	cluster_node_votequorum(parts->node, info);
-	agent_link_quorum(parts->agent, info);
+	agent_link_set_quorum(parts->agent, info);
 }
 
 /* ---- beginning and end */
@@ -303,22 +305,22 @@ static void on_quorum_info(void *data, const struct quorum_info *info)
 static int start_api(struct daemon_parts *parts, struct err *err)
 {
 	static const struct api_ops ops = {.model = ops_model,
-					   .soft = ops_soft,
-					   .want_soft = ops_want_soft,
-					   .member = ops_member,
+					   .soft = ops_host_reports,
+					   .want_soft = ops_want_host_reports,
+					   .member = ops_upstream_member,
 					   .is_current = ops_is_current,
 					   .status = ops_status,
 					   .propose = ops_propose,
-					   .place_of = ops_place_of,
-					   .demoted = ops_demoted,
+					   .place_of = ops_is_host_expelled,
+					   .demoted = ops_is_host_demoted,
 					   .known_member = ops_known_member,
 					   .recover = ops_recover,
 					   .usage_note = ops_usage_note,
 					   .take_link = ops_take_link,
 					   .what_if = ops_what_if};
-	struct cluster_node_listener listener = {.on_model = on_model,
+	struct cluster_node_listener listener = {.on_model = on_model_changed,
 						 .on_membership = on_membership,
-						 .on_soft = on_soft,
+						 .on_soft = on_host_reports,
 						 .on_gossip = on_gossip,
 						 .data = parts};
 	struct api_config config = {.host = parts->conf->name,
@@ -341,7 +343,7 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 	int rc;
 
 	parts->api = api_new(parts->loop, &config, &ops, parts);
-	cluster_node_listen(parts->node, &listener);
+	cluster_node_add_listener(parts->node, &listener);
 	rc = api_listen_unix(parts->api, PATH_CTL_SOCKET, err);
 	if (rc == 0)
 		listen_tls(parts);
@@ -358,7 +360,7 @@ int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, void (*on_r
 					       .corosync_path = PATH_COROSYNC_CONF};
 	const struct audit_log_options audit = {.host = conf->name, .path = PATH_AUDIT_DB, .syslog = PATH_SYSLOG};
 	struct worker_file worker;
-	int rc = role_keeper_prepare(&worker, err);
+	int rc = role_controller_prepare(&worker, err);
 
 	options.worker = worker.node_id ? &worker : NULL;
 	options.audit = parts->audit = audit_log_new(loop, &audit);
@@ -377,20 +379,20 @@ int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, void (*on_r
 	parts->syncer = repo_syncer_new(loop, parts->node);
 	parts->usage_store = usage_store_new(loop, PATH_USAGE_DB, LIMIT_USAGE_FREE_BYTES);
 	parts->usage = usage_sync_new(loop, parts->node, parts->usage_store);
-	parts->role = role_keeper_new(loop, parts->node, on_role, data);
+	parts->role = role_controller_new(loop, parts->node, on_role, data);
 	parts->agent = agent_link_new(loop, PATH_AGENT_SOCKET, parts->node, parts->syncer, parts->usage, parts->role);
 	if (!options.worker)
 		parts->quorum = quorum_link_new(loop, on_quorum_info, parts);
-	parts->keeper = backup_keeper_new(loop, parts->node);
+	parts->controller = backup_controller_new(loop, parts->node);
 	parts->restore_tester = restore_tester_new(loop, parts->node);
-	parts->notices = notify_keeper_new(loop, parts->node);
-	parts->peers = peer_keeper_new(loop, parts->node);
+	parts->notices = notify_controller_new(loop, parts->node);
+	parts->peers = peer_controller_new(loop, parts->node);
 	*ret = parts;
 	/* If this fails, the caller has to call daemon_parts_stop(). */
 	return start_api(parts, err);
 }
 
-static void all_stopped(void *data)
+static void on_all_stopped(void *data)
 {
 	struct daemon_parts *parts = data;
 	void (*on_stopped)(void *) = parts->on_stopped;
@@ -399,34 +401,34 @@ static void all_stopped(void *data)
 	audit_peers_free(parts->audit_peers);
 	usage_sync_free(parts->usage);
 	usage_store_free(parts->usage_store);
-	backup_keeper_free(parts->keeper);
+	backup_controller_free(parts->controller);
 	repo_syncer_free(parts->syncer);
 	restore_tester_free(parts->restore_tester);
-	notify_keeper_free(parts->notices);
-	peer_keeper_free(parts->peers);
-	role_keeper_free(parts->role);
+	notify_controller_free(parts->notices);
+	peer_controller_free(parts->peers);
+	role_controller_free(parts->role);
 	cluster_node_free(parts->node);
 	free(parts);
 	on_stopped(stopped_data);
 }
 
 /* The audit log ends last, because the other parts still add entries. */
-static void part_stopped(void *data)
+static void on_part_stopped(void *data)
 {
 	struct daemon_parts *parts = data;
 
 	if (--parts->open_parts == 0)
-		audit_log_close(parts->audit, all_stopped, parts);
+		audit_log_close(parts->audit, on_all_stopped, parts);
 }
 
-static void usage_stopped(void *data)
+static void on_usage_stopped(void *data)
 {
-	usage_store_close(((struct daemon_parts *)data)->usage_store, part_stopped, data);
+	usage_store_close(((struct daemon_parts *)data)->usage_store, on_part_stopped, data);
 }
 
 static void on_timer_closed(uv_handle_t *handle)
 {
-	part_stopped(handle->data);
+	on_part_stopped(handle->data);
 }
 
 void daemon_parts_stop(struct daemon_parts *parts, void (*on_stopped)(void *data), void *data)
@@ -434,19 +436,19 @@ void daemon_parts_stop(struct daemon_parts *parts, void (*on_stopped)(void *data
 	parts->on_stopped = on_stopped;
 	parts->stopped_data = data;
 	parts->open_parts = 11;
-	audit_peers_close(parts->audit_peers, part_stopped, parts);
-	usage_sync_close(parts->usage, usage_stopped, parts);
+	audit_peers_close(parts->audit_peers, on_part_stopped, parts);
+	usage_sync_close(parts->usage, on_usage_stopped, parts);
 	uv_close((uv_handle_t *)&parts->tls_retry, on_timer_closed);
-	api_close(parts->api, part_stopped, parts);
+	api_close(parts->api, on_part_stopped, parts);
 	agent_link_close(parts->agent);
 	if (parts->quorum)
 		quorum_link_close(parts->quorum);
-	role_keeper_close(parts->role, part_stopped, parts);
-	backup_keeper_close(parts->keeper, part_stopped, parts);
-	repo_syncer_close(parts->syncer, part_stopped, parts);
-	restore_tester_close(parts->restore_tester, part_stopped, parts);
-	notify_keeper_close(parts->notices, part_stopped, parts);
-	peer_keeper_close(parts->peers, part_stopped, parts);
+	role_controller_close(parts->role, on_part_stopped, parts);
+	backup_controller_close(parts->controller, on_part_stopped, parts);
+	repo_syncer_close(parts->syncer, on_part_stopped, parts);
+	restore_tester_close(parts->restore_tester, on_part_stopped, parts);
+	notify_controller_close(parts->notices, on_part_stopped, parts);
+	peer_controller_close(parts->peers, on_part_stopped, parts);
 	/* The parts end in any order. So the node calls none of them from now on, and is freed after the last one. */
-	cluster_node_close(parts->node, part_stopped, parts);
+	cluster_node_close(parts->node, on_part_stopped, parts);
 }

@@ -9,8 +9,9 @@
 struct daemon_parts;
 
 /* Starts the parts of clusterd. conf must stay valid until the parts have stopped. If *ret is set, call
- * daemon_parts_stop() even after an error. Fails like role_keeper_prepare(), cluster_node_new() or api_listen_unix(),
- * with the remedy. on_role: this host has changed its role, so stop the parts and start them anew. */
+ * daemon_parts_stop() even after an error. Fails like role_controller_prepare(), cluster_node_new() or
+ * api_listen_unix(), with the remedy. on_role: this host has changed its role, so stop the parts and start them anew.
+ */
 int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, void (*on_role)(void *data), void *data,
 		       struct daemon_parts **ret, struct err *err);
 /* Leaves the group, completes pending writes, frees everything, and then calls on_stopped once. */

@@ -8,7 +8,7 @@
 #include "lib/pb/goals_parts.h"
 #include "lib/pb/pb.h"
 
-static void refused(struct goals_sender *s, const char *why)
+static void record_refusal(struct goals_sender *s, const char *why)
 {
 	if (strcmp(s->refused, why) != 0)
 		log_error("this host's agent does not take its goals: %s%s%s", why,
@@ -16,15 +16,15 @@ static void refused(struct goals_sender *s, const char *why)
 	snprintf(s->refused, sizeof(s->refused), "%s", why);
 }
 
-void goals_sender_go_on(struct goals_sender *s)
+void goals_sender_flush(struct goals_sender *s)
 {
 	Gantry__AgentMessage m = GANTRY__AGENT_MESSAGE__INIT;
 	Gantry__GoalsPart part;
 
 	m.body_case = GANTRY__AGENT_MESSAGE__BODY_GOALS_PART;
 	m.goals_part = &part;
-	while (s->conn && rpc_conn_queued(s->conn) <= LIMIT_GOALS_PART_BYTES) {
-		if (goals_parts_cut(&s->sending, &s->sent, &part)) {
+	while (s->conn && rpc_conn_queued_bytes(s->conn) <= LIMIT_GOALS_PART_BYTES) {
+		if (goals_parts_split_next(&s->sending, &s->sent, &part)) {
 			/* If the connection accepts nothing more, it is closing. */
 			if (rpc_send_message(s->conn, FRAME_AGENT, &m.base) < 0)
 				return;
@@ -44,10 +44,10 @@ void goals_sender_go_on(struct goals_sender *s)
 void goals_sender_open(struct goals_sender *s, struct rpc_conn *conn)
 {
 	s->conn = conn;
-	goals_sender_go_on(s);
+	goals_sender_flush(s);
 }
 
-static void note_largest(struct goals_sender *s, const Gantry__AgentGoals *goals)
+static void record_largest_goal(struct goals_sender *s, const Gantry__AgentGoals *goals)
 {
 	size_t most = 0;
 
@@ -68,40 +68,40 @@ void goals_sender_add(struct goals_sender *s, const Gantry__AgentGoals *goals, u
 	s->index = goals->index;
 	buf_free(&s->next);
 	pb_pack(goals, &s->next);
-	note_largest(s, goals);
+	record_largest_goal(s, goals);
 	if (s->next.len > LIMIT_GOALS_BYTES) {
 		buf_free(&s->next);
-		refused(s, "they are larger than an agent accepts");
+		record_refusal(s, "they are larger than an agent accepts");
 	}
-	goals_sender_go_on(s);
+	goals_sender_flush(s);
 }
 
 void goals_sender_refused(struct goals_sender *s, const Gantry__AgentError *error)
 {
 	if (error->goals_index)
 		s->refused_index = error->goals_index;
-	refused(s, error->text);
+	record_refusal(s, error->text);
 }
 
-void goals_sender_report(struct goals_sender *s, Gantry__AgentReport *report, uint64_t now_ms)
+void goals_sender_on_report(struct goals_sender *s, Gantry__AgentReport *report, uint64_t now_ms)
 {
-	uint64_t answered = report->goals_index > s->refused_index ? report->goals_index : s->refused_index;
+	uint64_t replied = report->goals_index > s->refused_index ? report->goals_index : s->refused_index;
 
 	if (report->goals_index >= s->index) {
 		s->since_ms = 0;
 		s->refused[0] = '\0';
 	} else if (now_ms - s->since_ms >= GOALS_PATIENCE_MS && !s->sending.len && !s->next.len &&
-		   answered >= s->sent_index) {
+		   replied >= s->sent_index) {
 		report->untaken_index = s->index;
 	}
 }
 
-bool goals_sender_trouble(const struct goals_sender *s, uint64_t now_ms, Gantry__HostTrouble *ret,
-			  char text[GOALS_TROUBLE_CHARS])
+bool goals_sender_get_problem(const struct goals_sender *s, uint64_t now_ms, Gantry__HostProblem *ret,
+			      char text[GOALS_ERROR_CHARS])
 {
 	if (!s->refused[0] && (!s->since_ms || now_ms - s->since_ms < GOALS_PATIENCE_MS))
 		return false;
-	snprintf(text, GOALS_TROUBLE_CHARS, "its agent does not accept its goals: %s%s%s",
+	snprintf(text, GOALS_ERROR_CHARS, "its agent does not accept its goals: %s%s%s",
 		 s->refused[0] ? s->refused : "it has not confirmed them",
 		 s->largest[0] ? "; the largest part is that of domain " : "", s->largest);
 	ret->kind = (char *)"goals-refused";
@@ -111,7 +111,7 @@ bool goals_sender_trouble(const struct goals_sender *s, uint64_t now_ms, Gantry_
 	return true;
 }
 
-void goals_sender_forget(struct goals_sender *s)
+void goals_sender_reset(struct goals_sender *s)
 {
 	buf_free(&s->sending);
 	buf_free(&s->next);

@@ -13,7 +13,7 @@
 #include "lib/rpc/rpc.h"
 
 #define GOALS_PATIENCE_MS 15000 /* a problem is reported if the agent has not accepted its goals by then */
-#define GOALS_TROUBLE_CHARS (ERR_TEXT_MAX + LIMIT_NAME_CHARS + 128)
+#define GOALS_ERROR_CHARS (ERR_TEXT_MAX + LIMIT_NAME_CHARS + 128)
 
 struct goals_sender {
 	struct rpc_conn *conn;	       /* NULL: the agent has not sent its hello yet */
@@ -30,12 +30,12 @@ struct goals_sender {
 void goals_sender_open(struct goals_sender *s, struct rpc_conn *conn);
 void goals_sender_add(struct goals_sender *s, const Gantry__AgentGoals *goals, uint64_t now_ms);
 /* Sends as much as the connection accepts. Call this again when the connection has sent its queue. */
-void goals_sender_go_on(struct goals_sender *s);
+void goals_sender_flush(struct goals_sender *s);
 void goals_sender_refused(struct goals_sender *s, const Gantry__AgentError *error);
 /* Finds out from the report whether the agent has accepted the goals, and sets its untaken_index if not. */
-void goals_sender_report(struct goals_sender *s, Gantry__AgentReport *report, uint64_t now_ms);
+void goals_sender_on_report(struct goals_sender *s, Gantry__AgentReport *report, uint64_t now_ms);
 /* Returns whether the agent does not accept its goals, and describes the problem in ret and text. */
-bool goals_sender_trouble(const struct goals_sender *s, uint64_t now_ms, Gantry__HostTrouble *ret,
-			  char text[GOALS_TROUBLE_CHARS]);
+bool goals_sender_get_problem(const struct goals_sender *s, uint64_t now_ms, Gantry__HostProblem *ret,
+			      char text[GOALS_ERROR_CHARS]);
 /* Call this when the connection has closed. Drops all goals. */
-void goals_sender_forget(struct goals_sender *s);
+void goals_sender_reset(struct goals_sender *s);

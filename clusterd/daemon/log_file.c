@@ -8,7 +8,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/log.h"
 
-static bool names_other_hosts(const char *corosync_path)
+static bool config_has_other_hosts(const char *corosync_path)
 {
 	struct corosync_seen seen = {0};
 	bool others = corosync_config_read(corosync_path, &seen, NULL) == 0 && seen.n_nodes > 1;
@@ -18,20 +18,20 @@ static bool names_other_hosts(const char *corosync_path)
 }
 
 /* Sets a corrupt log aside if other hosts have copies of it. Otherwise it is the only copy, and stays. */
-static int open_corrupt(const char *path, const char *corosync_path, struct store_db **ret, struct err *err)
+static int replace_corrupt_log(const char *path, const char *corosync_path, struct store_db **ret, struct err *err)
 {
 	_cleanup_free_ char *aside = NULL;
 	char found[ERR_TEXT_MAX];
 	int rc;
 
 	snprintf(found, sizeof(found), "%s", err->text);
-	if (!names_other_hosts(corosync_path))
+	if (!config_has_other_hosts(corosync_path))
 		return err_set(err, EBADMSG,
 			       "%s; no other host has a copy: 'clusterctl cluster restore BACKUP --force' takes the "
 			       "cluster's state out of a backup; without one, 'clusterctl cluster init NAME --force' "
 			       "begins anew",
 			       found);
-	rc = store_db_set_aside(path, time(NULL), &aside, err);
+	rc = store_db_quarantine(path, time(NULL), &aside, err);
 	if (rc < 0)
 		return rc;
 	log_error("%s; it was moved to %s, the other hosts give the log back", found, aside);
@@ -46,14 +46,14 @@ static bool is_empty(const struct log_file *f)
 /* Marks an empty log as incomplete if the cluster has other hosts. This host may be new, or may have lost a log with
  * which it has voted. It must not vote on the newest log until it has copied the
  * others' log. This does not affect a new host. */
-static int note_forgetful(struct log_file *f, const char *corosync_path, struct err *err)
+static int mark_log_incomplete(struct log_file *f, const char *corosync_path, struct err *err)
 {
-	int rc = store_db_is_forgetful(f->db, &f->forgetful, err);
+	int rc = store_db_is_incomplete(f->db, &f->forgetful, err);
 
-	if (rc < 0 || f->forgetful || !is_empty(f) || !names_other_hosts(corosync_path))
+	if (rc < 0 || f->forgetful || !is_empty(f) || !config_has_other_hosts(corosync_path))
 		return rc;
 	f->forgetful = true;
-	return store_db_set_forgetful(f->db, err);
+	return store_db_set_incomplete(f->db, err);
 }
 
 int log_file_open(const char *path, const char *corosync_path, struct log_file *f, struct err *err)
@@ -66,13 +66,13 @@ int log_file_open(const char *path, const char *corosync_path, struct log_file *
 			store_db_close(TAKE_PTR(f->db));
 	}
 	if (rc == -EBADMSG) {
-		rc = open_corrupt(path, corosync_path, &f->db, err);
+		rc = replace_corrupt_log(path, corosync_path, &f->db, err);
 		if (rc == 0)
 			rc = store_db_load(f->db, &f->disk, &f->snapshot, err);
 	}
 	if (rc == 0)
-		rc = note_forgetful(f, corosync_path, err);
-	return rc < 0 ? rc : store_db_is_out(f->db, &f->out, err);
+		rc = mark_log_incomplete(f, corosync_path, err);
+	return rc < 0 ? rc : store_db_is_expelled(f->db, &f->out, err);
 }
 
 uint32_t log_file_node_id(const struct log_file *f, const char *corosync_path, const char *host, const char *address)
@@ -85,7 +85,7 @@ uint32_t log_file_node_id(const struct log_file *f, const char *corosync_path, c
 		return id;
 	id = 0;
 	if (corosync_config_read(corosync_path, &seen, NULL) == 0) {
-		own = corosync_seen_find(&seen, host, address);
+		own = corosync_seen_find_node(&seen, host, address);
 		id = own ? own->node_id : 0;
 	}
 	corosync_seen_free(&seen);

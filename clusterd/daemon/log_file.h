@@ -7,7 +7,7 @@ struct log_file {
 	struct store_db *db;
 	struct clog_disk_state disk;
 	struct buf snapshot;
-	bool forgetful, out; /* see store_db_is_forgetful(), store_db_is_out() */
+	bool forgetful, out; /* see store_db_is_incomplete(), store_db_is_expelled() */
 };
 
 /* Opens and loads the log, and sets a corrupt one aside. -EBADMSG: it is corrupt, and no other host has it. Also fails

@@ -49,7 +49,7 @@ static void close_handle(uv_handle_t *handle)
 		uv_close(handle, NULL);
 }
 
-static int start(struct program *p);
+static int start_daemon(struct program *p);
 
 static void on_stopped(void *data)
 {
@@ -59,7 +59,7 @@ static void on_stopped(void *data)
 	if (!p->ending) {
 		alarm(0);
 		p->stopping = false;
-		start(p);
+		start_daemon(p);
 		return;
 	}
 	close_handle((uv_handle_t *)&p->term);
@@ -78,7 +78,7 @@ static void on_stop_timeout(int signum)
 	_exit(1);
 }
 
-static void stop(struct program *p)
+static void stop_daemon(struct program *p)
 {
 	if (p->stopping)
 		return;
@@ -88,16 +88,16 @@ static void stop(struct program *p)
 	daemon_parts_stop(p->parts, on_stopped, p);
 }
 
-static void on_role(void *data)
+static void on_role_changed(void *data)
 {
-	stop(data);
+	stop_daemon(data);
 }
 
 /* After an error the loop ends. */
-static int start(struct program *p)
+static int start_daemon(struct program *p)
 {
 	struct err err = {0};
-	int rc = daemon_parts_start(&p->loop, &p->conf, on_role, p, &p->parts, &err);
+	int rc = daemon_parts_start(&p->loop, &p->conf, on_role_changed, p, &p->parts, &err);
 
 	if (rc == 0)
 		return 0;
@@ -105,7 +105,7 @@ static int start(struct program *p)
 	p->status = 1;
 	p->ending = true;
 	if (p->parts)
-		stop(p);
+		stop_daemon(p);
 	else
 		on_stopped(p);
 	return rc;
@@ -118,7 +118,7 @@ static void on_stop_signal(uv_signal_t *handle, int signum)
 	p->ending = true;
 	log_notice("signal %d: leaving the group", signum);
 	sd_notify(0, "STOPPING=1\nSTATUS=leaving the group");
-	stop(p);
+	stop_daemon(p);
 }
 
 static void on_dump_signal(uv_signal_t *handle, int signum)
@@ -139,7 +139,7 @@ static void start_watchdog(struct program *p)
 		uv_timer_start(&p->watchdog, on_watchdog, 0, interval_us / 3000);
 }
 
-static int run(struct program *p)
+static int run_daemon(struct program *p)
 {
 	int rc;
 
@@ -149,7 +149,7 @@ static int run(struct program *p)
 	uv_signal_init(&p->loop, &p->dump);
 	uv_timer_init(&p->loop, &p->watchdog);
 	p->term.data = p->interrupt.data = p->dump.data = p->watchdog.data = p;
-	if (start(p) == 0) {
+	if (start_daemon(p) == 0) {
 		uv_signal_start(&p->term, on_stop_signal, SIGTERM);
 		uv_signal_start(&p->interrupt, on_stop_signal, SIGINT);
 		uv_signal_start(&p->dump, on_dump_signal, SIGUSR1);
@@ -230,7 +230,7 @@ int main(int argc, char **argv)
 		return 1;
 	}
 	log_open("clusterd", debug, PATH_LOG "/clusterd.blackbox");
-	status = run(p);
+	status = run_daemon(p);
 	log_notice("clusterd ended");
 	log_close();
 	hostconf_free(&p->conf);

@@ -57,14 +57,14 @@ struct member_links {
 
 /* ---- list of connections */
 
-static struct link *find(const struct member_links *links, uint32_t node_id)
+static struct link *find_link(const struct member_links *links, uint32_t node_id)
 {
-	const struct hash_entry *e = hash_table_match(&links->by_node, node_id, NULL);
+	const struct hash_entry *e = hash_table_next_match(&links->by_node, node_id, NULL);
 
 	return e ? e->item : NULL;
 }
 
-static bool may_try(const struct member_links *links, uint32_t node_id)
+static bool can_reconnect(const struct member_links *links, uint32_t node_id)
 {
 	for (size_t i = 0; i < links->n_waits; i++)
 		if (links->waits[i].node_id == node_id)
@@ -72,7 +72,7 @@ static bool may_try(const struct member_links *links, uint32_t node_id)
 	return true;
 }
 
-static void wait_for(struct member_links *links, uint32_t node_id, uint64_t ms)
+static void delay_reconnect(struct member_links *links, uint32_t node_id, uint64_t ms)
 {
 	size_t i = 0;
 
@@ -86,7 +86,7 @@ static void wait_for(struct member_links *links, uint32_t node_id, uint64_t ms)
 	links->waits[i].not_before_ms = uv_now(links->loop) + ms;
 }
 
-static void forget_unsent(struct link *l)
+static void discard_unsent(struct link *l)
 {
 	if (l->out.len)
 		LIST_REMOVE(l, of_unsent);
@@ -97,28 +97,28 @@ static void forget_unsent(struct link *l)
 		buf_free(&l->out);
 }
 
-static void set_up(struct link *l)
+static void set_link_up(struct link *l)
 {
 	l->up = true;
 	log_info("direct connection to node %" PRIu32 " stands", l->node_id);
 	l->links->callbacks.on_link(l->links->data, l->node_id, true, false);
 }
 
-static void unlist(struct link *l)
+static void unregister_link(struct link *l)
 {
-	forget_unsent(l);
+	discard_unsent(l);
 	hash_table_remove(&l->links->by_node, l->node_id, l);
 	l->up = false;
 	l->dropped = true;
 }
 
-static void drop(struct link *l)
+static void drop_link(struct link *l)
 {
-	unlist(l);
+	unregister_link(l);
 	rpc_conn_close(l->conn, NULL);
 }
 
-static void complain(const struct link *l, const char *why)
+static void log_link_error(const struct link *l, const char *why)
 {
 	struct member_links *links = l->links;
 
@@ -155,7 +155,7 @@ static void on_timer_closed(uv_handle_t *handle)
 	uv_close((uv_handle_t *)&((struct member_links *)handle->data)->turn_end, on_closer_closed);
 }
 
-static void maybe_closed(struct member_links *links)
+static void finish_close_if_idle(struct member_links *links)
 {
 	if (links->closing && !links->n && !uv_is_closing((uv_handle_t *)&links->waited))
 		uv_close((uv_handle_t *)&links->waited, on_timer_closed);
@@ -169,13 +169,13 @@ static void link_free(struct link *l)
 	tls_context_free(l->tls);
 	buf_free(&l->out);
 	free(l);
-	maybe_closed(links);
+	finish_close_if_idle(links);
 }
 
 /* ---- receiving */
 
 /* Sends the greeting, which is also the answer to one. */
-static int greet(const struct link *l)
+static int send_hello(const struct link *l)
 {
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlLink link = GANTRY__CTL_LINK__INIT;
@@ -189,21 +189,21 @@ static int greet(const struct link *l)
 
 static void on_open(struct rpc_conn *conn, void *data)
 {
-	greet(data);
+	send_hello(data);
 }
 
 /* Handles the answer to the greeting: the same message, or an error. */
-static void on_answer(struct link *l, const struct frame *frame)
+static void on_hello_reply(struct link *l, const struct frame *frame)
 {
 	Gantry__CtlMessage *m = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
 
 	if (m && m->body_case == GANTRY__CTL_MESSAGE__BODY_LINK) {
-		set_up(l);
+		set_link_up(l);
 	} else {
 		const Gantry__CtlError *error = m && m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR ? m->error : NULL;
 
 		if (error && l->worker)
-			complain(l, error->text);
+			log_link_error(l, error->text);
 		rpc_conn_close(l->conn, NULL);
 	}
 	if (m)
@@ -217,7 +217,7 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	size_t at = 0, len;
 
 	if (frame->kind == FRAME_CTL && l->tls && !l->up && !l->dropped)
-		on_answer(l, frame);
+		on_hello_reply(l, frame);
 	if (frame->kind != FRAME_LOG)
 		return;
 	/* A callback may end the connection in the middle of the bundle. */
@@ -226,18 +226,18 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 }
 
 /* Handles a connection that has ended or could not be opened. */
-static void ended(struct link *l, int rc, const struct err *err)
+static void on_link_ended(struct link *l, int rc, const struct err *err)
 {
 	struct member_links *links = l->links;
 	bool was_up = l->up, closed = rc == 0 || rc == -ECONNRESET || rc == -EPIPE || rc == -ECONNREFUSED;
 
 	if (l->worker && rc < 0)
-		complain(l, err->text);
+		log_link_error(l, err->text);
 	else if (was_up || rc < 0)
 		log_info("direct connection to node %" PRIu32 ": %s", l->node_id, rc < 0 ? err->text : "ended");
 	if (!l->worker)
-		wait_for(links, l->node_id, LINK_AGAIN_MS);
-	unlist(l);
+		delay_reconnect(links, l->node_id, LINK_AGAIN_MS);
+	unregister_link(l);
 	if (was_up || l->worker)
 		links->callbacks.on_link(links->data, l->node_id, false, closed);
 }
@@ -247,7 +247,7 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 	struct link *l = data;
 
 	if (!l->dropped)
-		ended(l, rc, err);
+		on_link_ended(l, rc, err);
 	link_free(l);
 }
 
@@ -268,16 +268,16 @@ static void link_connect(struct member_links *links, const Gantry__Host *host, u
 				     1u << FRAME_CTL | 1u << FRAME_LOG, &callbacks, l, &l->conn, &err);
 	if (rc == 0)
 		return;
-	ended(l, rc, &err);
+	on_link_ended(l, rc, &err);
 	link_free(l);
 }
 
 void member_links_drop(struct member_links *links, uint32_t node_id)
 {
-	struct link *l = find(links, node_id);
+	struct link *l = find_link(links, node_id);
 
 	if (l)
-		drop(l);
+		drop_link(l);
 }
 
 void member_links_connect(struct member_links *links, uint32_t own_id, const Gantry__Host *member)
@@ -286,11 +286,11 @@ void member_links_connect(struct member_links *links, uint32_t own_id, const Gan
 	link_connect(links, member, own_id);
 }
 
-void member_links_look(struct member_links *links, uint32_t own_id, const Gantry__ClusterModel *model,
-		       const uint32_t *members, size_t n)
+void member_links_connect_missing(struct member_links *links, uint32_t own_id, const Gantry__ClusterModel *model,
+				  const uint32_t *members, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
-		if (members[i] <= own_id || find(links, members[i]) || !may_try(links, members[i]))
+		if (members[i] <= own_id || find_link(links, members[i]) || !can_reconnect(links, members[i]))
 			continue;
 		for (size_t k = 0; k < model->n_hosts; k++)
 			if (model->hosts[k]->node_id == members[i])
@@ -298,14 +298,14 @@ void member_links_look(struct member_links *links, uint32_t own_id, const Gantry
 	}
 }
 
-void member_links_take(struct member_links *links, uint32_t node_id, struct rpc_conn *conn)
+void member_links_accept(struct member_links *links, uint32_t node_id, struct rpc_conn *conn)
 {
-	struct link *old = find(links, node_id), *l;
+	struct link *old = find_link(links, node_id), *l;
 
 	if (old) {
 		bool was_up = old->up;
 
-		drop(old);
+		drop_link(old);
 		if (was_up)
 			links->callbacks.on_link(links->data, node_id, false, false);
 	}
@@ -313,51 +313,51 @@ void member_links_take(struct member_links *links, uint32_t node_id, struct rpc_
 	l->conn = conn;
 	rpc_conn_set_callbacks(conn, &callbacks, l);
 	rpc_conn_leave_listener(conn);
-	if (links->closing || greet(l) < 0)
-		drop(l);
+	if (links->closing || send_hello(l) < 0)
+		drop_link(l);
 	else
-		set_up(l);
+		set_link_up(l);
 }
 
 /* ---- sending */
 
-static void flush(struct link *l)
+static void flush_link(struct link *l)
 {
 	if (l->out.len)
 		rpc_send(l->conn, FRAME_LOG, l->out.data, l->out.len);
-	forget_unsent(l);
+	discard_unsent(l);
 }
 
-static void on_waited(uv_timer_t *timer)
+static void on_flush_timer(uv_timer_t *timer)
 {
 	struct member_links *links = timer->data;
 
 	while (!LIST_EMPTY(&links->waiting))
-		flush(LIST_FIRST(&links->waiting));
+		flush_link(LIST_FIRST(&links->waiting));
 }
 
-static void on_turn_end(uv_idle_t *idle)
+static void on_loop_idle(uv_idle_t *idle)
 {
 	struct member_links *links = idle->data;
 	size_t wait_ms = links->n / LINK_FRAMES_PER_MS;
 
 	uv_idle_stop(idle);
 	while (!LIST_EMPTY(&links->due))
-		flush(LIST_FIRST(&links->due));
+		flush_link(LIST_FIRST(&links->due));
 	if (LIST_EMPTY(&links->waiting))
 		uv_timer_stop(&links->waited);
 	else if (!uv_is_active((uv_handle_t *)&links->waited))
-		uv_timer_start(&links->waited, on_waited, wait_ms ? wait_ms : 1, 0);
+		uv_timer_start(&links->waited, on_flush_timer, wait_ms ? wait_ms : 1, 0);
 }
 
 void member_links_send(struct member_links *links, uint32_t node_id, const uint8_t *message, size_t len, bool may_wait)
 {
-	struct link *l = find(links, node_id);
+	struct link *l = find_link(links, node_id);
 
 	if (!l || !l->up)
 		return;
 	if (l->out.len + len > LIMIT_FRAME_BYTES / 2)
-		flush(l);
+		flush_link(l);
 	if (l->out.len)
 		LIST_REMOVE(l, of_unsent);
 	cpg_bundle_add(&l->out, message, len);
@@ -367,7 +367,7 @@ void member_links_send(struct member_links *links, uint32_t node_id, const uint8
 	else
 		LIST_INSERT_HEAD(&links->waiting, l, of_unsent);
 	if (!uv_is_active((uv_handle_t *)&links->turn_end))
-		uv_idle_start(&links->turn_end, on_turn_end);
+		uv_idle_start(&links->turn_end, on_loop_idle);
 }
 
 /* ---- start and end */
@@ -393,6 +393,6 @@ void member_links_close(struct member_links *links, void (*on_closed)(void *data
 	uv_idle_stop(&links->turn_end);
 	uv_timer_stop(&links->waited);
 	while (links->by_node.n)
-		drop(hash_table_next(&links->by_node, NULL)->item);
-	maybe_closed(links);
+		drop_link(hash_table_next(&links->by_node, NULL)->item);
+	finish_close_if_idle(links);
 }

@@ -7,9 +7,9 @@
 #include "lib/base/paths.h"
 #include "lib/rpc/rpc_call.h"
 
-struct ask {
-	struct ask *next;
-	struct membership_client *asks;
+struct request {
+	struct request *next;
+	struct membership_client *client;
 	uint32_t node_id;
 	struct rpc_call *call;
 };
@@ -18,7 +18,7 @@ struct membership_client {
 	uv_loop_t *loop;
 	membership_client_cb cb;
 	void *data;
-	struct ask *list;
+	struct request *list;
 	bool closing;
 	uv_idle_t closer;
 	void (*on_closed)(void *data);
@@ -27,48 +27,48 @@ struct membership_client {
 
 static void on_closer_closed(uv_handle_t *handle)
 {
-	struct membership_client *asks = handle->data;
-	void (*on_closed)(void *) = asks->on_closed;
-	void *data = asks->closed_data;
+	struct membership_client *client = handle->data;
+	void (*on_closed)(void *) = client->on_closed;
+	void *data = client->closed_data;
 
-	free(asks);
+	free(client);
 	on_closed(data);
 }
 
-static void maybe_closed(struct membership_client *asks)
+static void finish_close_if_idle(struct membership_client *client)
 {
-	if (asks->closing && !asks->list && !uv_is_closing((uv_handle_t *)&asks->closer))
-		uv_close((uv_handle_t *)&asks->closer, on_closer_closed);
+	if (client->closing && !client->list && !uv_is_closing((uv_handle_t *)&client->closer))
+		uv_close((uv_handle_t *)&client->closer, on_closer_closed);
 }
 
 static void on_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct err *err)
 {
-	struct ask *a = data, **at = &a->asks->list;
-	struct membership_client *asks = a->asks;
+	struct request *a = data, **at = &a->client->list;
+	struct membership_client *client = a->client;
 	/* Only a running machine can refuse a connection. */
 	bool running = rc == 0 || rc == -EBADMSG || rc == -ECONNREFUSED || rc == -ECONNRESET;
 
 	while (*at != a)
 		at = &(*at)->next;
 	*at = a->next;
-	if (!asks->closing)
-		asks->cb(asks->data, a->node_id, running ? 0 : rc, reply, err->text);
+	if (!client->closing)
+		client->cb(client->data, a->node_id, running ? 0 : rc, reply, err->text);
 	free(a);
-	maybe_closed(asks);
+	finish_close_if_idle(client);
 }
 
 struct membership_client *membership_client_new(uv_loop_t *loop, membership_client_cb cb, void *data)
 {
-	struct membership_client *asks = mem_alloc(sizeof(*asks));
+	struct membership_client *client = mem_alloc(sizeof(*client));
 
-	*asks = (struct membership_client){.loop = loop, .cb = cb, .data = data};
-	uv_idle_init(loop, &asks->closer);
-	asks->closer.data = asks;
-	return asks;
+	*client = (struct membership_client){.loop = loop, .cb = cb, .data = data};
+	uv_idle_init(loop, &client->closer);
+	client->closer.data = client;
+	return client;
 }
 
-void membership_client_start(struct membership_client *asks, const Gantry__Host *host,
-			     const Gantry__CtlMessage *question)
+void membership_client_start(struct membership_client *client, const Gantry__Host *host,
+			     const Gantry__CtlMessage *query)
 {
 	/* No TLS context is kept, because its files are created when the host joins, and may change. */
 	const struct rpc_call_options options = {.address = host->address,
@@ -76,19 +76,19 @@ void membership_client_start(struct membership_client *asks, const Gantry__Host 
 						 .host = host->name,
 						 .connect_ms = MEMBERSHIP_CHECK_MS,
 						 .timeout_ms = MEMBERSHIP_CHECK_MS};
-	struct ask *a = mem_alloc(sizeof(*a));
+	struct request *a = mem_alloc(sizeof(*a));
 
-	*a = (struct ask){.next = asks->list, .asks = asks, .node_id = host->node_id};
-	asks->list = a;
-	a->call = rpc_call(asks->loop, &options, question, on_reply, a);
+	*a = (struct request){.next = client->list, .client = client, .node_id = host->node_id};
+	client->list = a;
+	a->call = rpc_call(client->loop, &options, query, on_reply, a);
 }
 
-void membership_client_close(struct membership_client *asks, void (*on_closed)(void *data), void *data)
+void membership_client_close(struct membership_client *client, void (*on_closed)(void *data), void *data)
 {
-	asks->closing = true;
-	asks->on_closed = on_closed;
-	asks->closed_data = data;
-	for (struct ask *a = asks->list; a; a = a->next)
+	client->closing = true;
+	client->on_closed = on_closed;
+	client->closed_data = data;
+	for (struct request *a = client->list; a; a = a->next)
 		rpc_call_cancel(a->call);
-	maybe_closed(asks);
+	finish_close_if_idle(client);
 }

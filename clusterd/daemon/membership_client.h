@@ -15,11 +15,11 @@ struct membership_client;
 
 /* rc 0: the host is running, because its clusterd has answered or the machine has refused the connection. Otherwise
  * it could not be reached, and text has the reason. answer: borrowed; NULL: there is none. */
-typedef void (*membership_client_cb)(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *answer,
+typedef void (*membership_client_cb)(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *reply,
 				     const char *text);
 
 struct membership_client *membership_client_new(uv_loop_t *loop, membership_client_cb cb, void *data);
-void membership_client_start(struct membership_client *asks, const Gantry__Host *host,
-			     const Gantry__CtlMessage *question);
+void membership_client_start(struct membership_client *client, const Gantry__Host *host,
+			     const Gantry__CtlMessage *query);
 /* Closes all connections, frees asks, and then calls on_closed once. */
-void membership_client_close(struct membership_client *asks, void (*on_closed)(void *data), void *data);
+void membership_client_close(struct membership_client *client, void (*on_closed)(void *data), void *data);

@@ -5,40 +5,42 @@
 
 #define TURNS 16
 
-static uint64_t mix(uint64_t hash, uint64_t value)
+static uint64_t hash_add(uint64_t hash, uint64_t value)
 {
 	return (hash ^ value) * 0x100000001b3u;
 }
 
-static uint64_t shape_of_domain(uint64_t hash, const Gantry__DomainReport *d)
+static uint64_t hash_domain_state(uint64_t hash, const Gantry__DomainReport *d)
 {
-	hash = mix(mix(hash, str_hash(d->uuid)), d->generation);
-	hash = mix(mix(mix(hash, d->state), (uint32_t)d->pid), str_hash(d->vnc));
-	hash = mix(mix(hash, d->ready), d->still);
+	hash = hash_add(hash_add(hash, str_hash(d->uuid)), d->generation);
+	hash = hash_add(hash_add(hash_add(hash, d->state), (uint32_t)d->pid), str_hash(d->vnc));
+	hash = hash_add(hash_add(hash, d->ready), d->still);
 	for (size_t i = 0; i < d->n_guest_addresses; i++)
-		hash = mix(hash, str_hash(d->guest_addresses[i]));
+		hash = hash_add(hash, str_hash(d->guest_addresses[i]));
 	return hash;
 }
 
-static uint64_t shape_of(const Gantry__HostSoft *soft)
+static uint64_t hash_report_state(const Gantry__HostSoft *soft)
 {
-	uint64_t hash = mix(mix(1, soft->follows), soft->load != NULL);
+	uint64_t hash = hash_add(hash_add(1, soft->follows), soft->load != NULL);
 
 	for (size_t i = 0; i < soft->n_domains; i++)
-		hash = shape_of_domain(hash, soft->domains[i]);
+		hash = hash_domain_state(hash, soft->domains[i]);
 	for (size_t i = 0; i < soft->n_pools; i++)
-		hash = mix(mix(mix(hash, str_hash(soft->pools[i]->name)), soft->pools[i]->checked), soft->pools[i]->ok);
+		hash = hash_add(hash_add(hash_add(hash, str_hash(soft->pools[i]->name)), soft->pools[i]->checked),
+				soft->pools[i]->ok);
 	for (size_t i = 0; i < soft->n_networks; i++)
-		hash = mix(mix(hash, soft->networks[i]->number), soft->networks[i]->ok);
-	for (size_t i = 0; i < soft->n_troubles; i++)
-		hash = mix(hash, str_hash(soft->troubles[i]->kind));
+		hash = hash_add(hash_add(hash, soft->networks[i]->number), soft->networks[i]->ok);
+	for (size_t i = 0; i < soft->n_problems; i++)
+		hash = hash_add(hash, str_hash(soft->problems[i]->kind));
 	return hash;
 }
 
-void soft_pace_pack(struct soft_pace *p, const Gantry__HostSoft *soft, size_t n_hosts, uint64_t now_ms, struct buf *out)
+void soft_pace_pack_report(struct soft_pace *p, const Gantry__HostSoft *soft, size_t n_hosts, uint64_t now_ms,
+			   struct buf *out)
 {
 	Gantry__HostSoft sent = GANTRY__HOST_SOFT__INIT;
-	uint64_t shape = shape_of(soft);
+	uint64_t shape = hash_report_state(soft);
 
 	if (now_ms >= p->due_ms || shape != p->shape) {
 		uint64_t every_ms = gantry__host_soft__get_packed_size(soft) * n_hosts * 1000 / SOFT_PACE_BYTES_PER_S;

@@ -49,7 +49,7 @@ static void work_write(uv_work_t *work)
 
 static void work_start(struct store *store);
 
-static void on_turn_end_closed(uv_handle_t *handle)
+static void on_prepare_closed(uv_handle_t *handle)
 {
 	struct store *store = handle->data;
 	void (*on_closed)(void *) = store->callbacks.on_closed;
@@ -82,7 +82,7 @@ static void work_done(uv_work_t *work, int status)
 		store_op_free(list);
 	}
 	if (!store->db) {
-		uv_close((uv_handle_t *)&store->turn_end, on_turn_end_closed);
+		uv_close((uv_handle_t *)&store->turn_end, on_prepare_closed);
 		return;
 	}
 	work_start(store);
@@ -112,35 +112,35 @@ static void work_start(struct store *store)
 	assert(rc == 0);
 }
 
-static void on_turn_end(uv_prepare_t *prepare)
+static void on_loop_prepare(uv_prepare_t *prepare)
 {
 	uv_prepare_stop(prepare);
 	work_start(prepare->data);
 }
 
-static void push(struct store *store, struct store_op *op)
+static void queue_op(struct store *store, struct store_op *op)
 {
 	assert(!store->closing);
 	*store->tail = op;
 	store->tail = &op->next;
 	if (!store->busy)
-		uv_prepare_start(&store->turn_end, on_turn_end);
+		uv_prepare_start(&store->turn_end, on_loop_prepare);
 }
 
 void store_write(struct store *store, const struct clog_disk_batch *batch)
 {
-	push(store, store_op_from_batch(batch));
+	queue_op(store, store_op_from_batch(batch));
 }
 
 void store_snapshot(struct store *store, uint64_t index, uint64_t epoch, const void *data, size_t len,
 		    const uint32_t *voters, size_t n_voters)
 {
-	push(store, store_op_from_snapshot(index, epoch, data, len, voters, n_voters));
+	queue_op(store, store_op_from_snapshot(index, epoch, data, len, voters, n_voters));
 }
 
-void store_out(struct store *store)
+void store_mark_expelled(struct store *store)
 {
-	push(store, store_op_out());
+	queue_op(store, store_op_mark_expelled());
 }
 
 void store_close(struct store *store)

@@ -26,8 +26,8 @@ struct store *store_new(uv_loop_t *loop, struct store_db *db, const struct store
 void store_write(struct store *store, const struct clog_disk_batch *batch);
 void store_snapshot(struct store *store, uint64_t index, uint64_t epoch, const void *data, size_t len,
 		    const uint32_t *voters, size_t n_voters);
-/* Records that the cluster continues without this host (store_op_out()). No callback is called. */
-void store_out(struct store *store);
+/* Records that the cluster continues without this host (store_op_mark_expelled()). No callback is called. */
+void store_mark_expelled(struct store *store);
 /* Writes what is queued, closes the file, frees the store, and then calls on_closed once. No other callback is
  * called. */
 void store_close(struct store *store);

@@ -3,7 +3,7 @@
  *   node 4
  *   member 1 hostA 192.0.2.1
  *
- * `cluster join --worker` and a demotion create it, and role_keeper.c keeps it current. Pure. */
+ * `cluster join --worker` and a demotion create it, and role_controller.c keeps it current. Pure. */
 #pragma once
 
 #include "lib/base/buf.h"

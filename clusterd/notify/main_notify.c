@@ -42,7 +42,7 @@ static size_t read_message(char *into, size_t size, size_t n, void *data)
 }
 
 /* The reply to QUIT says nothing about the mail. */
-static size_t hear_reply(char *line, size_t size, size_t n, void *data)
+static size_t on_smtp_reply(char *line, size_t size, size_t n, void *data)
 {
 	struct buf *heard = data;
 
@@ -75,18 +75,18 @@ static void prepare_mail(struct delivery *d)
 	curl_easy_setopt(d->curl, CURLOPT_UPLOAD, 1L);
 	curl_easy_setopt(d->curl, CURLOPT_READFUNCTION, read_message);
 	curl_easy_setopt(d->curl, CURLOPT_READDATA, &d->message);
-	curl_easy_setopt(d->curl, CURLOPT_HEADERFUNCTION, hear_reply);
+	curl_easy_setopt(d->curl, CURLOPT_HEADERFUNCTION, on_smtp_reply);
 	curl_easy_setopt(d->curl, CURLOPT_HEADERDATA, &d->heard);
 }
 
 /* ---- webhooks */
 
-static size_t hear_body(char *bytes, size_t size, size_t n, void *data)
+static size_t on_http_body(char *bytes, size_t size, size_t n, void *data)
 {
 	struct buf *heard = data;
-	size_t room = HEARD_BYTES - heard->len;
+	size_t space = HEARD_BYTES - heard->len;
 
-	buf_append(heard, bytes, size * n < room ? size * n : room);
+	buf_append(heard, bytes, size * n < space ? size * n : space);
 	return size * n;
 }
 
@@ -113,13 +113,13 @@ static void prepare_webhook(struct delivery *d)
 	curl_easy_setopt(d->curl, CURLOPT_USERAGENT, "gantry/" GANTRY_VERSION);
 	curl_easy_setopt(d->curl, CURLOPT_HTTPHEADER, d->lines);
 	curl_easy_setopt(d->curl, CURLOPT_COPYPOSTFIELDS, body);
-	curl_easy_setopt(d->curl, CURLOPT_WRITEFUNCTION, hear_body);
+	curl_easy_setopt(d->curl, CURLOPT_WRITEFUNCTION, on_http_body);
 	curl_easy_setopt(d->curl, CURLOPT_WRITEDATA, &d->heard);
 }
 
 /* ---- both */
 
-static void prepare(struct delivery *d)
+static void prepare_request(struct delivery *d)
 {
 	const Gantry__NotifyTarget *t = d->job->target;
 	struct curl_blob ca = {.data = t->ca, .len = strlen(t->ca), .flags = CURL_BLOB_COPY};
@@ -141,11 +141,11 @@ static void prepare(struct delivery *d)
 }
 
 /* Prints the outcome, and returns whether the server has accepted the message. */
-static bool report(struct delivery *d, CURLcode code, const char *detail)
+static bool print_outcome(struct delivery *d, CURLcode code, const char *detail)
 {
 	const Gantry__NotifyTarget *t = d->job->target;
-	_cleanup_free_ char *heard = notify_message_answer(t, buf_str(&d->heard));
-	_cleanup_free_ char *why = notify_message_answer(t, detail);
+	_cleanup_free_ char *heard = notify_message_sanitize_reply(t, buf_str(&d->heard));
+	_cleanup_free_ char *why = notify_message_sanitize_reply(t, detail);
 	long status = 0;
 
 	curl_easy_getinfo(d->curl, CURLINFO_RESPONSE_CODE, &status);
@@ -168,7 +168,7 @@ static bool report(struct delivery *d, CURLcode code, const char *detail)
 	return status / 100 == 2;
 }
 
-static bool deliver(const Gantry__NotifyJob *job)
+static bool deliver_notice(const Gantry__NotifyJob *job)
 {
 	struct delivery d = {.job = job, .curl = curl_easy_init()};
 	char detail[CURL_ERROR_SIZE] = "";
@@ -178,9 +178,9 @@ static bool deliver(const Gantry__NotifyJob *job)
 		puts("libcurl cannot be initialized");
 		return false;
 	}
-	prepare(&d);
+	prepare_request(&d);
 	curl_easy_setopt(d.curl, CURLOPT_ERRORBUFFER, detail);
-	ok = report(&d, curl_easy_perform(d.curl), detail);
+	ok = print_outcome(&d, curl_easy_perform(d.curl), detail);
 	curl_easy_cleanup(d.curl);
 	curl_slist_free_all(d.lines);
 	buf_free(&d.message);
@@ -189,7 +189,7 @@ static bool deliver(const Gantry__NotifyJob *job)
 }
 
 /* Talking to a foreign server needs no privileges. The process ends with clusterd, whose successor sends again. */
-static int confine(struct err *err)
+static int drop_privileges(struct err *err)
 {
 	const struct passwd *nobody = geteuid() == 0 ? getpwnam("nobody") : NULL;
 
@@ -209,10 +209,10 @@ int main(int argc, char **argv)
 
 	if (!job || !job->target || !job->notice)
 		puts("gantry-notify is run by clusterd; see 'clusterctl help notify create'");
-	else if (confine(&err) < 0 || notify_target_check(job->target, &err) < 0)
+	else if (drop_privileges(&err) < 0 || notify_target_check(job->target, &err) < 0)
 		puts(err.text);
 	else
-		ok = deliver(job);
+		ok = deliver_notice(job);
 	gantry__notify_job__free_unpacked(job, NULL);
 	return ok ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -14,11 +14,11 @@
 
 #define QUOTED_LINE_CHARS 72 /* RFC 2045 allows 76, with the last character and the '=' of a soft break */
 #define SUBJECT_CHARS 500
-#define ANSWER_CHARS 200
+#define REPLY_CHARS 200
 #define SECRET_PART_CHARS 8 /* so many characters of a secret in a row are no coincidence */
 
 /* Replaces all that is not printable ASCII. */
-static char *make_plain(char *text)
+static char *sanitize_ascii(char *text)
 {
 	for (char *p = text; *p; p++)
 		if (*p & 0x80 || *p < ' ' || *p == 0x7f)
@@ -26,7 +26,7 @@ static char *make_plain(char *text)
 	return text;
 }
 
-static char *subject_of(const Gantry__NotifyJob *job)
+static char *format_subject(const Gantry__NotifyJob *job)
 {
 	const Gantry__Notice *n = job->notice;
 	const char *label = n->resolved						   ? "RESOLVED: "
@@ -58,7 +58,7 @@ static void append_quoted_printable(struct buf *out, const char *text)
 
 void notify_message_mail(const Gantry__NotifyJob *job, struct buf *out)
 {
-	_cleanup_free_ char *sender = notify_target_sender(job->target), *subject = make_plain(subject_of(job));
+	_cleanup_free_ char *sender = notify_target_sender(job->target), *subject = sanitize_ascii(format_subject(job));
 	time_t seconds = (time_t)(job->notice->time_ms / 1000);
 	char date[64];
 	struct tm tm;
@@ -76,7 +76,7 @@ void notify_message_mail(const Gantry__NotifyJob *job, struct buf *out)
 }
 
 /* Chat servers look for mentions and links, except in code. Slack wants three characters escaped even there. */
-static void append_code(struct buf *out, const char *text)
+static void append_code_block(struct buf *out, const char *text)
 {
 	for (const char *p = text; *p; p++)
 		if (*p == '&' || *p == '<' || *p == '>')
@@ -88,18 +88,18 @@ static void append_code(struct buf *out, const char *text)
 char *notify_message_json(const Gantry__NotifyJob *job)
 {
 	const Gantry__Notice *n = job->notice;
-	_cleanup_free_ char *subject = subject_of(job), *time = utc_text(n->time_ms);
+	_cleanup_free_ char *subject = format_subject(job), *time = utc_to_string(n->time_ms);
 	struct buf chat = {0};
 	json_t *json;
 	char *body;
 
 	buf_printf(&chat, "`");
-	append_code(&chat, subject);
+	append_code_block(&chat, subject);
 	buf_printf(&chat, "`\n```\n");
-	append_code(&chat, n->text);
+	append_code_block(&chat, n->text);
 	buf_printf(&chat, "```");
 	json = json_pack("{s:s, s:s, s:s, s:s, s:b, s:s, s:s, s:s}", "id", job->key, "cluster", job->cluster, "time",
-			 time, "severity", pbjson_enum_word(&gantry__event_severity__descriptor, n->severity),
+			 time, "severity", pbjson_enum_to_string(&gantry__event_severity__descriptor, n->severity),
 			 "resolved", n->resolved, "title", n->title, "body", n->text, "text", buf_str(&chat));
 	body = json_dumps(json, JSON_COMPACT);
 	json_decref(json);
@@ -123,26 +123,26 @@ char *notify_message_signature(const char *key, const char *body)
 }
 
 /* Also finds parts of the secret, because the answer may be cut or escaped. */
-static bool repeats(const char *answer, const char *secret)
+static bool contains_secret(const char *reply, const char *secret)
 {
 	size_t len = strlen(secret), part = len < SECRET_PART_CHARS ? len : SECRET_PART_CHARS;
 
 	for (size_t at = 0; len > 1 && at + part <= len; at++)
-		if (memmem(answer, strlen(answer), secret + at, part))
+		if (memmem(reply, strlen(reply), secret + at, part))
 			return true;
 	return false;
 }
 
-char *notify_message_answer(const Gantry__NotifyTarget *t, const char *answer)
+char *notify_message_sanitize_reply(const Gantry__NotifyTarget *t, const char *reply)
 {
 	const char *path = *t->url ? t->url + strlen(t->server) : "", *value = strchr(t->header, ':');
-	char *line = str_printf("%.*s", ANSWER_CHARS, answer);
+	char *line = str_printf("%.*s", REPLY_CHARS, reply);
 	size_t len;
 
-	if (repeats(line, path) || repeats(line, t->password) ||
-	    (value && repeats(line, value + 1 + strspn(value + 1, " "))))
+	if (contains_secret(line, path) || contains_secret(line, t->password) ||
+	    (value && contains_secret(line, value + 1 + strspn(value + 1, " "))))
 		*line = '\0';
-	for (len = strlen(make_plain(line)); len && line[len - 1] == ' ';)
+	for (len = strlen(sanitize_ascii(line)); len && line[len - 1] == ' ';)
 		line[--len] = '\0';
 	return line;
 }

@@ -12,4 +12,4 @@ char *notify_message_json(const Gantry__NotifyJob *job);
 /* Returns "sha256=" and the HMAC-SHA256 of the body in hexadecimal digits. Owner: caller. */
 char *notify_message_signature(const char *key, const char *body);
 /* Returns what a server has sent as one short line of ASCII; "" if it repeats a secret of the target. Owner: caller. */
-char *notify_message_answer(const Gantry__NotifyTarget *t, const char *answer);
+char *notify_message_sanitize_reply(const Gantry__NotifyTarget *t, const char *reply);

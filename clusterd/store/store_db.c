@@ -72,7 +72,7 @@ static uint32_t checksum(uint64_t index, uint64_t epoch, const void *data, size_
 	return len ? crc32_iscsi((unsigned char *)data, (int)len, crc) : crc;
 }
 
-static int fail(struct store_db *db, int sql_rc, const char *doing, struct err *err)
+static int set_sqlite_error(struct store_db *db, int sql_rc, const char *doing, struct err *err)
 {
 	int errnum;
 
@@ -100,13 +100,13 @@ static int fail(struct store_db *db, int sql_rc, const char *doing, struct err *
 		       db->sql ? sqlite3_errmsg(db->sql) : sqlite3_errstr(sql_rc));
 }
 
-static int corrupt(struct store_db *db, struct err *err, const char *what)
+static int set_corrupt_error(struct store_db *db, struct err *err, const char *what)
 {
 	return err_set(err, EBADMSG, "%s is corrupt: %s", db->path, what);
 }
 
 /* Returns a prepared statement (prepared at its first use), or NULL and *ret_rc. */
-static sqlite3_stmt *statement(struct store_db *db, enum statement which, int *ret_rc)
+static sqlite3_stmt *cached_statement(struct store_db *db, enum statement which, int *ret_rc)
 {
 	sqlite3_stmt **s = &db->statements[which];
 
@@ -117,10 +117,10 @@ static sqlite3_stmt *statement(struct store_db *db, enum statement which, int *r
 }
 
 /* Runs a statement without result rows and with up to two numbers. */
-static int run_numbers(struct store_db *db, enum statement which, size_t n, uint64_t a, uint64_t b)
+static int exec_with_ints(struct store_db *db, enum statement which, size_t n, uint64_t a, uint64_t b)
 {
 	int rc;
-	sqlite3_stmt *s = statement(db, which, &rc);
+	sqlite3_stmt *s = cached_statement(db, which, &rc);
 
 	if (!s)
 		return rc;
@@ -136,7 +136,7 @@ static int run_numbers(struct store_db *db, enum statement which, size_t n, uint
 static int meta_set(struct store_db *db, const char *key, uint64_t value)
 {
 	int rc;
-	sqlite3_stmt *s = statement(db, SQL_META_SET, &rc);
+	sqlite3_stmt *s = cached_statement(db, SQL_META_SET, &rc);
 
 	if (!s)
 		return rc;
@@ -151,7 +151,7 @@ static int meta_set(struct store_db *db, const char *key, uint64_t value)
 static int meta_get(struct store_db *db, const char *key, uint64_t *ret)
 {
 	int rc;
-	sqlite3_stmt *s = statement(db, SQL_META_GET, &rc);
+	sqlite3_stmt *s = cached_statement(db, SQL_META_GET, &rc);
 
 	if (!s)
 		return rc;
@@ -165,7 +165,7 @@ static int meta_get(struct store_db *db, const char *key, uint64_t *ret)
 	return rc == SQLITE_ROW || rc == SQLITE_DONE ? SQLITE_OK : rc;
 }
 
-static int check_whole(struct store_db *db, struct err *err)
+static int check_integrity(struct store_db *db, struct err *err)
 {
 	sqlite3_stmt *s = NULL;
 	int rc = sqlite3_prepare_v2(db->sql, "PRAGMA quick_check(1)", -1, &s, NULL);
@@ -173,17 +173,18 @@ static int check_whole(struct store_db *db, struct err *err)
 	if (rc == SQLITE_OK)
 		rc = sqlite3_step(s);
 	if (rc != SQLITE_ROW) {
-		rc = fail(db, rc, "checking it", err);
+		rc = set_sqlite_error(db, rc, "checking it", err);
 	} else {
 		const char *text = (const char *)sqlite3_column_text(s, 0);
 
-		rc = text && !strcmp(text, "ok") ? 0 : corrupt(db, err, text ? text : "no answer of its check");
+		rc = text && !strcmp(text, "ok") ? 0
+						 : set_corrupt_error(db, err, text ? text : "no answer of its check");
 	}
 	sqlite3_finalize(s);
 	return rc;
 }
 
-static int open_settled(struct store_db *db, struct err *err)
+static int configure_and_check_db(struct store_db *db, struct err *err)
 {
 	uint64_t format = 0;
 	int rc;
@@ -192,8 +193,8 @@ static int open_settled(struct store_db *db, struct err *err)
 	rc = sqlite3_exec(db->sql, "PRAGMA locking_mode=EXCLUSIVE; PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL;",
 			  NULL, NULL, NULL);
 	if (rc != SQLITE_OK)
-		return fail(db, rc, "opening", err);
-	rc = check_whole(db, err);
+		return set_sqlite_error(db, rc, "opening", err);
+	rc = check_integrity(db, err);
 	if (rc < 0)
 		return rc;
 	rc = sqlite3_exec(db->sql, schema, NULL, NULL, NULL);
@@ -202,7 +203,7 @@ static int open_settled(struct store_db *db, struct err *err)
 	if (rc == SQLITE_OK && !format)
 		rc = meta_set(db, "format", STORE_DB_FORMAT);
 	if (rc != SQLITE_OK)
-		return fail(db, rc, "preparing its tables", err);
+		return set_sqlite_error(db, rc, "preparing its tables", err);
 	if (format > STORE_DB_FORMAT)
 		return err_set(err, ENOTSUP,
 			       "%s has format %" PRIu64
@@ -220,9 +221,9 @@ int store_db_open(const char *path, struct store_db **ret, struct err *err)
 	/* NOMUTEX: only one thread at a time uses it. */
 	rc = sqlite3_open_v2(path, &db->sql, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, NULL);
 	if (rc != SQLITE_OK)
-		rc = fail(db, rc, "opening", err);
+		rc = set_sqlite_error(db, rc, "opening", err);
 	else
-		rc = open_settled(db, err);
+		rc = configure_and_check_db(db, err);
 	if (rc < 0) {
 		store_db_close(db);
 		return rc;
@@ -260,12 +261,12 @@ void store_db_close(struct store_db *db)
 static int load_snapshot(struct store_db *db, struct clog_disk_state *to, struct buf *data, struct err *err)
 {
 	int rc, result = 0;
-	sqlite3_stmt *s = statement(db, SQL_SNAPSHOT_GET, &rc);
+	sqlite3_stmt *s = cached_statement(db, SQL_SNAPSHOT_GET, &rc);
 	const void *blob;
 	size_t len;
 
 	if (!s)
-		return fail(db, rc, "reading the snapshot", err);
+		return set_sqlite_error(db, rc, "reading the snapshot", err);
 	rc = sqlite3_step(s);
 	if (rc == SQLITE_ROW) {
 		to->snapshot_index = (uint64_t)sqlite3_column_int64(s, 0);
@@ -273,7 +274,7 @@ static int load_snapshot(struct store_db *db, struct clog_disk_state *to, struct
 		blob = sqlite3_column_blob(s, 3);
 		len = (size_t)sqlite3_column_bytes(s, 3);
 		if (checksum(to->snapshot_index, to->snapshot_epoch, blob, len) != (uint32_t)sqlite3_column_int64(s, 2))
-			result = corrupt(db, err, "the snapshot's checksum is wrong");
+			result = set_corrupt_error(db, err, "the snapshot's checksum is wrong");
 		buf_append(data, blob, len);
 		len = (size_t)sqlite3_column_bytes(s, 4);
 		to->n_voters = len / sizeof(uint32_t);
@@ -281,13 +282,14 @@ static int load_snapshot(struct store_db *db, struct clog_disk_state *to, struct
 			to->voters = mem_dup(sqlite3_column_blob(s, 4), to->n_voters * sizeof(uint32_t));
 		to->voters_index = to->snapshot_index;
 	} else if (rc != SQLITE_DONE) {
-		result = fail(db, rc, "reading the snapshot", err);
+		result = set_sqlite_error(db, rc, "reading the snapshot", err);
 	}
 	sqlite3_reset(s);
 	return result;
 }
 
-static int take_row(struct store_db *db, sqlite3_stmt *s, struct clog_disk_state *to, size_t *cap, struct err *err)
+static int load_entry_row(struct store_db *db, sqlite3_stmt *s, struct clog_disk_state *to, size_t *cap,
+			  struct err *err)
 {
 	uint64_t index = (uint64_t)sqlite3_column_int64(s, 0), epoch = (uint64_t)sqlite3_column_int64(s, 1);
 	const void *blob = sqlite3_column_blob(s, 3);
@@ -295,11 +297,11 @@ static int take_row(struct store_db *db, sqlite3_stmt *s, struct clog_disk_state
 	Gantry__LogEntry *e;
 
 	if (checksum(index, epoch, blob, len) != (uint32_t)sqlite3_column_int64(s, 2))
-		return corrupt(db, err, "the checksum of a log entry is wrong");
+		return set_corrupt_error(db, err, "the checksum of a log entry is wrong");
 	if (to->n_entries && to->entries[to->n_entries - 1]->index + 1 != index)
-		return corrupt(db, err, "log entries are missing in the middle");
+		return set_corrupt_error(db, err, "log entries are missing in the middle");
 	if (to->n_entries && to->entries[to->n_entries - 1]->epoch > epoch)
-		return corrupt(db, err, "the epochs of its log entries go back");
+		return set_corrupt_error(db, err, "the epochs of its log entries go back");
 	if (to->n_entries == *cap) {
 		*cap = *cap ? 2 * *cap : 256;
 		to->entries = mem_realloc(to->entries, *cap * sizeof(*to->entries));
@@ -320,14 +322,14 @@ static int load_entries(struct store_db *db, struct clog_disk_state *to, struct 
 {
 	size_t cap = 0;
 	int rc, result = 0;
-	sqlite3_stmt *s = statement(db, SQL_ENTRIES, &rc);
+	sqlite3_stmt *s = cached_statement(db, SQL_ENTRIES, &rc);
 
 	if (!s)
-		return fail(db, rc, "reading the log", err);
+		return set_sqlite_error(db, rc, "reading the log", err);
 	while (result == 0 && (rc = sqlite3_step(s)) == SQLITE_ROW)
-		result = take_row(db, s, to, &cap, err);
+		result = load_entry_row(db, s, to, &cap, err);
 	if (result == 0 && rc != SQLITE_DONE)
-		result = fail(db, rc, "reading the log", err);
+		result = set_sqlite_error(db, rc, "reading the log", err);
 	sqlite3_reset(s);
 	return result;
 }
@@ -339,13 +341,13 @@ static int check_state(struct store_db *db, const struct clog_disk_state *state,
 	uint64_t last = first + state->n_entries - 1;
 
 	if (first > state->snapshot_index + 1)
-		return corrupt(db, err, "log entries are missing behind the snapshot");
+		return set_corrupt_error(db, err, "log entries are missing behind the snapshot");
 	if (last < state->snapshot_index)
-		return corrupt(db, err, "the log ends before the snapshot");
+		return set_corrupt_error(db, err, "the log ends before the snapshot");
 	if (state->commit_index > last)
-		return corrupt(db, err, "entries that were committed are missing");
+		return set_corrupt_error(db, err, "entries that were committed are missing");
 	if (state->n_entries && state->entries[state->n_entries - 1]->epoch > state->accepted_epoch)
-		return corrupt(db, err, "the log is of a later epoch than was accepted");
+		return set_corrupt_error(db, err, "the log is of a later epoch than was accepted");
 	return 0;
 }
 
@@ -357,7 +359,7 @@ int store_db_load(struct store_db *db, struct clog_disk_state *ret, struct buf *
 
 	if (rc == SQLITE_OK)
 		rc = meta_get(db, "commit_index", &state.commit_index);
-	rc = rc == SQLITE_OK ? 0 : fail(db, rc, "reading", err);
+	rc = rc == SQLITE_OK ? 0 : set_sqlite_error(db, rc, "reading", err);
 	if (rc == 0)
 		rc = load_snapshot(db, &state, &snapshot, err);
 	if (rc == 0)
@@ -381,7 +383,7 @@ int store_db_node_id(struct store_db *db, uint32_t *ret, struct err *err)
 	int rc = meta_get(db, "node_id", &value);
 
 	if (rc != SQLITE_OK)
-		return fail(db, rc, "reading the node id", err);
+		return set_sqlite_error(db, rc, "reading the node id", err);
 	*ret = (uint32_t)value;
 	return 0;
 }
@@ -390,42 +392,42 @@ int store_db_set_node_id(struct store_db *db, uint32_t node_id, struct err *err)
 {
 	int rc = meta_set(db, "node_id", node_id);
 
-	return rc == SQLITE_OK ? 0 : fail(db, rc, "writing the node id", err);
+	return rc == SQLITE_OK ? 0 : set_sqlite_error(db, rc, "writing the node id", err);
 }
 
-int store_db_is_forgetful(struct store_db *db, bool *ret, struct err *err)
+int store_db_is_incomplete(struct store_db *db, bool *ret, struct err *err)
 {
 	uint64_t value;
 	int rc = meta_get(db, "forgetful", &value);
 
 	if (rc != SQLITE_OK)
-		return fail(db, rc, "reading", err);
+		return set_sqlite_error(db, rc, "reading", err);
 	*ret = value != 0;
 	return 0;
 }
 
-int store_db_is_out(struct store_db *db, bool *ret, struct err *err)
+int store_db_is_expelled(struct store_db *db, bool *ret, struct err *err)
 {
 	uint64_t value;
 	int rc = meta_get(db, "out", &value);
 
 	if (rc != SQLITE_OK)
-		return fail(db, rc, "reading", err);
+		return set_sqlite_error(db, rc, "reading", err);
 	*ret = value != 0;
 	return 0;
 }
 
-int store_db_set_forgetful(struct store_db *db, struct err *err)
+int store_db_set_incomplete(struct store_db *db, struct err *err)
 {
 	int rc = meta_set(db, "forgetful", 1);
 
-	return rc == SQLITE_OK ? 0 : fail(db, rc, "writing", err);
+	return rc == SQLITE_OK ? 0 : set_sqlite_error(db, rc, "writing", err);
 }
 
 static int insert_entry(struct store_db *db, const struct store_entry *e, uint64_t committed)
 {
 	int rc;
-	sqlite3_stmt *s = statement(db, SQL_INSERT, &rc);
+	sqlite3_stmt *s = cached_statement(db, SQL_INSERT, &rc);
 
 	if (!s)
 		return rc;
@@ -445,7 +447,7 @@ static int write_snapshot(struct store_db *db, const struct store_op *op)
 	const void *data = op->snapshot.data ? (const void *)op->snapshot.data : "";
 	const void *voters = op->voters ? (const void *)op->voters : "";
 	int rc;
-	sqlite3_stmt *s = statement(db, SQL_SNAPSHOT_SET, &rc);
+	sqlite3_stmt *s = cached_statement(db, SQL_SNAPSHOT_SET, &rc);
 
 	if (!s)
 		return rc;
@@ -466,7 +468,7 @@ static int write_own_snapshot(struct store_db *db, const struct store_op *op)
 {
 	uint64_t there = 0;
 	int rc;
-	sqlite3_stmt *s = statement(db, SQL_SNAPSHOT_INDEX, &rc);
+	sqlite3_stmt *s = cached_statement(db, SQL_SNAPSHOT_INDEX, &rc);
 
 	if (!s)
 		return rc;
@@ -480,7 +482,7 @@ static int write_own_snapshot(struct store_db *db, const struct store_op *op)
 		return SQLITE_OK;
 	rc = write_snapshot(db, op);
 	if (rc == SQLITE_OK && op->snapshot_index > LIMIT_CLOG_KEPT_ENTRIES)
-		rc = run_numbers(db, SQL_DELETE_BELOW, 1, op->snapshot_index - LIMIT_CLOG_KEPT_ENTRIES + 1, 0);
+		rc = exec_with_ints(db, SQL_DELETE_BELOW, 1, op->snapshot_index - LIMIT_CLOG_KEPT_ENTRIES + 1, 0);
 	return rc;
 }
 
@@ -495,9 +497,9 @@ static int write_op(struct store_db *db, const struct store_op *op)
 	if (op->adopted)
 		rc = meta_set(db, "forgetful", 0);
 	if (rc == SQLITE_OK && op->replace_all)
-		rc = run_numbers(db, SQL_DELETE_ALL, 0, 0, 0);
+		rc = exec_with_ints(db, SQL_DELETE_ALL, 0, 0, 0);
 	if (rc == SQLITE_OK && op->truncate_from)
-		rc = run_numbers(db, SQL_TRUNCATE, 1, op->truncate_from, 0);
+		rc = exec_with_ints(db, SQL_TRUNCATE, 1, op->truncate_from, 0);
 	if (rc == SQLITE_OK && op->has_snapshot)
 		rc = write_snapshot(db, op);
 	for (size_t i = 0; rc == SQLITE_OK && i < op->n_entries; i++)
@@ -506,14 +508,14 @@ static int write_op(struct store_db *db, const struct store_op *op)
 }
 
 /* Writes the numbers that every batch contains; only those of the last batch matter. */
-static int write_numbers(struct store_db *db, const struct store_op *op)
+static int write_batch_metadata(struct store_db *db, const struct store_op *op)
 {
 	int rc = meta_set(db, "accepted_epoch", op->accepted_epoch);
 
 	return rc == SQLITE_OK ? meta_set(db, "commit_index", op->commit_index) : rc;
 }
 
-static bool only_appends(const struct store_db *db, const struct store_op *op)
+static bool is_append_only(const struct store_db *db, const struct store_op *op)
 {
 	return op->n_entries && !op->truncate_from && !op->replace_all && op->accepted_epoch == db->accepted_epoch;
 }
@@ -522,29 +524,29 @@ int store_db_write(struct store_db *db, const struct store_op *list, struct err 
 {
 	const struct store_op *last_batch = NULL;
 	bool needs_meta = false;
-	int rc = run_numbers(db, SQL_BEGIN, 0, 0, 0);
+	int rc = exec_with_ints(db, SQL_BEGIN, 0, 0, 0);
 
 	for (; rc == SQLITE_OK && list; list = list->next) {
 		rc = write_op(db, list);
 		if (list->own_snapshot || list->out)
 			continue;
 		last_batch = list;
-		needs_meta = needs_meta || !only_appends(db, list);
+		needs_meta = needs_meta || !is_append_only(db, list);
 	}
 	if (rc == SQLITE_OK && needs_meta)
-		rc = write_numbers(db, last_batch);
+		rc = write_batch_metadata(db, last_batch);
 	if (rc == SQLITE_OK)
-		rc = run_numbers(db, SQL_COMMIT, 0, 0, 0);
+		rc = exec_with_ints(db, SQL_COMMIT, 0, 0, 0);
 	if (rc == SQLITE_OK && last_batch)
 		db->accepted_epoch = last_batch->accepted_epoch;
 	if (rc == SQLITE_OK)
 		return 0;
-	rc = fail(db, rc, "writing the log", err);
-	run_numbers(db, SQL_ROLLBACK, 0, 0, 0);
+	rc = set_sqlite_error(db, rc, "writing the log", err);
+	exec_with_ints(db, SQL_ROLLBACK, 0, 0, 0);
 	return rc;
 }
 
-int store_db_set_aside(const char *path, int64_t unix_time, char **ret_path, struct err *err)
+int store_db_quarantine(const char *path, int64_t unix_time, char **ret_path, struct err *err)
 {
 	static const char *const tails[] = {"", "-wal", "-shm"};
 	char *to = str_printf("%s.corrupt-%" PRId64, path, unix_time);

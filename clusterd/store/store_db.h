@@ -36,7 +36,7 @@ struct store_entry {
 struct store_op {
 	struct store_op *next;
 	bool own_snapshot;
-	bool out; /* see store_db_is_out() */
+	bool out; /* see store_db_is_expelled() */
 	uint64_t serial;
 	uint64_t accepted_epoch, commit_index;
 	uint64_t truncate_from;
@@ -54,12 +54,12 @@ struct store_op {
 struct store_op *store_op_from_batch(const struct clog_disk_batch *batch);
 struct store_op *store_op_from_snapshot(uint64_t index, uint64_t epoch, const void *data, size_t len,
 					const uint32_t *voters, size_t n_voters);
-struct store_op *store_op_out(void);
+struct store_op *store_op_mark_expelled(void);
 struct store_op *store_op_free(struct store_op *op);
 
 /* Opens or creates the file and checks all of it. Owner of *ret: caller. */
 int store_db_open(const char *path, struct store_db **ret, struct err *err);
-/* Gives the WAL its usual size, as far as the disk has room. The sync of a file that grows must also write the file
+/* Gives the WAL its usual size, as far as the disk has space. The sync of a file that grows must also write the file
  * system's own data, which takes longer. */
 void store_db_preallocate(struct store_db *db);
 /* Appends the snapshot, if any, to ret_snapshot. The caller owns the disk state's arrays. */
@@ -70,15 +70,16 @@ int store_db_set_node_id(struct store_db *db, uint32_t node_id, struct err *err)
 /* Returns whether this log was created after a corrupt one was set aside. Entries that this host acknowledged may be
  * missing, so it must not count when a quorum agrees on the newest log, until it has adopted a complete one
  * (clog_disk_batch.adopted). */
-int store_db_is_forgetful(struct store_db *db, bool *ret, struct err *err);
-int store_db_set_forgetful(struct store_db *db, struct err *err);
-/* Returns whether the cluster continues without this host (store_op_out()). Its log must not take part again. */
-int store_db_is_out(struct store_db *db, bool *ret, struct err *err);
+int store_db_is_incomplete(struct store_db *db, bool *ret, struct err *err);
+int store_db_set_incomplete(struct store_db *db, struct err *err);
+/* Returns whether the cluster continues without this host (store_op_mark_expelled()). Its log must not take part again.
+ */
+int store_db_is_expelled(struct store_db *db, bool *ret, struct err *err);
 /* Writes all operations of the list, in order, in one transaction. */
 int store_db_write(struct store_db *db, const struct store_op *list, struct err *err);
 void store_db_close(struct store_db *db);
 /* Renames a corrupt file and those that belong to it; never deletes them. Fails with the errno of rename(2). The caller
  * owns ret_path. */
-int store_db_set_aside(const char *path, int64_t unix_time, char **ret_path, struct err *err);
+int store_db_quarantine(const char *path, int64_t unix_time, char **ret_path, struct err *err);
 /* Frees what store_db_load() returned and clog_new() has not taken. */
 void store_db_state_free(struct clog_disk_state *state);

@@ -56,7 +56,7 @@ struct store_op *store_op_from_snapshot(uint64_t index, uint64_t epoch, const vo
 	return op;
 }
 
-struct store_op *store_op_out(void)
+struct store_op *store_op_mark_expelled(void)
 {
 	struct store_op *op = mem_alloc(sizeof(*op));
 

@@ -20,14 +20,14 @@
 	F(memory_used_mib)                                                                                             \
 	F(cpu_ms)                                                                                                      \
 	F(received_bytes) F(sent_bytes) F(read_bytes) F(written_bytes) F(reads) F(writes) F(read_us) F(write_us)
-#define NAMED(column) #column ", "
-#define ASKED(column) "?, "
-#define ADDED(column) #column " = " #column " + excluded." #column ", "
-#define TAKEN(column) "excluded." #column ", "
+#define NAMED(column_int) #column_int ", "
+#define PLACEHOLDER(column_int) "?, "
+#define ADDED(column_int) #column_int " = " #column_int " + excluded." #column_int ", "
+#define TAKEN(column_int) "excluded." #column_int ", "
 #define SUMS "measured_ms, " MIDDLE_SUMS(NAMED) "cpu_peak"
 #define INSERT                                                                                                         \
 	"INSERT INTO usage(step, time, object, " SUMS                                                                  \
-	") VALUES(?, ?, ?, ?, " MIDDLE_SUMS(ASKED) "?) ON CONFLICT DO UPDATE SET "
+	") VALUES(?, ?, ?, ?, " MIDDLE_SUMS(PLACEHOLDER) "?) ON CONFLICT DO UPDATE SET "
 #define SELECT "SELECT usage.time, object, " SUMS " FROM "
 
 enum statement {
@@ -83,7 +83,7 @@ struct usage_db {
 /* ---- objects */
 
 /* Takes ownership of text. */
-static uint64_t object_of(char *text)
+static uint64_t hash_object_id(char *text)
 {
 	uint8_t hash[SHA256_DIGEST_LENGTH];
 	uint64_t object = 0;
@@ -97,19 +97,19 @@ static uint64_t object_of(char *text)
 
 uint64_t usage_object_of_domain(const char *uuid, uint64_t created_ms)
 {
-	return object_of(str_printf("domain %s %" PRIu64, uuid, created_ms));
+	return hash_object_id(str_printf("domain %s %" PRIu64, uuid, created_ms));
 }
 
 uint64_t usage_object_of_host(const char *cluster_uuid, const char *name)
 {
-	return object_of(str_printf("host %s %s", cluster_uuid, name));
+	return hash_object_id(str_printf("host %s %s", cluster_uuid, name));
 }
 
 /* ---- SQLite */
 
 /* Returns 0 for SQLite's results that are no errors. Our statements are valid, so SQLITE_ERROR and SQLITE_CONSTRAINT
  * mean that the file's tables are not ours. */
-static int result(int sql_rc, struct err *err)
+static int check_sqlite_result(int sql_rc, struct err *err)
 {
 	switch (sql_rc & 0xff) {
 	case SQLITE_OK:
@@ -126,7 +126,7 @@ static int result(int sql_rc, struct err *err)
 	}
 }
 
-static sqlite3_stmt *bound(struct usage_db *db, enum statement which, const uint64_t *values, size_t n)
+static sqlite3_stmt *bind_statement(struct usage_db *db, enum statement which, const uint64_t *values, size_t n)
 {
 	sqlite3_stmt *s = db->statements[which];
 
@@ -135,26 +135,29 @@ static sqlite3_stmt *bound(struct usage_db *db, enum statement which, const uint
 	return s;
 }
 
-#define BIND(db, which, ...) bound(db, which, (uint64_t[]){__VA_ARGS__}, ARRAY_SIZE(((uint64_t[]){__VA_ARGS__})))
+#define BIND(db, which, ...)                                                                                           \
+	bind_statement(db, which, (uint64_t[]){__VA_ARGS__}, ARRAY_SIZE(((uint64_t[]){__VA_ARGS__})))
 
 /* Ends a statement. Returns the error of its last step. */
-static int finish(sqlite3_stmt *s, struct err *err)
+static int finish_statement(sqlite3_stmt *s, struct err *err)
 {
-	return result(sqlite3_reset(s), err);
+	return check_sqlite_result(sqlite3_reset(s), err);
 }
 
 /* Runs a statement that writes, within the open transaction. */
-static int change(struct usage_db *db, sqlite3_stmt *s, struct err *err)
+static int exec_write(struct usage_db *db, sqlite3_stmt *s, struct err *err)
 {
-	int rc = sqlite3_get_autocommit(db->sql) ? result(sqlite3_exec(db->sql, "BEGIN", NULL, NULL, NULL), err) : 0;
+	int rc = sqlite3_get_autocommit(db->sql)
+			 ? check_sqlite_result(sqlite3_exec(db->sql, "BEGIN", NULL, NULL, NULL), err)
+			 : 0;
 
 	if (rc < 0)
 		return rc;
 	sqlite3_step(s);
-	return finish(s, err);
+	return finish_statement(s, err);
 }
 
-static uint64_t column(sqlite3_stmt *s, size_t i)
+static uint64_t column_int(sqlite3_stmt *s, size_t i)
 {
 	int64_t value = sqlite3_column_int64(s, (int)i);
 
@@ -167,7 +170,7 @@ static struct usage usage_of_row(sqlite3_stmt *s)
 	struct usage u;
 
 	for (size_t i = 0; i < USAGE_SUMS; i++)
-		u.sum[i] = column(s, 2 + i);
+		u.sum[i] = column_int(s, 2 + i);
 	return u;
 }
 
@@ -175,19 +178,20 @@ static Gantry__UsageSample *sample_of_row(sqlite3_stmt *s)
 {
 	struct usage u = usage_of_row(s);
 
-	return usage_sample_new(column(s, 1), column(s, 0), &u);
+	return usage_sample_new(column_int(s, 1), column_int(s, 0), &u);
 }
 
 int usage_db_open(const char *path, struct usage_db **ret, struct err *err)
 {
 	struct usage_db *db = mem_alloc(sizeof(*db));
 	int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
-	int rc = result(sqlite3_open_v2(path, &db->sql, flags, NULL), err);
+	int rc = check_sqlite_result(sqlite3_open_v2(path, &db->sql, flags, NULL), err);
 
 	if (rc == 0)
-		rc = result(sqlite3_exec(db->sql, schema, NULL, NULL, NULL), err);
+		rc = check_sqlite_result(sqlite3_exec(db->sql, schema, NULL, NULL, NULL), err);
 	for (size_t i = 0; rc == 0 && i < SQL_COUNT; i++)
-		rc = result(sqlite3_prepare_v2(db->sql, statement_text[i], -1, &db->statements[i], NULL), err);
+		rc = check_sqlite_result(sqlite3_prepare_v2(db->sql, statement_text[i], -1, &db->statements[i], NULL),
+					 err);
 	if (rc < 0) {
 		usage_db_close(db);
 		return rc;
@@ -213,19 +217,19 @@ static uint64_t step_before(uint32_t step_s, uint64_t time_s, uint64_t back_s)
 	return time_s > back_s ? (time_s - back_s) / step_s * step_s : 0;
 }
 
-/* Steps stay as long as the tier has room for them, so that a clock that jumps ahead does not empty the history. */
-static int expire(struct usage_db *db, const struct usage_tier *tier, uint64_t now_s, struct err *err)
+/* Steps stay as long as the tier has space for them, so that a clock that jumps ahead does not empty the history. */
+static int expire_samples(struct usage_db *db, const struct usage_tier *tier, uint64_t now_s, struct err *err)
 {
 	sqlite3_stmt *s = BIND(db, SQL_EXPIRED, tier->step_s, step_before(tier->step_s, now_s, tier->kept_s),
 			       tier->kept_s / tier->step_s);
 	bool found = sqlite3_step(s) == SQLITE_ROW;
-	uint64_t time_s = found ? column(s, 0) : 0;
-	int rc = finish(s, err);
+	uint64_t time_s = found ? column_int(s, 0) : 0;
+	int rc = finish_statement(s, err);
 
 	if (rc == 0 && found)
-		rc = change(db, BIND(db, SQL_DELETE_ROWS, tier->step_s, time_s), err);
+		rc = exec_write(db, BIND(db, SQL_DELETE_ROWS, tier->step_s, time_s), err);
 	if (rc == 0 && found)
-		rc = change(db, BIND(db, SQL_DELETE_STEPS, tier->step_s, time_s), err);
+		rc = exec_write(db, BIND(db, SQL_DELETE_STEPS, tier->step_s, time_s), err);
 	return rc;
 }
 
@@ -234,14 +238,14 @@ int usage_db_commit(struct usage_db *db, uint64_t now_s, struct err *err)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < USAGE_TIERS; i++)
-		rc = expire(db, &usage_tiers[i], now_s, err);
+		rc = expire_samples(db, &usage_tiers[i], now_s, err);
 	if (rc < 0 || sqlite3_get_autocommit(db->sql))
 		return rc;
-	return result(sqlite3_exec(db->sql, "COMMIT", NULL, NULL, NULL), err);
+	return check_sqlite_result(sqlite3_exec(db->sql, "COMMIT", NULL, NULL, NULL), err);
 }
 
-static int put(struct usage_db *db, enum statement how, uint32_t step_s, Gantry__UsageSample *const *samples, size_t n,
-	       struct err *err)
+static int write_sample(struct usage_db *db, enum statement how, uint32_t step_s, Gantry__UsageSample *const *samples,
+			size_t n, struct err *err)
 {
 	uint64_t changed_s = UINT64_MAX;
 	int rc = 0;
@@ -252,9 +256,9 @@ static int put(struct usage_db *db, enum statement how, uint32_t step_s, Gantry_
 		struct usage u = usage_of_sample(samples[i]);
 
 		memcpy(row + 3, u.sum, sizeof(u.sum));
-		rc = change(db, bound(db, how, row, ARRAY_SIZE(row)), err);
+		rc = exec_write(db, bind_statement(db, how, row, ARRAY_SIZE(row)), err);
 		if (rc == 0 && time_s != changed_s)
-			rc = change(db, BIND(db, SQL_CHANGED, step_s, time_s), err);
+			rc = exec_write(db, BIND(db, SQL_CHANGED, step_s, time_s), err);
 		changed_s = time_s;
 	}
 	return rc;
@@ -265,40 +269,40 @@ int usage_db_add(struct usage_db *db, Gantry__UsageSample *const *samples, size_
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < USAGE_TIERS; i++)
-		rc = put(db, SQL_ADD, usage_tiers[i].step_s, samples, n, err);
+		rc = write_sample(db, SQL_ADD, usage_tiers[i].step_s, samples, n, err);
 	return rc;
 }
 
 int usage_db_merge(struct usage_db *db, uint32_t step_s, Gantry__UsageSample *const *samples, size_t n, struct err *err)
 {
-	return put(db, SQL_MERGE, step_s, samples, n, err);
+	return write_sample(db, SQL_MERGE, step_s, samples, n, err);
 }
 
 /* ---- questions of users */
 
 /* The range ends with the step that has the newest measurements of all hosts. */
-static void set_range(Gantry__CtlUsage *answer, uint64_t last_s, uint64_t now_s)
+static void set_range(Gantry__CtlUsage *reply, uint64_t last_s, uint64_t now_s)
 {
-	answer->step_s = usage_tier_for(last_s)->step_s;
-	answer->last_s = step_before(answer->step_s, now_s, USAGE_STEP_S + ARRIVE_S);
-	answer->first_s = step_before(answer->step_s, now_s, last_s);
-	if (answer->first_s > answer->last_s)
-		answer->first_s = answer->last_s;
+	reply->step_s = usage_tier_for_age(last_s)->step_s;
+	reply->last_s = step_before(reply->step_s, now_s, USAGE_STEP_S + ARRIVE_S);
+	reply->first_s = step_before(reply->step_s, now_s, last_s);
+	if (reply->first_s > reply->last_s)
+		reply->first_s = reply->last_s;
 }
 
-int usage_db_history(struct usage_db *db, uint64_t object, uint64_t last_s, uint64_t now_s, Gantry__CtlUsage *answer,
+int usage_db_history(struct usage_db *db, uint64_t object, uint64_t last_s, uint64_t now_s, Gantry__CtlUsage *reply,
 		     struct err *err)
 {
 	sqlite3_stmt *s;
 
-	set_range(answer, last_s, now_s);
-	s = BIND(db, SQL_HISTORY, answer->step_s, answer->first_s, answer->last_s, object);
+	set_range(reply, last_s, now_s);
+	s = BIND(db, SQL_HISTORY, reply->step_s, reply->first_s, reply->last_s, object);
 	while (sqlite3_step(s) == SQLITE_ROW)
-		PB_APPEND(answer, samples, sample_of_row(s));
-	return finish(s, err);
+		PB_APPEND(reply, samples, sample_of_row(s));
+	return finish_statement(s, err);
 }
 
-static int by_object(const void *x, const void *y)
+static int compare_by_object(const void *x, const void *y)
 {
 	const Gantry__UsageSample *const *a = x, *const *b = y;
 
@@ -306,52 +310,52 @@ static int by_object(const void *x, const void *y)
 }
 
 /* The rows of a step are sorted like the samples. */
-static int add_step(struct usage_db *db, uint32_t step_s, uint64_t time_s, const Gantry__CtlUsage *answer,
+static int add_step(struct usage_db *db, uint32_t step_s, uint64_t time_s, const Gantry__CtlUsage *reply,
 		    struct usage *totals, struct err *err)
 {
 	sqlite3_stmt *s = BIND(db, SQL_STEP, step_s, time_s);
 
-	for (size_t i = 0; i < answer->n_samples && sqlite3_step(s) == SQLITE_ROW;) {
-		uint64_t object = column(s, 1);
+	for (size_t i = 0; i < reply->n_samples && sqlite3_step(s) == SQLITE_ROW;) {
+		uint64_t object = column_int(s, 1);
 
-		while (i < answer->n_samples && answer->samples[i]->object < object)
+		while (i < reply->n_samples && reply->samples[i]->object < object)
 			i++;
-		if (i < answer->n_samples && answer->samples[i]->object == object) {
+		if (i < reply->n_samples && reply->samples[i]->object == object) {
 			struct usage u = usage_of_row(s);
 
 			usage_add(&totals[i], &u);
 		}
 	}
-	return finish(s, err);
+	return finish_statement(s, err);
 }
 
-int usage_db_totals(struct usage_db *db, uint64_t last_s, uint64_t now_s, Gantry__CtlUsage *answer, struct err *err)
+int usage_db_totals(struct usage_db *db, uint64_t last_s, uint64_t now_s, Gantry__CtlUsage *reply, struct err *err)
 {
-	_cleanup_free_ struct usage *totals = mem_alloc((answer->n_samples + 1) * sizeof(*totals));
+	_cleanup_free_ struct usage *totals = mem_alloc((reply->n_samples + 1) * sizeof(*totals));
 	int rc = 0;
 
-	set_range(answer, last_s, now_s);
-	if (answer->n_samples > 0)
-		qsort(answer->samples, answer->n_samples, sizeof(*answer->samples), by_object);
+	set_range(reply, last_s, now_s);
+	if (reply->n_samples > 0)
+		qsort(reply->samples, reply->n_samples, sizeof(*reply->samples), compare_by_object);
 	/* Reads the longest step that starts at each time. */
-	for (uint64_t time_s = answer->first_s; rc == 0 && time_s <= now_s;) {
+	for (uint64_t time_s = reply->first_s; rc == 0 && time_s <= now_s;) {
 		size_t tier = USAGE_TIERS - 1;
 
 		while (time_s % usage_tiers[tier].step_s != 0)
 			tier--;
-		rc = add_step(db, usage_tiers[tier].step_s, time_s, answer, totals, err);
+		rc = add_step(db, usage_tiers[tier].step_s, time_s, reply, totals, err);
 		time_s += usage_tiers[tier].step_s;
 	}
-	for (size_t i = 0; i < answer->n_samples; i++)
-		usage_sample_set(answer->samples[i], &totals[i]);
+	for (size_t i = 0; i < reply->n_samples; i++)
+		usage_sample_set(reply->samples[i], &totals[i]);
 	return rc;
 }
 
 /* ---- comparing two hosts */
 
-int usage_db_describe(struct usage_db *db, Gantry__CtlUsagePull *pull, struct err *err)
+int usage_db_add_digests(struct usage_db *db, Gantry__CtlUsagePull *pull, struct err *err)
 {
-	int rc = change(db, BIND(db, SQL_DIGEST, pull->step_s), err);
+	int rc = exec_write(db, BIND(db, SQL_DIGEST, pull->step_s), err);
 	struct buf times = {0}, digests = {0};
 	sqlite3_stmt *s;
 
@@ -359,42 +363,42 @@ int usage_db_describe(struct usage_db *db, Gantry__CtlUsagePull *pull, struct er
 		return rc;
 	s = BIND(db, SQL_STEPS, pull->step_s, pull->first_s, pull->last_s);
 	while (sqlite3_step(s) == SQLITE_ROW) {
-		buf_append(&times, &(uint64_t){column(s, 0)}, sizeof(uint64_t));
-		buf_append(&digests, &(uint64_t){column(s, 1)}, sizeof(uint64_t));
+		buf_append(&times, &(uint64_t){column_int(s, 0)}, sizeof(uint64_t));
+		buf_append(&digests, &(uint64_t){column_int(s, 1)}, sizeof(uint64_t));
 	}
 	pull->times_s = (uint64_t *)times.data;
 	pull->digests = (uint64_t *)digests.data;
 	pull->n_times_s = pull->n_digests = times.len / sizeof(uint64_t);
-	return finish(s, err);
+	return finish_statement(s, err);
 }
 
-static int copy_step(struct usage_db *db, uint32_t step_s, uint64_t time_s, Gantry__CtlUsagePulled *answer,
+static int copy_step(struct usage_db *db, uint32_t step_s, uint64_t time_s, Gantry__CtlUsagePulled *reply,
 		     struct err *err)
 {
 	sqlite3_stmt *s = BIND(db, SQL_STEP, step_s, time_s);
 
 	for (size_t n = 0; n < LIMIT_USAGE_STEP && sqlite3_step(s) == SQLITE_ROW; n++)
-		PB_APPEND(answer, samples, sample_of_row(s));
-	return finish(s, err);
+		PB_APPEND(reply, samples, sample_of_row(s));
+	return finish_statement(s, err);
 }
 
-int usage_db_differences(struct usage_db *db, const Gantry__CtlUsagePull *pull, Gantry__CtlUsagePulled *answer,
+int usage_db_differences(struct usage_db *db, const Gantry__CtlUsagePull *pull, Gantry__CtlUsagePulled *reply,
 			 struct err *err)
 {
 	size_t n = pull->n_times_s < pull->n_digests ? pull->n_times_s : pull->n_digests, k = 0;
 	Gantry__CtlUsagePull own = {.step_s = pull->step_s, .first_s = pull->first_s, .last_s = pull->last_s};
-	int rc = usage_db_describe(db, &own, err);
+	int rc = usage_db_add_digests(db, &own, err);
 
 	for (size_t i = 0; rc == 0 && i < own.n_times_s; i++) {
 		while (k < n && pull->times_s[k] > own.times_s[i])
 			k++;
 		if (k < n && pull->times_s[k] == own.times_s[i] && pull->digests[k] == own.digests[i])
 			continue;
-		if (answer->n_samples >= LIMIT_USAGE_MESSAGE) {
-			answer->last_s = own.times_s[i];
+		if (reply->n_samples >= LIMIT_USAGE_MESSAGE) {
+			reply->last_s = own.times_s[i];
 			break;
 		}
-		rc = copy_step(db, pull->step_s, own.times_s[i], answer, err);
+		rc = copy_step(db, pull->step_s, own.times_s[i], reply, err);
 	}
 	free(own.times_s);
 	free(own.digests);

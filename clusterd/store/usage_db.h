@@ -30,13 +30,13 @@ int usage_db_merge(struct usage_db *db, uint32_t step_s, Gantry__UsageSample *co
 		   struct err *err);
 
 /* Fills an empty answer with the history of an object in the last seconds. */
-int usage_db_history(struct usage_db *db, uint64_t object, uint64_t last_s, uint64_t now_s, Gantry__CtlUsage *answer,
+int usage_db_history(struct usage_db *db, uint64_t object, uint64_t last_s, uint64_t now_s, Gantry__CtlUsage *reply,
 		     struct err *err);
 /* Gives each sample of the answer, which has an object, its sums for the last seconds. Sorts them by object. */
-int usage_db_totals(struct usage_db *db, uint64_t last_s, uint64_t now_s, Gantry__CtlUsage *answer, struct err *err);
+int usage_db_totals(struct usage_db *db, uint64_t last_s, uint64_t now_s, Gantry__CtlUsage *reply, struct err *err);
 
 /* Adds the digests of this host's steps to a request that has its tier and range. */
-int usage_db_describe(struct usage_db *db, Gantry__CtlUsagePull *pull, struct err *err);
+int usage_db_add_digests(struct usage_db *db, Gantry__CtlUsagePull *pull, struct err *err);
 /* Fills an empty answer to another host's request. */
-int usage_db_differences(struct usage_db *db, const Gantry__CtlUsagePull *pull, Gantry__CtlUsagePulled *answer,
+int usage_db_differences(struct usage_db *db, const Gantry__CtlUsagePull *pull, Gantry__CtlUsagePulled *reply,
 			 struct err *err);

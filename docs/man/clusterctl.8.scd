@@ -79,7 +79,7 @@ change, the domain stays as it was.
 
 	A domain with a disk that is a file or device of this host starts on this host.
 
-	A domain is not started if HA domains would lack room after a host failure (*reserve-hosts* in
+	A domain is not started if HA domains would lack capacity after a host failure (*reserve-hosts* in
 	*gantry-cluster*(5)). *create*, *start* and *restore* start it anyway with *--break-reserve*.
 
 	If a stopped domain of this name exists, it gets the new configuration, keeps its UUID and MAC addresses,
@@ -141,7 +141,7 @@ change, the domain stays as it was.
 	*--forget* deletes user-data and password after the guest has used them.
 
 *clone* _TEMPLATE_|_DOMAIN_ _NAME_ [*--set* _KEY=VALUE_...] [*--full*] [*--no-start*]
-	Create domains from a template or a stopped domain, and start each on the host with the most room.
+	Create domains from a template or a stopped domain, and start each on the host with the most free capacity.
 	_web[1-20]_ creates twenty. Each has its own volumes, UUID and MAC addresses; the contents of the disks are
 	not changed. *--set* overrides settings (*gantry-xl.cfg*(5)). The volumes of a template's clones store only
 	the differences, unless *--full* is given; those of a domain's clones are full copies. If a volume cannot be
@@ -151,7 +151,7 @@ change, the domain stays as it was.
 	Turn a stopped domain into a template. It can no longer be started.
 
 *template create* _NAME_ *--from* _FILE_ *--pool* _POOL_ [_KEY=VALUE_...]
-	Import a disk image of this host as a template: a machine with 1024 MiB, one vCPU and one network card,
+	Import a disk image of this host as a template: a machine with 1024 MiB, one vCPU and one NIC,
 	unless _KEY=VALUE_ changes this. An OVA or OVF contains these settings, as for *import*.
 
 *template list*, *template show* _NAME_
@@ -298,7 +298,7 @@ change, the domain stays as it was.
 	list*, in UTC; its beginning is enough if it is unique. _web1@last_ is the newest backup.
 
 *backup files* _DOMAIN@TIME_ [_PATH_ [_FILE_]] [*--on* _FILE_SYSTEM_] [*--repo* _REPOSITORY_] [*--force*]
-	Read single files of a backup: _PATH_ is a file, which is printed or saved as _FILE_, or a folder, which is
+	Read single files of a backup: _PATH_ is a file, which is printed or saved as _FILE_, or a directory, which is
 	listed. Without _PATH_ the file systems are listed, one of which *--on* can name. The host that answers needs
 	the package guestfish.
 
@@ -338,7 +338,7 @@ change, the domain stays as it was.
 	(default: 1). Limits that are not named are removed.
 
 *network-attach* _DOMAIN_ [_KEY=VALUE_...], *network-detach* _DOMAIN_ _IDX_|_MAC_, *network-list* _DOMAIN_
-	Attach, detach and list network cards. The keys are those of _vif_.
+	Attach, detach and list NICs. The keys are those of _vif_.
 
 *pci-attach* _DOMAIN_ _NAME_|_ADDRESS_, *pci-detach* _DOMAIN_ _NAME_|_ADDRESS_, *pci-list* _DOMAIN_
 	Attach, detach and list PCI devices and mediated devices of the host. _NAME_ is one of *device list*.
@@ -376,7 +376,7 @@ change, the domain stays as it was.
 	Press a button of the domain, or send it a non-maskable interrupt.
 
 *sysrq* _DOMAIN_ _LETTER_, *send-key* _DOMAIN_ _KEYS_...
-	Send a Magic SysRq command to a Linux guest, by keyboard if the domain has a screen, otherwise as a break on
+	Send a Magic SysRq command to a Linux guest, by keyboard if the domain has a display, otherwise as a break on
 	its serial console; send key presses: _ctrl-alt-delete_, _ret_.
 
 *screenshot* _DOMAIN_ _FILE.png_, *dump-core* _DOMAIN_ [_FILE_]
@@ -384,17 +384,17 @@ change, the domain stays as it was.
 	_DOMAIN.core_). The guest is paused during the dump.
 
 *vnc* _DOMAIN_ [*-l*|*--listen* _PORT_]
-	Show the VNC address of the domain's screen. With *--listen* this host accepts viewers on _PORT_ of
+	Show the VNC address of the domain's display. With *--listen* this host accepts viewers on _PORT_ of
 	127.0.0.1 (0: any free port) until Ctrl-C and connects them to the domain. Viewers stay connected when the
 	domain migrates or restarts on another host. They are disconnected when it is shut down, or has had no
-	screen for 10 minutes.
+	display for 10 minutes.
 
 *undefine* _DOMAIN_
 	Delete a stopped domain's definition. Its volumes stay.
 
-*import* _FILE_|_FOLDER_ [*--pool* _POOL_] [*--name* _NAME_] [*--network* _THEIRS=OURS_,...] [*--disk* _DISK=FILE_,...] [*--set* _KEY=VALUE_...] [*--start*] [*-N*|*--dry-run*]
+*import* _FILE_|_DIRECTORY_ [*--pool* _POOL_] [*--name* _NAME_] [*--network* _THEIRS=OURS_,...] [*--disk* _DISK=FILE_,...] [*--set* _KEY=VALUE_...] [*--start*] [*-N*|*--dry-run*]
 	Import a virtual machine of another platform: an OVA or OVF of VirtualBox or VMware, an XVA of XenServer or
-	XCP-ng, a _.conf_ file of Proxmox, libvirt's XML as printed by *virsh dumpxml*, or an xl.cfg file. A folder
+	XCP-ng, a _.conf_ file of Proxmox, libvirt's XML as printed by *virsh dumpxml*, or an xl.cfg file. A directory
 	imports all machines in it that do not exist yet. Local disks become volumes of _POOL_; without *--pool*
 	they stay files. Unsupported settings are listed. *--network* maps the machine's networks to those of the
 	cluster; *--disk* gives the path of a Proxmox disk (_scsi0=/mnt/web.qcow2_); *--set* overrides settings.
@@ -404,9 +404,9 @@ change, the domain stays as it was.
 	List the machines of an ESXi host. The password is only sent to a host whose certificate has this thumbprint,
 	or is signed by this CA or by one of the system's.
 
-*import* esxi://[_USER_@]_HOST_[:_PORT_]/_MACHINE_ *--pool* _POOL_ [*--warm*|*--copy-only*|*--trial*] [*--no-convert*] [*--virtio-win* _PATH_] [*--vddk* _FOLDER_] [*--datastore* _NAME=FOLDER_,...] [*--force*]
+*import* esxi://[_USER_@]_HOST_[:_PORT_]/_MACHINE_ *--pool* _POOL_ [*--warm*|*--copy-only*|*--trial*] [*--no-convert*] [*--virtio-win* _PATH_] [*--vddk* _DIRECTORY_] [*--datastore* _NAME=DIRECTORY_,...] [*--force*]
 	Import a machine from an ESXi host, and install its virtio drivers unless *--no-convert* is given. The options
-	of both forms above apply. *--dry-run* names what is missing; *--force* ignores a lack of room. *--warm*
+	of both forms above apply. *--dry-run* names what is missing; *--force* ignores a lack of capacity. *--warm*
 	copies a running machine up to its last snapshot, which you have to take, then shuts it down and copies the
 	rest. Nothing else is changed on ESXi. *--copy-only* does only the first copy, for a later import. *--trial*
 	also starts a copy as _NAME_-trial, without network. *--virtio-win* names the drivers for Windows. If ESXi
@@ -418,12 +418,12 @@ change, the domain stays as it was.
 	rename its disks to volumes in the same storage, copy its UEFI variables and its TPM, and start it here. Without
 	machines, or with *--dry-run*, print the plan.
 	A failed takeover is undone; an interrupted one continues when you run the command again, on any host.
-	*--pool* says which pool a folder or _/dev/VG_ of the source is. *--rehearse* only starts a copy without a
+	*--pool* says which pool a directory or _/dev/VG_ of the source is. *--rehearse* only starts a copy without a
 	network. The login is by SSH: *--identity* _FILE_ names the key, and *--fingerprint* _SHA256:..._ the source's
 	host key if it is not in _known_hosts_. A guest has *--shutdown-timeout* _S_ seconds to shut down (180).
 
 *hand-back* _SOURCE_ [_MACHINE_...|*--node* _NODE_|*--all*]
-	Return machines to their source with the present memory, vCPUs and network cards, or undo an interrupted
+	Return machines to their source with the present memory, vCPUs and NICs, or undo an interrupted
 	takeover. The other options are those for the plan, the login and the shutdown of *takeover*.
 
 *export* _DOMAIN_ *--format* ova *-O* _FILE_|- [*--force*]
@@ -443,8 +443,8 @@ If both a _DOMAIN_ and a _FILE_ are possible, an argument with _/_ or _._ is a f
 
 *net create* _NAME_ _KIND_, *net list*, *net show* _NAME_, *net delete* _NAME_
 	_KIND_ is *bridge:BRIDGE*, an existing bridge of the hosts; *vlan:BRIDGE.VLAN*, a VLAN on it;
-	*ovs:BRIDGE*[*,vlan=VLAN*|*,trunk=1-10:20*], an Open vSwitch bridge; *sriov:CARD*[*,vlan=VLAN*], whose
-	domains get virtual functions of a network card; *nat:SUBNET*, whose domains reach other
+	*ovs:BRIDGE*[*,vlan=VLAN*|*,trunk=1-10:20*], an Open vSwitch bridge; *sriov:NIC*[*,vlan=VLAN*], whose
+	domains get virtual functions of a NIC; *nat:SUBNET*, whose domains reach other
 	networks through the address of a host; *routed:SUBNET*, which other networks have a route to; or
 	*isolated*[*:SUBNET*]. Domains use the network with _bridge=NAME_ in a vif, and get an address of the
 	subnet.
@@ -593,7 +593,7 @@ the last hour that would get another verdict.
 	is given; warnings do not.
 
 	*--address* is only needed if the host has several suitable addresses. *--bridge* (gbr0) is the default
-	bridge for domains; *--uplink* adds a network card to it that the host does not use itself. Without either,
+	bridge for domains; *--uplink* adds a NIC to it that the host does not use itself. Without either,
 	domains can only reach each other. *--token* is corosync's token timeout, 200 to 5000 ms: with a longer one,
 	the failure of one host could make all others fence themselves. With *--no-start* something else
 	has to start the services, and the command waits for them. *--force* also moves the files of a former
@@ -613,13 +613,13 @@ the last hour that would get another verdict.
 
 *cluster check-host* [_ADDRESS_ *--token* _TOKEN_] [_OPTIONS_ of *cluster join*]
 	Check whether this host can create or join a cluster, and list each problem with its remedy. Nothing
-	changes. It checks the host's address, network card and bridge, KVM, the clock, and files of a former
+	changes. It checks the host's address, NIC and bridge, KVM, the clock, and files of a former
 	cluster. With the address of a cluster host and a token, which stays valid, it also checks whether the
 	cluster would accept the host, compares clocks and releases, and tests the ports and the MTU in both
 	directions. The status is 1 if there are problems. JSON: like *cluster verify*.
 
-*cluster make-bridge* _BRIDGE_ _CARD_ | *--keep*
-	Move this host's network card and its addresses to a new bridge, for *--bridge* above. Connections to the
+*cluster make-bridge* _BRIDGE_ _NIC_ | *--keep*
+	Move this host's NIC and its addresses to a new bridge, for *--bridge* above. Connections to the
 	host survive. The change is reverted after 60 s, or by a reboot, unless *cluster make-bridge --keep*
 	confirms it. For hosts whose network is configured in _/etc/network/interfaces_.
 
@@ -652,7 +652,7 @@ the last hour that would get another verdict.
 	*--may-stop* saves such domains or shuts them down instead. If a host fails or a step fails, the maintenance
 	pauses, and the command ends with status 1. Ctrl-C only ends the progress display.
 
-	*--at-once* _N_ maintains up to _N_ hosts at the same time, or fewer if the others would lack room or the
+	*--at-once* _N_ maintains up to _N_ hosts at the same time, or fewer if the others would lack capacity or the
 	reserve; an event then says so. With *--reboot*, _N_ must not be so large that the others would lose the
 	quorum. Workers do not count for that: if the roll includes some, _N_ may be larger, and the cluster reboots
 	only as many members together as the quorum allows.
@@ -726,7 +726,7 @@ the last hour that would get another verdict.
 *cluster verify*
 	Check the cluster for problems, and for those that a host failure would cause, and show a remedy for each:
 	hosts that are down, cannot be fenced or lack their agent; lost or differing pools; domains that do not run;
-	HA domains that only one host can run; different versions; no room or no quorum after a failure. The status
+	HA domains that only one host can run; different versions; no capacity or no quorum after a failure. The status
 	is 1 if there are any. JSON: _findings_, each with _severity_ (_error_: down or unprotected now; _warning_:
 	after the next failure), _kind_ (stable), _subject_, _text_, _remedy_.
 
@@ -781,7 +781,7 @@ the last hour that would get another verdict.
 	_policy_.
 
 	*--priority*
-		0 to 255 (default 100); higher priorities get room first.
+		0 to 255 (default 100); higher priorities get capacity first.
 	*--order*, *--delay*
 		Start after all domains of lower orders are ready; seconds to wait before the next order starts.
 	*--ready*, *--ready-time*
@@ -795,13 +795,13 @@ the last hour that would get another verdict.
 		What a host without quorum does: _stop_ it (default), or _leave_ it running, which requires that all
 		of its disks are volumes of pools.
 	*--preemptible*
-		_yes_: stop it if a domain with a higher priority needs the room.
+		_yes_: stop it if a domain with a higher priority needs the capacity.
 	*--hung*
 		Restart it if its guest agent has stopped answering for this long (0: never).
 
 *ha status*
 	Show whether HA is armed; all HA domains with host, state, priority, order, readiness and restarts; and for
-	each host how many domains would restart elsewhere, or lack room, if it failed now. JSON: _armed_,
+	each host how many domains would restart elsewhere, or lack capacity, if it failed now. JSON: _armed_,
 	_until_ms_, _reason_, _domains_, and _hosts_, each like the answer of *whatif fail* with its _host_.
 
 *ha disarm* [*--for* _TIME_] [*--reason* _TEXT_], *ha arm*
@@ -810,7 +810,7 @@ the last hour that would get another verdict.
 	running. *cluster status* and *list* show this.
 
 *whatif fail* _HOST_...
-	Show where domains would restart if these hosts failed now, which would lack room, and whether the others
+	Show where domains would restart if these hosts failed now, which would lack capacity, and whether the others
 	keep the quorum. Nothing changes. The status is 113 if an HA domain would not run again. JSON: _failed_,
 	_moves_ (_domain_, _from_, _to_, _reason_, _priority_), _quorate_, _quorum_text_, _notes_, _starts_,
 	_no_room_, and _goes_on_: whether the remaining hosts may start domains.

@@ -11,8 +11,8 @@ gantry-agent - runs the domains of one host
 # DESCRIPTION
 
 *gantry-agent* runs on each host. The *clusterd*(8) of the host tells it which domains the host should run. The
-agent compares this with what runs, and removes the differences: it manages QEMU, disks and their leases, network
-cards and migrations.
+agent compares this with what runs, and removes the differences: it manages QEMU, disks and their leases, NICs and
+migrations.
 
 Domains keep running while the agent restarts, because each QEMU is a separate process that the agent finds again.
 If the host loses the quorum, the agent stops the domains that the other hosts would restart, before they do so.
@@ -25,8 +25,8 @@ agent is stopped, the watchdog stays armed, and the agent has to be back within 
 *ksm: on* or *off* in _host.yaml_ enables or disables kernel samepage merging when the agent starts.
 
 *io_threads: off*, *io_uring: off* and *vhost_net: off* keep the QEMUs that start on this host from using these; the
-default is *auto*. That uses vhost-net only with KVM; *vhost_net: on* also without. _share_folders_ lists the folders
-below which domains may share folders with their guests; by default there are none.
+default is *auto*. That uses vhost-net only with KVM; *vhost_net: on* also without. _share_directories_ lists the
+directories below which domains may share directories with their guests; by default there are none.
 
 The agent accepts migrations on TCP port 8002 of the host's address, and of _migration_address_ in _host.yaml_. Only
 hosts of the cluster can connect, or those in _migration_hosts_allow_: IP addresses, and prefixes such as

@@ -115,8 +115,8 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 		How long an HA domain that was saved or shut down with its host waits for it. Then it starts on another
 		host. Default: 600s.
 	*reserve-hosts*: 0 to 3
-		Number of hosts that can fail at once while there is room for all HA domains on the others. Starts
-		(*create*, *start*, *restore*) that need this room are refused, unless *--break-reserve* is given;
+		Number of hosts that can fail at once while there is capacity for all HA domains on the others. Starts
+		(*create*, *start*, *restore*) that need this capacity are refused, unless *--break-reserve* is given;
 		failovers, restarts and autostarts are not. Hosts in maintenance count as failed. Default: 1. With fewer
 		than three hosts: 0.
 	*balance*: rules, even, pack or off
@@ -126,7 +126,7 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 		advise: the cluster migrates nothing, and proposes these migrations in an event. Default: auto.
 	*balance-power*: on or off
 		With *balance: pack*, hosts that are not needed are switched off by their fence devices, and on again
-		when room gets short. *host list* shows them as _asleep_. Default: off.
+		when capacity gets short. *host list* shows them as _asleep_. Default: off.
 	*balance-at-once*: 1 to 16
 		Maximum of concurrent migrations for balancing. Default: 2.
 	*balance-rest*: a time
@@ -263,7 +263,7 @@ The keys of a target, as in *clusterctl notify create*. Secrets are given as _ke
 		As in *clusterctl ha set*:
 
 	*priority*: 0 to 255
-		Higher priorities get room first. Default: 100.
+		Higher priorities get capacity first. Default: 100.
 	*order*: 0 to 1000
 		Start after all domains of lower orders are ready; 0: immediately. Default: 0.
 	*restarts*: a number
@@ -279,7 +279,7 @@ The keys of a target, as in *clusterctl notify create*. Secrets are given as _ke
 	*isolation*: stop or leave
 		What a host without quorum does with the domain. Default: stop.
 	*preemptible*: yes or no
-		Whether the domain is stopped if one with a higher priority needs the room. Default: no.
+		Whether the domain is stopped if one with a higher priority needs the capacity. Default: no.
 
 # SEE ALSO
 

@@ -18,7 +18,7 @@ Clients stay connected when the guest migrates or is restored. Each watch then f
 open end with EAGAIN. While no host answers, requests wait.
 
 When the host writes *poweroff*, *halt* or *reboot* to _control/shutdown_, it empties that node and runs *poweroff*(8)
-or *reboot*(8). It publishes the addresses of the guest's network cards as _attr/vif/N/ipv4/I_ and _attr/vif/N/ipv6/I_.
+or *reboot*(8). It publishes the addresses of the guest's NICs as _attr/vif/N/ipv4/I_ and _attr/vif/N/ipv6/I_.
 
 # OPTIONS
 
@@ -34,7 +34,7 @@ or *reboot*(8). It publishes the addresses of the guest's network cards as _attr
 # ENVIRONMENT
 
 *XENSTORED_PATH*, *XENSTORED_RUNDIR*
-	The socket to listen on, or its folder.
+	The socket to listen on, or its directory.
 
 # EXIT STATUS
 

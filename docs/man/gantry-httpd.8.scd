@@ -30,7 +30,7 @@ user to report the client addresses of logins.
 	Certificate and key in PEM format. The default is the host's own certificate, which browsers accept once
 	they have imported the cluster's CA, _/etc/gantry/pki/ca.crt_. For a certificate of your own see *FILES*.
 
-*-w*, *--web* _FOLDER_
+*-w*, *--web* _DIRECTORY_
 	The files of the web console; default _/usr/share/gantry/web_.
 
 *--openapi*

@@ -25,7 +25,7 @@ of the host wrote elsewhere is lost, and they have to connect again.
 	The socket to listen on.
 
 *XENSTORED_RUNDIR*
-	The folder of the socket, if *XENSTORED_PATH* is not set.
+	The directory of the socket, if *XENSTORED_PATH* is not set.
 
 # FILES
 

@@ -18,11 +18,11 @@ other than strings in *disk*, *vif* or *vfb*, and an abbreviated *type*.
 # TYPES OF DOMAINS
 
 *type="hvm"*
-	A full PC. It has a screen unless *vnc=0*; *vfb* has no effect. A *vif* without *model* is virtio; with
+	A full PC. It has a display unless *vnc=0*; *vfb* has no effect. A *vif* without *model* is virtio; with
 	*type=ioemu* it is an e1000e. *firmware="uefi"* boots it with OVMF.
 
 *type="pv"*
-	(the default) Virtio disks and network cards. It boots a *kernel* from the host, or uses *bootloader* or
+	(the default) Virtio disks and NICs. It boots a *kernel* from the host, or uses *bootloader* or
 	pv-grub, which stand for the boot loader on the first disk.
 
 *type="pvh"*
@@ -57,7 +57,7 @@ vif = [ 'script=vif-route,ip=192.0.2.7,gatewaydev=eth0' ]
 The script must be on every host that may run the domain, belong to root, and be writable by nobody else. Naming one
 needs the right *cluster*. A script that fails, or takes more than 40 seconds, fails the start, migration or hot plug.
 A target may have letters, digits, spaces and / . \_ - : , = @ +, and no part of it may begin with -. A cdrom or a
-volume of a pool cannot have a script. A host without *vif-bridge* or *vif-openvswitch* connects such a card itself.
+volume of a pool cannot have a script. A host without *vif-bridge* or *vif-openvswitch* connects such a NIC itself.
 
 # WHEN A GUEST ENDS
 
@@ -109,8 +109,8 @@ apply, unless the file has *type*, which only *xl* knows.
 	Give each virtio disk a thread of its own in QEMU. While the domain runs, it cannot be backed up or replicated,
 	and its volumes cannot move.
 
-*share*=["tag=_NAME_,path=_FOLDER_[,access=ro]", ...]
-	Folders of the host that the guest mounts with virtiofs. They must be below _share_folders_ of the host
+*share*=["tag=_NAME_,path=_DIRECTORY_[,access=ro]", ...]
+	Directories of the host that the guest mounts with virtiofs. They must be below _share_directories_ of the host
 	(*gantry-agent*(8)). The domain cannot be migrated or saved.
 
 *disk*=["...,_LIMIT_=_VALUE_", ...]
@@ -121,7 +121,7 @@ apply, unless the file has *type*, which only *xl* knows.
 	it is created. These keys also take the names of *clusterctl device list*, which any host may provide.
 
 *gantry_isolated*=1
-	Connect the network cards to nothing, for example to try a restored backup while the original runs.
+	Connect the NICs to nothing, for example to try a restored backup while the original runs.
 
 *gantry_on_host_stop*="migrate"|"save"|"shutdown"
 	What to do with the domain when its host shuts down. If it fails, the next one is tried. Default:

@@ -37,23 +37,23 @@ void names_free(struct names *names)
 	names->v = NULL;
 }
 
-char *tree__path(const struct device_tree *t, const char *fmt, ...)
+char *sysfs__path(const struct device_tree *t, const char *fmt, ...)
 {
 	PATH_OF_ARGUMENTS;
 	return str_dup(path);
 }
 
-bool tree__has(const struct device_tree *t, const char *fmt, ...)
+bool sysfs__exists(const struct device_tree *t, const char *fmt, ...)
 {
 	PATH_OF_ARGUMENTS;
 	return access(path, F_OK) == 0;
 }
 
-struct word tree__read(const struct device_tree *t, const char *fmt, ...)
+struct sysfs_value sysfs__read(const struct device_tree *t, const char *fmt, ...)
 {
 	PATH_OF_ARGUMENTS;
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
-	struct word w = {0};
+	struct sysfs_value w = {0};
 
 	if (fd < 0 || read(fd, w.text, sizeof(w.text) - 1) < 0)
 		return w;
@@ -64,27 +64,27 @@ struct word tree__read(const struct device_tree *t, const char *fmt, ...)
 	return w;
 }
 
-struct word tree__link(const struct device_tree *t, const char *fmt, ...)
+struct sysfs_value sysfs__link_basename(const struct device_tree *t, const char *fmt, ...)
 {
 	PATH_OF_ARGUMENTS;
 	char target[PATH_MAX] = "";
-	struct word w = {0};
+	struct sysfs_value w = {0};
 
 	if (readlink(path, target, sizeof(target) - 1) > 0)
-		snprintf(w.text, sizeof(w.text), "%.*s", LIMIT_WORD_CHARS, basename(target));
+		snprintf(w.text, sizeof(w.text), "%.*s", LIMIT_KEYWORD_CHARS, basename(target));
 	return w;
 }
 
-static int is_shown(const struct dirent *e)
+static int is_visible_entry(const struct dirent *e)
 {
 	return e->d_name[0] != '.';
 }
 
-struct names tree__list(const struct device_tree *t, const char *fmt, ...)
+struct names sysfs__list(const struct device_tree *t, const char *fmt, ...)
 {
 	PATH_OF_ARGUMENTS;
 	struct dirent **entries = NULL;
-	int n = scandir(path, &entries, is_shown, alphasort);
+	int n = scandir(path, &entries, is_visible_entry, alphasort);
 	struct names names = {0};
 
 	for (int i = 0; i < n; i++) {
@@ -102,7 +102,7 @@ static int write_file(const char *path, const char *text)
 	return fd < 0 || write(fd, text, strlen(text)) < 0 ? -errno : 0;
 }
 
-int tree__write(const struct device_tree *t, const char *text, struct err *err, const char *fmt, ...)
+int sysfs__write(const struct device_tree *t, const char *text, struct err *err, const char *fmt, ...)
 {
 	PATH_OF_ARGUMENTS;
 	int rc = (t->write ? t->write : write_file)(path, text);

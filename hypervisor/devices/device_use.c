@@ -17,17 +17,17 @@
 
 #define MOUNTS_BYTES (16u << 20)
 
-static char *real_path(const struct device_tree *t, const char *folder, const char *name)
+static char *real_path(const struct device_tree *t, const char *directory, const char *name)
 {
-	_cleanup_free_ char *link = tree__path(t, "%s/%s", folder, name);
+	_cleanup_free_ char *link = sysfs__path(t, "%s/%s", directory, name);
 
 	return realpath(link, NULL);
 }
 
-static void add(const struct device_tree *t, struct host_uses *uses, const char *folder, const char *name,
-		const char *what, const char *called)
+static void add_used_device(const struct device_tree *t, struct host_uses *uses, const char *directory,
+			    const char *name, const char *what, const char *called)
 {
-	_cleanup_free_ char *path = real_path(t, folder, name), *why = str_printf("%s %s", what, called);
+	_cleanup_free_ char *path = real_path(t, directory, name), *why = str_printf("%s %s", what, called);
 
 	if (!path)
 		return;
@@ -35,34 +35,34 @@ static void add(const struct device_tree *t, struct host_uses *uses, const char 
 	pb_string_append(&uses->whys.v, &uses->whys.n, why);
 }
 
-static void find_interfaces(const struct device_tree *t, struct host_uses *uses)
+static void find_used_interfaces(const struct device_tree *t, struct host_uses *uses)
 {
-	_cleanup_names_ struct names all = tree__list(t, "/sys/class/net");
+	_cleanup_names_ struct names all = sysfs__list(t, "/sys/class/net");
 
 	for (size_t i = 0; i < all.n; i++)
-		if (tree__has(t, "/sys/class/net/%s/device", all.v[i]) &&
-		    (strtoul(tree__read(t, "/sys/class/net/%s/flags", all.v[i]).text, NULL, 16) & IFF_UP ||
-		     tree__has(t, "/sys/class/net/%s/master", all.v[i])))
-			add(t, uses, "/sys/class/net", all.v[i], "the host uses its interface", all.v[i]);
+		if (sysfs__exists(t, "/sys/class/net/%s/device", all.v[i]) &&
+		    (strtoul(sysfs__read(t, "/sys/class/net/%s/flags", all.v[i]).text, NULL, 16) & IFF_UP ||
+		     sysfs__exists(t, "/sys/class/net/%s/master", all.v[i])))
+			add_used_device(t, uses, "/sys/class/net", all.v[i], "the host uses its interface", all.v[i]);
 }
 
 /* The usual file systems list their disks, also those that are mounted where the agent does not see it. */
 static bool has_file_system(const struct device_tree *t, const char *name)
 {
-	_cleanup_names_ struct names btrfs = tree__list(t, "/sys/fs/btrfs");
+	_cleanup_names_ struct names btrfs = sysfs__list(t, "/sys/fs/btrfs");
 
 	for (size_t i = 0; i < btrfs.n; i++)
-		if (tree__has(t, "/sys/fs/btrfs/%s/devices/%s", btrfs.v[i], name))
+		if (sysfs__exists(t, "/sys/fs/btrfs/%s/devices/%s", btrfs.v[i], name))
 			return true;
-	return tree__has(t, "/sys/fs/ext4/%s", name) || tree__has(t, "/sys/fs/xfs/%s", name);
+	return sysfs__exists(t, "/sys/fs/ext4/%s", name) || sysfs__exists(t, "/sys/fs/xfs/%s", name);
 }
 
 /* mounts: /proc/self/mountinfo and /proc/swaps. */
 static bool disk_is_used(const struct device_tree *t, const char *name, const char *mounts, bool exclusive)
 {
-	_cleanup_names_ struct names holders = tree__list(t, "/sys/class/block/%s/holders", name);
-	_cleanup_free_ char *number = str_printf(" %s /", tree__read(t, "/sys/class/block/%s/dev", name).text);
-	_cleanup_free_ char *source = str_printf("/dev/%s ", name), *node = tree__path(t, "/dev/%s", name);
+	_cleanup_names_ struct names holders = sysfs__list(t, "/sys/class/block/%s/holders", name);
+	_cleanup_free_ char *number = str_printf(" %s /", sysfs__read(t, "/sys/class/block/%s/dev", name).text);
+	_cleanup_free_ char *source = str_printf("/dev/%s ", name), *node = sysfs__path(t, "/dev/%s", name);
 	_cleanup_close_ int fd = -1;
 
 	if (holders.n || (number[1] != ' ' && strstr(mounts, number)) || strstr(mounts, source) ||
@@ -83,13 +83,13 @@ static void add_nvme_paths(const struct device_tree *t, struct host_uses *uses, 
 	for (size_t i = 0; sscanf(name, "nvme%un%u", &subsystem, &disk) == 2 && i < all->n; i++)
 		if (sscanf(all->v[i], "nvme%uc%*un%u", &other_subsystem, &other_disk) == 2 &&
 		    other_subsystem == subsystem && other_disk == disk)
-			add(t, uses, "/sys/class/block", all->v[i], "the host uses its disk", name);
+			add_used_device(t, uses, "/sys/class/block", all->v[i], "the host uses its disk", name);
 }
 
-static void find_disks(const struct device_tree *t, struct host_uses *uses, bool exclusive)
+static void find_used_disks(const struct device_tree *t, struct host_uses *uses, bool exclusive)
 {
-	_cleanup_names_ struct names all = tree__list(t, "/sys/class/block");
-	_cleanup_free_ char *mountinfo = tree__path(t, "/proc/self/mountinfo"), *swaps = tree__path(t, "/proc/swaps");
+	_cleanup_names_ struct names all = sysfs__list(t, "/sys/class/block");
+	_cleanup_free_ char *mountinfo = sysfs__path(t, "/proc/self/mountinfo"), *swaps = sysfs__path(t, "/proc/swaps");
 	struct buf mounts = {0};
 
 	atomic_file_read(mountinfo, MOUNTS_BYTES, &mounts, NULL);
@@ -101,30 +101,30 @@ static void find_disks(const struct device_tree *t, struct host_uses *uses, bool
 		if (!path || strstr(path, "/devices/virtual/block/") || strstr(path, "/devices/platform/host") ||
 		    !disk_is_used(t, all.v[i], buf_str(&mounts), exclusive))
 			continue;
-		add(t, uses, "/sys/class/block", all.v[i], "the host uses its disk", all.v[i]);
+		add_used_device(t, uses, "/sys/class/block", all.v[i], "the host uses its disk", all.v[i]);
 		add_nvme_paths(t, uses, &all, all.v[i]);
 	}
 	buf_free(&mounts);
 }
 
-struct host_uses host_uses__find(const struct device_tree *t, bool exclusive)
+struct host_uses host_uses__scan_devices(const struct device_tree *t, bool exclusive)
 {
-	_cleanup_names_ struct names watchdogs = tree__list(t, "/sys/class/watchdog");
-	_cleanup_names_ struct names taken = tree__list(t, PATH_DEVICES);
+	_cleanup_names_ struct names watchdogs = sysfs__list(t, "/sys/class/watchdog");
+	_cleanup_names_ struct names taken = sysfs__list(t, PATH_DEVICES);
 	struct host_uses uses = {0};
 
-	find_interfaces(t, &uses);
-	find_disks(t, &uses, exclusive);
+	find_used_interfaces(t, &uses);
+	find_used_disks(t, &uses, exclusive);
 	for (size_t i = 0; i < watchdogs.n; i++)
-		add(t, &uses, "/sys/class/watchdog", watchdogs.v[i], "it is the host's", watchdogs.v[i]);
+		add_used_device(t, &uses, "/sys/class/watchdog", watchdogs.v[i], "it is the host's", watchdogs.v[i]);
 	/* The controller of a USB device that a domain has. */
 	for (size_t i = 0; i < taken.n; i++)
-		add(t, &uses, USB_DEVICES, taken.v[i], "a domain has its USB device", taken.v[i]);
+		add_used_device(t, &uses, USB_DEVICES, taken.v[i], "a domain has its USB device", taken.v[i]);
 	return uses;
 }
 
-const char *host_uses__of(const struct device_tree *t, const struct host_uses *uses, const char *bus,
-			  const char *address)
+const char *host_uses__lookup_device(const struct device_tree *t, const struct host_uses *uses, const char *bus,
+				     const char *address)
 {
 	_cleanup_free_ char *path = real_path(t, bus, address);
 

@@ -1,4 +1,4 @@
-/* Shared by the files of this folder. Paths are those on a host; the functions put the tree's root before them. */
+/* Shared by the files of this directory. Paths are those on a host; the functions put the tree's root before them. */
 #pragma once
 
 #include <limits.h>
@@ -12,7 +12,7 @@
 #define PRINTF(at) __attribute__((format(printf, at, at + 1)))
 
 /* A short text, returned by value. */
-struct word {
+struct sysfs_value {
 	char text[DEVICE_TEXT_BYTES];
 };
 struct names {
@@ -24,16 +24,16 @@ void names_free(struct names *names);
 
 /* ---- device_sysfs.c */
 /* Returns the path that fmt gives, below the tree's root. Owner: caller. */
-char *tree__path(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
-bool tree__has(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
+char *sysfs__path(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
+bool sysfs__exists(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
 /* Returns the first line of a file, or "". Devices choose some of these texts: only printable ASCII is kept. */
-struct word tree__read(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
+struct sysfs_value sysfs__read(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
 /* Returns the last part of a symbolic link's target, or "". */
-struct word tree__link(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
-/* Returns the sorted entries of a folder, without those that begin with a dot. */
-struct names tree__list(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
+struct sysfs_value sysfs__link_basename(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
+/* Returns the sorted entries of a directory, without those that begin with a dot. */
+struct names sysfs__list(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
 /* Writes text to the file whose path fmt gives. Fails with the errno of open(2) or write(2). */
-int tree__write(const struct device_tree *t, const char *text, struct err *err, const char *fmt, ...) PRINTF(4);
+int sysfs__write(const struct device_tree *t, const char *text, struct err *err, const char *fmt, ...) PRINTF(4);
 
 /* ---- device_use.c */
 /* What the host itself uses. */
@@ -43,10 +43,10 @@ struct host_uses {
 };
 /* Finds the devices that the host itself uses. exclusive: also asks the kernel whether anything claims a disk, which
  * disturbs a mount at the same moment. */
-struct host_uses host_uses__find(const struct device_tree *t, bool exclusive);
+struct host_uses host_uses__scan_devices(const struct device_tree *t, bool exclusive);
 /* Returns why the host needs the device with this link in sysfs, or NULL. */
-const char *host_uses__of(const struct device_tree *t, const struct host_uses *uses, const char *bus,
-			  const char *address);
+const char *host_uses__lookup_device(const struct device_tree *t, const struct host_uses *uses, const char *bus,
+				     const char *address);
 void host_uses__free(struct host_uses *uses);
 
 /* ---- device_scan.c */
@@ -54,4 +54,4 @@ Gantry__HostFacts *device__scan(const struct device_tree *t, bool exclusive);
 /* Returns whether the PCI device is a bridge to another bus, which keeps its driver. */
 bool device__is_bridge(const struct device_tree *t, const char *address);
 /* Returns "VENDOR:PRODUCT" of a USB device. */
-struct word device__usb_id(const struct device_tree *t, const char *address);
+struct sysfs_value device__usb_id(const struct device_tree *t, const char *address);

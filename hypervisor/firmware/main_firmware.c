@@ -13,7 +13,7 @@
 #include "lib/base/spawn.h"
 #include "hypervisor/qemu/qemu_args.h"
 
-static int enroll(struct store_file *f, struct err *err)
+static int enroll_secure_boot_keys(struct store_file *f, struct err *err)
 {
 	struct buf template = {0};
 	int rc = atomic_file_read(UEFI_KEYS_TEMPLATE, FIRMWARE_VARS_BYTES, &template, err);
@@ -25,11 +25,11 @@ static int enroll(struct store_file *f, struct err *err)
 	buf_free(&template);
 	if (rc < 0)
 		return err_prefix(err, rc, "Microsoft's keys cannot be enrolled (secure_boot = 0 boots without)");
-	return rc > 0 ? store_file_write(f, 0, FIRMWARE_VARS_BYTES, err) : 0;
+	return rc > 0 ? firmware_file_write(f, 0, FIRMWARE_VARS_BYTES, err) : 0;
 }
 
 /* Encrypts a state that a takeover has brought. The second write replaces the plain one. */
-static int encrypt_tpm(const char *key, struct store_file *f, struct err *err)
+static int encrypt_tpm_state(const char *key, struct store_file *f, struct err *err)
 {
 	struct buf plain = {0}, state = {0};
 	size_t at, len;
@@ -38,7 +38,7 @@ static int encrypt_tpm(const char *key, struct store_file *f, struct err *err)
 		return 0;
 	int rc = swtpm_file_encrypt(&plain, key, &state, err);
 	for (int slot = 0; rc == 0 && slot < 2; slot++)
-		rc = tpm_slots_write(f->content, key, &state, &at, &len, err) ?: store_file_write(f, at, len, err);
+		rc = tpm_slots_write(f->content, key, &state, &at, &len, err) ?: firmware_file_write(f, at, len, err);
 	buf_free(&plain);
 	buf_free(&state);
 	return rc;
@@ -58,7 +58,7 @@ static int start_tpm(const char *run_dir, const struct firmware_job *job, const 
 	return 0;
 }
 
-static int prepare(const char *run_dir, struct err *err)
+static int prepare_firmware(const char *run_dir, struct err *err)
 {
 	static struct firmware_job job;
 	static struct store_file file;
@@ -67,11 +67,11 @@ static int prepare(const char *run_dir, struct err *err)
 	file.name = job.store;
 	file.qemu = -1;
 	if (rc == 0 && job.boots)
-		rc = store_file_read(&file, err);
+		rc = firmware_file_read(&file, err);
 	if (rc == 0 && job.boots && job.enroll)
-		rc = enroll(&file, err);
+		rc = enroll_secure_boot_keys(&file, err);
 	if (rc == 0 && job.boots && job.tpm_key[0] != '\0')
-		rc = encrypt_tpm(job.tpm_key, &file, err);
+		rc = encrypt_tpm_state(job.tpm_key, &file, err);
 	return rc == 0 && job.tpm_key[0] != '\0' ? start_tpm(run_dir, &job, &file, err) : rc;
 }
 
@@ -84,7 +84,7 @@ int main(int argc, char **argv)
 		      stderr);
 		return 2;
 	}
-	if (prepare(argv[1], &err) == 0) {
+	if (prepare_firmware(argv[1], &err) == 0) {
 		int rc = spawn_replace((const char *const *)argv + 2);
 
 		err_set(&err, -rc, "cannot start %s: %s", argv[2], strerror(-rc));

@@ -4,8 +4,8 @@ certificates = custom_target('certificates', output : 'certificates.c',
     'certificates/option-rom-uefi-ca-2023.pem'],
   command : [find_program('certificates.py'), '@OUTPUT@', '@INPUT@'])
 lib_firmware = static_library('firmware', ['swtpm_file.c', 'tpm_slots.c', 'uefi_keys.c'], certificates,
-  include_directories : root_inc, dependencies : [dep_words, dep_openssl])
-dep_firmware = declare_dependency(link_with : lib_firmware, dependencies : [dep_words, dep_openssl])
-programs += executable('gantry-firmware', ['main_firmware.c', 'store_file.c', 'tpm_relay.c'],
+  include_directories : root_inc, dependencies : [dep_messages, dep_openssl])
+dep_firmware = declare_dependency(link_with : lib_firmware, dependencies : [dep_messages, dep_openssl])
+programs += executable('gantry-firmware', ['main_firmware.c', 'firmware_file.c', 'tpm_relay.c'],
   include_directories : root_inc,
   dependencies : [dep_firmware, dep_daemon, dep_jansson], install : true, install_dir : get_option('sbindir'))

@@ -46,7 +46,7 @@ struct state_head {
 	uint16_t min_version;
 } __attribute__((packed));
 
-static int damaged(struct err *err)
+static int set_corrupt_error(struct err *err)
 {
 	return err_set(err, EBADMSG, "it is no complete state of swtpm");
 }
@@ -57,17 +57,17 @@ static int read_state_file(const uint8_t *file, size_t len, struct buf *ret, str
 
 	if (len < sizeof(*head) || be32toh(head->len) > len || head->version < FILE_VERSION ||
 	    head->min_version > FILE_VERSION)
-		return damaged(err);
+		return set_corrupt_error(err);
 	len = be32toh(head->len); /* qemu-img has padded the file to whole sectors */
 	if (be16toh(head->flags) & ENCRYPTED)
 		return err_set(err, ENOTSUP, "it is encrypted");
 	size_t at = be16toh(head->head_bytes) + sizeof(struct value_head);
 	if (at + sizeof(struct state_head) > len)
-		return damaged(err);
+		return set_corrupt_error(err);
 	const struct value_head *value = (const void *)(file + at - sizeof(*value));
 	const struct state_head *state = (const void *)(file + at);
 	if (be16toh(value->tag) != TAG_PLAIN || be32toh(value->len) != len - at || len - at > STATE_BYTES)
-		return damaged(err);
+		return set_corrupt_error(err);
 	if (be32toh(state->magic) != STATE_MAGIC)
 		return err_set(err, ENOTSUP, "it is not that of a TPM 2.0");
 	if (be16toh(state->version) > 1 && be16toh(state->min_version) > STATE_VERSION)
@@ -86,11 +86,11 @@ int swtpm_file_read(const uint8_t *file, size_t len, struct buf *ret, struct err
 		return read_state_file(file, len, ret, err);
 	uint64_t offset = le32toh(image->offset), bytes = le32toh(image->len);
 	if (image->version != 1 || offset + bytes > len)
-		return damaged(err);
+		return set_corrupt_error(err);
 	return offset == 0 ? 0 : read_state_file(file + offset, bytes, ret, err);
 }
 
-static void append_value(struct buf *out, enum tag tag, const void *data, size_t len)
+static void append_tlv(struct buf *out, enum tag tag, const void *data, size_t len)
 {
 	buf_append(out, &(struct value_head){htobe16(tag), htobe32((uint32_t)len)}, sizeof(struct value_head));
 	buf_append(out, data, len);
@@ -125,9 +125,9 @@ int swtpm_file_encrypt(const struct buf *state, const char *key, struct buf *ret
 		struct file_head head = {FILE_VERSION, 1, htobe16(sizeof(head)), htobe16(ENCRYPTED | LONG_KEY),
 					 htobe32((uint32_t)all)};
 		buf_append(ret, &head, sizeof(head));
-		append_value(ret, TAG_ENCRYPTED, data, len);
-		append_value(ret, TAG_HMAC, hmac, sizeof(hmac));
-		append_value(ret, TAG_IV, iv, KEY_BYTES);
+		append_tlv(ret, TAG_ENCRYPTED, data, len);
+		append_tlv(ret, TAG_HMAC, hmac, sizeof(hmac));
+		append_tlv(ret, TAG_IV, iv, KEY_BYTES);
 	}
 	free(data);
 	return ok ? 0 : err_set(err, EINVAL, "cannot encrypt the state of its TPM");

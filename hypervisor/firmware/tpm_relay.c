@@ -27,7 +27,7 @@ enum end { QEMU_CONTROL, SWTPM_CONTROL, QEMU_COMMANDS, SWTPM_COMMANDS, N_ENDS };
 struct relay {
 	const char *run_dir;
 	struct firmware_job job; /* its store is the one that has `stored` */
-	int folder;
+	int dir_fd;
 	struct pollfd ends[N_ENDS];
 	struct buf stored;
 	bool guest_ran; /* it has got an answer from a TPM with a state */
@@ -38,9 +38,9 @@ struct relay {
 /* ---- the state ---- */
 
 /* swtpm is not trusted: its guest may have taken it over. Nothing is appended while it has no state. */
-static int read_state(const struct relay *r, struct buf *ret, struct err *err)
+static int read_tpm_state(const struct relay *r, struct buf *ret, struct err *err)
 {
-	_cleanup_close_ int fd = openat(r->folder, STATE_FILE, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+	_cleanup_close_ int fd = openat(r->dir_fd, STATE_FILE, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 	ssize_t n = fd < 0 ? -1 : pread(fd, buf_reserve(ret, FIRMWARE_TPM_SLOT_BYTES), FIRMWARE_TPM_SLOT_BYTES, 0);
 
 	if (n < 0)
@@ -49,27 +49,27 @@ static int read_state(const struct relay *r, struct buf *ret, struct err *err)
 	return 0;
 }
 
-static int write_state(struct relay *r, const char *store, const struct buf *state, struct err *err)
+static int write_tpm_state(struct relay *r, const char *store, const struct buf *state, struct err *err)
 {
 	size_t at, len;
 	int rc;
 
 	r->file.name = store;
-	rc = store_file_read(&r->file, err);
+	rc = firmware_file_read(&r->file, err);
 	if (rc == 0)
 		rc = tpm_slots_write(r->file.content, r->job.tpm_key, state, &at, &len, err);
-	return rc < 0 ? rc : store_file_write(&r->file, at, len, err);
+	return rc < 0 ? rc : firmware_file_write(&r->file, at, len, err);
 }
 
 /* Writes the state if it has changed, or if the agent has moved the store to another pool. */
-static int store_once(struct relay *r, struct err *err)
+static int try_persist_tpm_state(struct relay *r, struct err *err)
 {
 	struct firmware_job now;
 	struct buf state = {0};
 	int rc = firmware_job_read(r->run_dir, &now, err);
 
 	if (rc == 0)
-		rc = read_state(r, &state, err);
+		rc = read_tpm_state(r, &state, err);
 	if (rc < 0 || state.len == 0) {
 		buf_free(&state);
 		return rc;
@@ -77,7 +77,7 @@ static int store_once(struct relay *r, struct err *err)
 	r->guest_ran = true;
 	if (state.len != r->stored.len || memcmp(state.data, r->stored.data, state.len) != 0 ||
 	    strcmp(now.store, r->job.store) != 0)
-		rc = write_state(r, now.store, &state, err);
+		rc = write_tpm_state(r, now.store, &state, err);
 	buf_free(rc == 0 ? &r->stored : &state);
 	if (rc == 0) {
 		r->stored = state;
@@ -87,12 +87,12 @@ static int store_once(struct relay *r, struct err *err)
 }
 
 /* The guest waits for as long as the pool does not take the state. Returns false if QEMU has ended. */
-static bool store(struct relay *r)
+static bool persist_tpm_state(struct relay *r)
 {
 	struct pollfd qemu = {.fd = r->ends[QEMU_CONTROL].fd, .events = POLLRDHUP};
 	struct err err;
 
-	for (int tries = 0; store_once(r, &err) < 0; tries++) {
+	for (int tries = 0; try_persist_tpm_state(r, &err) < 0; tries++) {
 		if (poll(&qemu, 1, AGAIN_MS) > 0)
 			return false;
 		if (tries == 0)
@@ -109,7 +109,7 @@ union one_fd {
 };
 
 /* Keeps the socket that QEMU has sent, and puts another one for swtpm in its place. Returns that, or -1. */
-static int swap_socket(struct relay *r, struct cmsghdr *sent)
+static int interpose_socket(struct relay *r, struct cmsghdr *sent)
 {
 	int pair[2];
 
@@ -123,13 +123,13 @@ static int swap_socket(struct relay *r, struct cmsghdr *sent)
 }
 
 /* The state that QEMU loads from another cluster is stored before QEMU has finished loading, and so before COMMIT. */
-static bool waits_for_store(const struct relay *r, enum end from)
+static bool must_wait_for_persist(const struct relay *r, enum end from)
 {
 	return from == SWTPM_COMMANDS || (from == SWTPM_CONTROL && r->job.arrives && r->stored.len == 0);
 }
 
 /* Passes on what has arrived at one end. Returns false if QEMU or swtpm has ended. */
-static bool pass_on(struct relay *r, enum end from)
+static bool forward_data(struct relay *r, enum end from)
 {
 	static uint8_t bytes[MESSAGE_BYTES];
 	union one_fd control;
@@ -143,24 +143,24 @@ static bool pass_on(struct relay *r, enum end from)
 		message.msg_controllen = CMSG_LEN(sizeof(int));
 	}
 	n = recvmsg(r->ends[from].fd, &message, MSG_CMSG_CLOEXEC);
-	if (n <= 0 || (waits_for_store(r, from) && !store(r)))
+	if (n <= 0 || (must_wait_for_persist(r, from) && !persist_tpm_state(r)))
 		return false;
-	if (CMSG_FIRSTHDR(&message) && (for_swtpm = swap_socket(r, CMSG_FIRSTHDR(&message))) < 0)
+	if (CMSG_FIRSTHDR(&message) && (for_swtpm = interpose_socket(r, CMSG_FIRSTHDR(&message))) < 0)
 		return false;
 	part.iov_len = (size_t)n;
 	return sendmsg(r->ends[from ^ 1].fd, &message, MSG_NOSIGNAL) == n;
 }
 
-static void relay(struct relay *r)
+static void run_relay_loop(struct relay *r)
 {
 	for (;;) {
 		int n = poll(r->ends, N_ENDS, AGAIN_MS);
 
 		/* A write may have gone to the old store while the agent was copying it to another pool. */
-		if (n == 0 && r->guest_ran && !store(r))
+		if (n == 0 && r->guest_ran && !persist_tpm_state(r))
 			return;
 		for (enum end e = 0; n > 0 && e < N_ENDS; e++)
-			if (r->ends[e].revents && !pass_on(r, e))
+			if (r->ends[e].revents && !forward_data(r, e))
 				return;
 	}
 }
@@ -168,7 +168,7 @@ static void relay(struct relay *r)
 /* ---- swtpm ---- */
 
 /* Returns a pipe that has the key, for swtpm to inherit. */
-static int key_pipe(const char *key)
+static int create_key_pipe(const char *key)
 {
 	int ends[2];
 
@@ -187,13 +187,14 @@ static const char *enter_state_directory(const void *data)
 {
 	const struct relay *r = data;
 
-	return fchdir(r->folder) < 0 ? "enter its state directory" : NULL;
+	return fchdir(r->dir_fd) < 0 ? "enter its state directory" : NULL;
 }
 
 /* The migration key keeps the state encrypted in QEMU's stream, and so in saved images. */
 static int start_swtpm(struct relay *r, struct err *err)
 {
-	_cleanup_close_ int key = key_pipe(r->job.tpm_key), migration_key = key_pipe(r->job.tpm_stream_key);
+	_cleanup_close_ int key = create_key_pipe(r->job.tpm_key),
+			    migration_key = create_key_pipe(r->job.tpm_stream_key);
 	const struct spawn_user user = {.uid = swtpm_user(r), .gid = swtpm_user(r)};
 	int pair[2];
 
@@ -225,25 +226,26 @@ static int relay_main(void *data)
 		fprintf(stderr, QEMU_FIRMWARE_PROGRAM ": its TPM: %s\n", err.text);
 		return 1;
 	}
-	relay(r);
+	run_relay_loop(r);
 	return 0;
 }
 
-/* Nobody else can enter the folder until it has the state. */
-static int make_folder(struct relay *r, struct err *err)
+/* Nobody else can enter the directory until it has the state. */
+static int create_state_directory(struct relay *r, struct err *err)
 {
-	_cleanup_free_ char *path = str_printf("%s/" QEMU_TPM_FOLDER, r->run_dir);
+	_cleanup_free_ char *path = str_printf("%s/" QEMU_TPM_DIRECTORY, r->run_dir);
 	uint32_t uid = swtpm_user(r);
 	_cleanup_close_ int fd = -1;
 
-	if ((mkdir(path, 0700) < 0 && errno != EEXIST) || (r->folder = open(path, O_DIRECTORY | O_CLOEXEC)) < 0)
-		return err_set(err, errno, "folder %s: %s", path, strerror(errno));
-	unlinkat(r->folder, STATE_FILE, 0);
+	if ((mkdir(path, 0700) < 0 && errno != EEXIST) || (r->dir_fd = open(path, O_DIRECTORY | O_CLOEXEC)) < 0)
+		return err_set(err, errno, "directory %s: %s", path, strerror(errno));
+	unlinkat(r->dir_fd, STATE_FILE, 0);
 	if (r->stored.len > 0 &&
-	    ((fd = openat(r->folder, STATE_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)) < 0 ||
+	    ((fd = openat(r->dir_fd, STATE_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)) < 0 ||
 	     write_all(fd, r->stored.data, r->stored.len) < 0 || fchown(fd, uid, (gid_t)-1) < 0))
 		return err_set(err, errno, "%s/" STATE_FILE ": %s", path, strerror(errno));
-	return fchown(r->folder, uid, (gid_t)-1) < 0 ? err_set(err, errno, "folder %s: %s", path, strerror(errno)) : 0;
+	return fchown(r->dir_fd, uid, (gid_t)-1) < 0 ? err_set(err, errno, "directory %s: %s", path, strerror(errno))
+						     : 0;
 }
 
 int tpm_relay_start(const char *run_dir, const struct firmware_job *job, const struct buf *state, struct err *err)
@@ -256,7 +258,7 @@ int tpm_relay_start(const char *run_dir, const struct firmware_job *job, const s
 	r.job = *job;
 	if (state->len > 0)
 		buf_append(&r.stored, state->data, state->len);
-	rc = make_folder(&r, err);
+	rc = create_state_directory(&r, err);
 	if (rc < 0)
 		return rc;
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)

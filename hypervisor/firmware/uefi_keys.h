@@ -26,6 +26,6 @@ extern const struct uefi_certificate uefi_certificates[];
 int uefi_keys_enroll(uint8_t *vars, const uint8_t *template, struct err *err);
 /* Replaces the variables in vars by those in the flash chip of another OVMF, which may also be of the older 2M build.
  * chip is outside input. -ENOTSUP: it has another format; vars is unchanged. */
-int uefi_keys_take_over(uint8_t *vars, const uint8_t *chip, size_t len, struct err *err);
+int uefi_keys_import_vars(uint8_t *vars, const uint8_t *chip, size_t len, struct err *err);
 /* Returns the value of PK, KEK, db or dbx, borrowed from vars; NULL: it is not set. */
 const uint8_t *uefi_keys_get(const uint8_t *vars, const char *name, size_t *ret_len);

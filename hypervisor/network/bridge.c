@@ -22,7 +22,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "hypervisor/network/link_util.h"
 
-static bool is_type(struct rtnl_link *link, const char *wanted)
+static bool is_link_type(struct rtnl_link *link, const char *wanted)
 {
 	const char *type = rtnl_link_get_type(link);
 
@@ -31,13 +31,13 @@ static bool is_type(struct rtnl_link *link, const char *wanted)
 
 static bool is_bridge(struct rtnl_link *link)
 {
-	return is_type(link, "bridge");
+	return is_link_type(link, "bridge");
 }
 
 /* The kernel's kind of link, also for taps. */
 static bool is_tap(struct rtnl_link *link)
 {
-	return is_type(link, "tun");
+	return is_link_type(link, "tun");
 }
 
 static int bridge_make(struct nl_sock *sock, const char *name, struct err *err)
@@ -49,7 +49,7 @@ static int bridge_make(struct nl_sock *sock, const char *name, struct err *err)
 	/* The kernel's default is to block each new port for 15 s: without STP there is nothing to wait for. */
 	rc = rtnl_link_add(sock, bridge, NLM_F_CREATE | NLM_F_EXCL);
 	rtnl_link_put(bridge);
-	return rc < 0 && rc != -NLE_EXIST ? link_failed(err, rc, name, "create the bridge") : 0;
+	return rc < 0 && rc != -NLE_EXIST ? link_set_error(err, rc, name, "create the bridge") : 0;
 }
 
 /* Whether the interface has an address other than its link-local one. */
@@ -70,13 +70,13 @@ static bool has_address(struct nl_sock *sock, struct rtnl_link *link)
 	return found;
 }
 
-static int uplink_join(struct nl_sock *sock, struct rtnl_link *bridge, const char *uplink, struct err *err)
+static int add_uplink_to_bridge(struct nl_sock *sock, struct rtnl_link *bridge, const char *uplink, struct err *err)
 {
 	struct rtnl_link *link = NULL;
 	int rc = rtnl_link_get_kernel(sock, 0, uplink, &link);
 
 	if (rc < 0)
-		return link_failed(err, rc, uplink, "the uplink named in host.yaml");
+		return link_set_error(err, rc, uplink, "the uplink named in host.yaml");
 	if (!rtnl_link_get_master(link) && has_address(sock, link))
 		rc = err_set(err, EADDRINUSE,
 			     "network interface '%s', the uplink named in host.yaml, has an address of this host, "
@@ -84,7 +84,7 @@ static int uplink_join(struct nl_sock *sock, struct rtnl_link *bridge, const cha
 			     "name that one as 'bridge', without an uplink",
 			     uplink, uplink);
 	else
-		rc = link_join(sock, link, bridge, err);
+		rc = link_join_bridge(sock, link, bridge, err);
 	if (!rc)
 		rc = link_up(sock, link, 0, err);
 	rtnl_link_put(link);
@@ -98,15 +98,15 @@ int bridge_ensure(const char *name, const char *uplink, struct err *err)
 	int rc = link_name_check(name, err);
 
 	if (!rc)
-		rc = link_socket(&sock, err);
+		rc = link_open_netlink(&sock, err);
 	if (rc)
 		return rc;
 	if (rtnl_link_get_kernel(sock, 0, name, &bridge) < 0) {
 		rc = bridge_make(sock, name, err);
 		if (!rc) {
 			rc = rtnl_link_get_kernel(sock, 0, name, &bridge);
-			rc = rc < 0 ? link_failed(err, rc, name, "find the bridge that was just created")
-				    : link_sign(sock, bridge, err);
+			rc = rc < 0 ? link_set_error(err, rc, name, "find the bridge that was just created")
+				    : link_mark_managed(sock, bridge, err);
 		}
 	}
 	if (!rc && !is_bridge(bridge))
@@ -115,7 +115,7 @@ int bridge_ensure(const char *name, const char *uplink, struct err *err)
 	if (!rc)
 		rc = link_up(sock, bridge, 0, err);
 	if (!rc && uplink && *uplink)
-		rc = uplink_join(sock, bridge, uplink, err);
+		rc = add_uplink_to_bridge(sock, bridge, uplink, err);
 	if (bridge)
 		rtnl_link_put(bridge);
 	nl_socket_free(sock);
@@ -128,7 +128,7 @@ bool bridge_exists(const char *name)
 	struct nl_sock *sock = NULL;
 	bool found;
 
-	if (link_socket(&sock, NULL))
+	if (link_open_netlink(&sock, NULL))
 		return false;
 	found = rtnl_link_get_kernel(sock, 0, name, &link) == 0 && is_bridge(link);
 	if (link)
@@ -145,7 +145,7 @@ static bool has_port(const char *name, bool tap)
 	struct nl_sock *sock = NULL;
 	bool found = false;
 
-	if (link_socket(&sock, NULL))
+	if (link_open_netlink(&sock, NULL))
 		return false;
 	if (rtnl_link_get_kernel(sock, 0, name, &bridge) == 0 && rtnl_link_alloc_cache(sock, AF_UNSPEC, &links) == 0)
 		for (struct nl_object *o = nl_cache_get_first(links); o && !found; o = nl_cache_get_next(o))
@@ -157,13 +157,13 @@ static bool has_port(const char *name, bool tap)
 	return found;
 }
 
-static bool reaches_host(const char *name)
+static bool bridge_has_host_address(const char *name)
 {
 	struct rtnl_link *bridge = NULL;
 	struct nl_sock *sock = NULL;
 	bool found;
 
-	if (link_socket(&sock, NULL))
+	if (link_open_netlink(&sock, NULL))
 		return false;
 	found = rtnl_link_get_kernel(sock, 0, name, &bridge) == 0 && has_address(sock, bridge);
 	rtnl_link_put(bridge);
@@ -171,9 +171,9 @@ static bool reaches_host(const char *name)
 	return found;
 }
 
-bool bridge_leads_out(const char *name)
+bool bridge_has_outside_access(const char *name)
 {
-	return reaches_host(name) || has_port(name, false);
+	return bridge_has_host_address(name) || has_port(name, false);
 }
 
 bool bridge_has_taps(const char *name)
@@ -181,13 +181,13 @@ bool bridge_has_taps(const char *name)
 	return has_port(name, true);
 }
 
-static void ask_link(const char *ifname, uint32_t *ret_mtu, unsigned *ret_flags)
+static void query_link(const char *ifname, uint32_t *ret_mtu, unsigned *ret_flags)
 {
 	struct rtnl_link *link = NULL;
 	struct nl_sock *sock = NULL;
 
 	*ret_mtu = *ret_flags = 0;
-	if (link_socket(&sock, NULL))
+	if (link_open_netlink(&sock, NULL))
 		return;
 	if (rtnl_link_get_kernel(sock, 0, ifname, &link) == 0) {
 		*ret_mtu = rtnl_link_get_mtu(link);
@@ -202,7 +202,7 @@ uint32_t link_mtu(const char *ifname)
 	uint32_t mtu;
 	unsigned flags;
 
-	ask_link(ifname, &mtu, &flags);
+	query_link(ifname, &mtu, &flags);
 	return mtu;
 }
 
@@ -211,7 +211,7 @@ bool link_is_up(const char *ifname)
 	uint32_t mtu;
 	unsigned flags;
 
-	ask_link(ifname, &mtu, &flags);
+	query_link(ifname, &mtu, &flags);
 	return flags & IFF_UP;
 }
 
@@ -222,7 +222,7 @@ static bool same_address(const struct nl_addr *a, const struct nl_addr *b)
 	       memcmp(nl_addr_get_binary_addr(a), nl_addr_get_binary_addr(b), nl_addr_get_len(a)) == 0;
 }
 
-uint32_t address_mtu(const char *ip)
+uint32_t link_mtu_by_address(const char *ip)
 {
 	struct nl_cache *addresses = NULL;
 	struct rtnl_link *link = NULL;
@@ -230,7 +230,7 @@ uint32_t address_mtu(const char *ip)
 	struct nl_addr *wanted = NULL;
 	uint32_t mtu = 0;
 
-	if (link_socket(&sock, NULL))
+	if (link_open_netlink(&sock, NULL))
 		return 0;
 	if (nl_addr_parse(ip, AF_UNSPEC, &wanted) == 0 && rtnl_addr_alloc_cache(sock, &addresses) == 0)
 		for (struct nl_object *o = nl_cache_get_first(addresses); o && !link; o = nl_cache_get_next(o))
@@ -266,8 +266,8 @@ static bool tap_is_open(const char *ifname)
 {
 	struct rtnl_link *tap = NULL;
 	struct nl_sock *sock = NULL;
-	bool open = link_socket(&sock, NULL) == 0 && rtnl_link_get_kernel(sock, 0, ifname, &tap) == 0 && is_tap(tap) &&
-		    rtnl_link_get_carrier(tap);
+	bool open = link_open_netlink(&sock, NULL) == 0 && rtnl_link_get_kernel(sock, 0, ifname, &tap) == 0 &&
+		    is_tap(tap) && rtnl_link_get_carrier(tap);
 
 	rtnl_link_put(tap);
 	nl_socket_free(sock);
@@ -311,11 +311,11 @@ static int tap_set_address(struct nl_sock *sock, struct rtnl_link *tap, struct e
 	return rc;
 }
 
-static int tap_join(const char *ifname, const char *bridge_name, uint32_t mtu, struct err *err)
+static int add_tap_to_bridge(const char *ifname, const char *bridge_name, uint32_t mtu, struct err *err)
 {
 	struct rtnl_link *bridge = NULL, *tap = NULL;
 	struct nl_sock *sock = NULL;
-	int rc = link_socket(&sock, err), nl;
+	int rc = link_open_netlink(&sock, err), nl;
 
 	if (rc)
 		return rc;
@@ -323,7 +323,7 @@ static int tap_join(const char *ifname, const char *bridge_name, uint32_t mtu, s
 	if (nl < 0)
 		rc = err_set(err, link_errno(nl), "no bridge '%s' on this host", bridge_name);
 	else if ((nl = rtnl_link_get_kernel(sock, 0, ifname, &tap)) < 0)
-		rc = link_failed(err, nl, ifname, "find the tap");
+		rc = link_set_error(err, nl, ifname, "find the tap");
 	if (!rc && bridge && rtnl_link_get_master(tap) && rtnl_link_get_master(tap) != rtnl_link_get_ifindex(bridge)) {
 		/* The tap was left in another bridge; nobody has it open. */
 		rtnl_link_release(sock, tap);
@@ -332,7 +332,7 @@ static int tap_join(const char *ifname, const char *bridge_name, uint32_t mtu, s
 	if (!rc)
 		rc = tap_set_address(sock, tap, err);
 	if (!rc && bridge)
-		rc = link_join(sock, tap, bridge, err);
+		rc = link_join_bridge(sock, tap, bridge, err);
 	if (!rc)
 		rc = link_up(sock, tap, mtu, err);
 	if (tap)
@@ -351,13 +351,13 @@ int tap_create(const char *ifname, const char *bridge, uint32_t mtu, unsigned qu
 		rc = tap_make(ifname, queues, 0, err);
 	if (rc)
 		return rc;
-	rc = tap_join(ifname, bridge, mtu, err);
+	rc = add_tap_to_bridge(ifname, bridge, mtu, err);
 	if (rc)
 		tap_delete(ifname, NULL);
 	return rc;
 }
 
-int tap_give(const char *ifname, unsigned queues, uint32_t uid, struct err *err)
+int tap_set_owner(const char *ifname, unsigned queues, uint32_t uid, struct err *err)
 {
 	return tap_make(ifname, queues, uid, err);
 }
@@ -366,18 +366,18 @@ int tap_delete(const char *ifname, struct err *err)
 {
 	struct rtnl_link *tap = NULL;
 	struct nl_sock *sock = NULL;
-	int rc = link_socket(&sock, err), nl;
+	int rc = link_open_netlink(&sock, err), nl;
 
 	if (rc)
 		return rc;
 	nl = rtnl_link_get_kernel(sock, 0, ifname, &tap);
-	/* The name may be chosen by a user (vifname): the host's own network card must never be deleted. */
+	/* The name may be chosen by a user (vifname): the host's own NIC must never be deleted. */
 	if (nl == 0 && !is_tap(tap))
 		rc = err_set(err, EINVAL, "network interface '%s' is not a tap: it is not deleted", ifname);
 	else if (nl == 0)
 		nl = rtnl_link_delete(sock, tap);
 	if (nl < 0 && nl != -NLE_OBJ_NOTFOUND && nl != -NLE_NODEV)
-		rc = link_failed(err, nl, ifname, "delete the tap");
+		rc = link_set_error(err, nl, ifname, "delete the tap");
 	if (tap)
 		rtnl_link_put(tap);
 	nl_socket_free(sock);
@@ -390,7 +390,7 @@ int link_list(const char *type, const char *prefix, char ***ret, size_t *ret_n, 
 	struct nl_sock *sock = NULL;
 	char **names = NULL;
 	size_t n = 0;
-	int rc = link_socket(&sock, err), nl;
+	int rc = link_open_netlink(&sock, err), nl;
 
 	if (rc)
 		return rc;
@@ -402,7 +402,7 @@ int link_list(const char *type, const char *prefix, char ***ret, size_t *ret_n, 
 	for (struct nl_object *o = nl_cache_get_first(links); o; o = nl_cache_get_next(o)) {
 		const char *name = rtnl_link_get_name((struct rtnl_link *)o);
 
-		if (!name || strncmp(name, prefix, strlen(prefix)) != 0 || !is_type((struct rtnl_link *)o, type))
+		if (!name || strncmp(name, prefix, strlen(prefix)) != 0 || !is_link_type((struct rtnl_link *)o, type))
 			continue;
 		names = mem_realloc(names, (n + 1) * sizeof(*names));
 		names[n++] = str_dup(name);

@@ -10,37 +10,37 @@
 /* Creates the bridge if it is missing (forward delay 0, no STP), adds `uplink` (may be NULL/empty), sets both up.
  * Idempotent. An uplink that has addresses of this host is refused (-EADDRINUSE): in a bridge they would not work, and
  * the host would be unreachable. -EINVAL: a name is invalid; -EEXIST: an interface of that name is no bridge. Also
- * fails with the netlink errors of link_failed(). */
+ * fails with the netlink errors of link_set_error(). */
 int bridge_ensure(const char *bridge, const char *uplink, struct err *err);
 bool bridge_exists(const char *bridge);
 /* Whether guests in the bridge can reach more than this host's guests: it has a port that is no tap, or an address of
  * this host, which may route for them. */
-bool bridge_leads_out(const char *bridge);
+bool bridge_has_outside_access(const char *bridge);
 bool bridge_has_taps(const char *bridge);
 /* Returns the MTU of an interface; 0: there is none. */
 uint32_t link_mtu(const char *ifname);
 bool link_is_up(const char *ifname);
 /* Returns the MTU of the interface that has this address of the host. */
-uint32_t address_mtu(const char *ip);
+uint32_t link_mtu_by_address(const char *ip);
 /* Creates a persistent tap in the bridge (NULL: in none), and sets it up; mtu 0: the bridge's. Its MAC address begins
  * with fe, so that the bridge's does not change with it. An existing tap of that name that nobody uses is reused; one
  * in use is -EBUSY. QEMU opens it by name (script=no), once for each of its queues. -EINVAL: a name is invalid. Also
- * fails like tap_open() or link_failed(). */
+ * fails like tap_open() or link_set_error(). */
 int tap_create(const char *ifname, const char *bridge, uint32_t mtu, unsigned queues, struct err *err);
 /* Opens one queue of a tap that has so many. Returns the descriptor, which the caller owns. Fails with the errno of
  * open(2) or ioctl(2) on /dev/net/tun. */
 int tap_open(const char *ifname, unsigned queues, struct err *err);
 /* Lets this user open a tap that nobody has open. Some kernels let only root open a tap without an owner. -EBUSY: it is
  * open. Also fails like tap_open(). */
-int tap_give(const char *ifname, unsigned queues, uint32_t uid, struct err *err);
+int tap_set_owner(const char *ifname, unsigned queues, uint32_t uid, struct err *err);
 /* Deletes a tap. A missing tap is success; an interface that is no tap is -EINVAL and stays. Also fails with the
- * netlink errors of link_failed(). */
+ * netlink errors of link_set_error(). */
 int tap_delete(const char *ifname, struct err *err);
 /* Lists all taps whose name begins with prefix, in order to remove those that no domain uses. Fails with the netlink
- * errors of link_failed(). Owner: caller frees array and strings. */
+ * errors of link_set_error(). Owner: caller frees array and strings. */
 int tap_list(const char *prefix, char ***ret, size_t *ret_n, struct err *err);
 /* The same for another kind of interface, as the kernel calls it: "vxlan". Fails with the netlink errors of
- * link_failed(). */
+ * link_set_error(). */
 int link_list(const char *type, const char *prefix, char ***ret, size_t *ret_n, struct err *err);
 /* Returns the name of a domain's i-th tap: "vif<ID>.<i>" from a stable 32-bit hash of the uuid, at most 15 characters.
  * Owner: caller. */

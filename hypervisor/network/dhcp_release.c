@@ -22,11 +22,10 @@ int dhcp_release(const char *ifname, const char *server, const char *mac, const 
 	uint8_t options[] = {99, 130, 83, 99, 53, 1, RELEASE, 54, 4, 0, 0, 0, 0, 255};
 	struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(SERVER_PORT)};
 	_cleanup_close_ int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-	uint8_t *card = packet + 28;
+	uint8_t *nic = packet + 28;
 
 	if (inet_pton(AF_INET, server, &to.sin_addr) != 1 || inet_pton(AF_INET, ip, packet + 12) != 1 ||
-	    sscanf(mac, "%2hhx:%2hhx:%2hhx:%2hhx:%2hhx:%2hhx", card, card + 1, card + 2, card + 3, card + 4,
-		   card + 5) != 6)
+	    sscanf(mac, "%2hhx:%2hhx:%2hhx:%2hhx:%2hhx:%2hhx", nic, nic + 1, nic + 2, nic + 3, nic + 4, nic + 5) != 6)
 		return err_set(err, EINVAL, "lease of %s for %s: not a valid lease", ip, mac);
 	memcpy(options + 9, &to.sin_addr, 4);
 	memcpy(packet + OPTIONS_AT, options, sizeof(options));

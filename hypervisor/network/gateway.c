@@ -9,7 +9,7 @@
 
 #define TYPE(x) GANTRY__NETWORK_TYPE__NETWORK_TYPE_##x
 
-static char *text_of(struct buf *b)
+static char *buffer_to_string(struct buf *b)
 {
 	char *text = str_dup(buf_str(b));
 
@@ -17,7 +17,7 @@ static char *text_of(struct buf *b)
 	return text;
 }
 
-char *gateway_config(const Gantry__Network *n)
+char *gateway_dnsmasq_config(const Gantry__Network *n)
 {
 	char bridge[NETWORK_IFNAME_BYTES], first[16], router[16];
 	struct buf text = {0};
@@ -26,14 +26,14 @@ char *gateway_config(const Gantry__Network *n)
 	if (!subnet_parse(n->subnet, &subnet))
 		return str_dup("");
 	network_bridge_name(n, bridge);
-	ipv4_text(subnet.first, first);
-	ipv4_text(subnet.first - 1, router);
+	ipv4_to_string(subnet.first, first);
+	ipv4_to_string(subnet.first - 1, router);
 	buf_printf(&text,
 		   "interface=%s\nexcept-interface=lo\nbind-interfaces\nno-hosts\nno-ping\n"
-		   "pid-file=" GATEWAY_FOLDER "/%s.pid\n"
-		   "dhcp-leasefile=" GATEWAY_FOLDER "/%s.leases\n"
-		   "dhcp-hostsfile=" GATEWAY_FOLDER "/%s.hosts\n"
-		   "addn-hosts=" GATEWAY_FOLDER "/%s.names\n",
+		   "pid-file=" GATEWAY_DIRECTORY "/%s.pid\n"
+		   "dhcp-leasefile=" GATEWAY_DIRECTORY "/%s.leases\n"
+		   "dhcp-hostsfile=" GATEWAY_DIRECTORY "/%s.hosts\n"
+		   "addn-hosts=" GATEWAY_DIRECTORY "/%s.names\n",
 		   bridge, bridge, bridge, bridge, bridge);
 	/* Only domains with an address from the cluster get one; addresses from the previous gateway stay valid. */
 	buf_printf(&text, "dhcp-range=%s,static,1h\ndhcp-authoritative\n", first);
@@ -42,7 +42,7 @@ char *gateway_config(const Gantry__Network *n)
 	else
 		buf_printf(&text, "dhcp-option=option:router,%s\n", router);
 	buf_printf(&text, "dhcp-option=option:dns-server,%s\ndhcp-option=option:mtu,%u\n", router, NETWORK_OVERLAY_MTU);
-	return text_of(&text);
+	return buffer_to_string(&text);
 }
 
 /* Domain names may contain characters that host names may not. */
@@ -54,12 +54,12 @@ static bool is_host_name(const char *name)
 }
 
 /* Both are lines of words separated by commas. */
-static bool read_lease(const Gantry__NetworkLease *l, char mac[NET_TEXT_MAC_BYTES], char ip[INET6_ADDRSTRLEN])
+static bool parse_dhcp_lease(const Gantry__NetworkLease *l, char mac[NET_TEXT_MAC_BYTES], char ip[INET6_ADDRSTRLEN])
 {
-	return net_text_mac(l->mac, mac) && net_text_address(l->ip, ip) == AF_INET;
+	return net_text_normalize_mac(l->mac, mac) && net_text_normalize_ip(l->ip, ip) == AF_INET;
 }
 
-char *gateway_hosts(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases)
+char *gateway_dhcp_hosts(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases)
 {
 	struct buf text = {0};
 
@@ -67,23 +67,23 @@ char *gateway_hosts(const Gantry__Network *n, Gantry__NetworkLease *const *lease
 		const Gantry__NetworkLease *l = leases[i];
 		char mac[NET_TEXT_MAC_BYTES], ip[INET6_ADDRSTRLEN];
 
-		if (strcmp(l->network, n->name) == 0 && read_lease(l, mac, ip))
+		if (strcmp(l->network, n->name) == 0 && parse_dhcp_lease(l, mac, ip))
 			buf_printf(&text, "%s,%s%s%s\n", mac, ip, is_host_name(l->domain) ? "," : "",
 				   is_host_name(l->domain) ? l->domain : "");
 	}
-	return text_of(&text);
+	return buffer_to_string(&text);
 }
 
-char *gateway_names(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases)
+char *gateway_dns_names(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases)
 {
 	struct buf text = {0};
 	char mac[NET_TEXT_MAC_BYTES], ip[INET6_ADDRSTRLEN];
 
 	for (size_t i = 0; i < n_leases; i++)
-		if (strcmp(leases[i]->network, n->name) == 0 && read_lease(leases[i], mac, ip) &&
+		if (strcmp(leases[i]->network, n->name) == 0 && parse_dhcp_lease(leases[i], mac, ip) &&
 		    is_host_name(leases[i]->domain))
 			buf_printf(&text, "%s %s\n", ip, leases[i]->domain);
-	return text_of(&text);
+	return buffer_to_string(&text);
 }
 
 bool gateway_lease_is_stale(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases,
@@ -108,7 +108,7 @@ void gateway_rules_add(struct gateway_rules *rules, const Gantry__Network *n)
 	if (n->type != TYPE(ROUTED))
 		buf_printf(&rules->forward, "\t\tiifname \"%s\" oifname \"%s\" accept\n", bridge, bridge);
 	if (n->type == TYPE(NAT) && subnet_parse(n->subnet, &subnet)) {
-		ipv4_text(subnet.first - 2, first);
+		ipv4_to_string(subnet.first - 2, first);
 		buf_printf(&rules->nat, "\t\tip saddr %s/%u oifname != \"%s\" masquerade\n", first, subnet.bits,
 			   bridge);
 		buf_printf(&rules->forward, "\t\toifname \"%s\" ct state established,related accept\n", bridge);
@@ -119,7 +119,7 @@ void gateway_rules_add(struct gateway_rules *rules, const Gantry__Network *n)
 		buf_printf(&rules->forward, "\t\toifname \"%s\" drop\n", bridge);
 }
 
-char *gateway_rules_end(struct gateway_rules *rules)
+char *gateway_rules_finish(struct gateway_rules *rules)
 {
 	char *text = NULL;
 

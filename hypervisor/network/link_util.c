@@ -11,7 +11,7 @@
 #define SIGN "gantry"
 
 /* Sends one request to the kernel, with a socket for this call. */
-int link_socket(struct nl_sock **ret, struct err *err)
+int link_open_netlink(struct nl_sock **ret, struct err *err)
 {
 	struct nl_sock *sock = nl_socket_alloc();
 	int rc = sock ? nl_connect(sock, NETLINK_ROUTE) : -NLE_NOMEM;
@@ -43,7 +43,7 @@ int link_errno(int nl_rc)
 	}
 }
 
-int link_failed(struct err *err, int nl_rc, const char *name, const char *what)
+int link_set_error(struct err *err, int nl_rc, const char *name, const char *what)
 {
 	const char *remedy = nl_rc == -NLE_PERM	       ? "; this needs root (CAP_NET_ADMIN)"
 			     : nl_rc == -NLE_OPNOTSUPP ? "; does the kernel have the module 'bridge'?"
@@ -70,10 +70,10 @@ int link_change(struct nl_sock *sock, struct rtnl_link *link, struct rtnl_link *
 {
 	int rc = rtnl_link_change(sock, link, change, 0);
 
-	return rc < 0 ? link_failed(err, rc, rtnl_link_get_name(link), what) : 0;
+	return rc < 0 ? link_set_error(err, rc, rtnl_link_get_name(link), what) : 0;
 }
 
-int link_sign(struct nl_sock *sock, struct rtnl_link *link, struct err *err)
+int link_mark_managed(struct nl_sock *sock, struct rtnl_link *link, struct err *err)
 {
 	struct rtnl_link *change = rtnl_link_alloc();
 	int rc;
@@ -84,7 +84,7 @@ int link_sign(struct nl_sock *sock, struct rtnl_link *link, struct err *err)
 	return rc;
 }
 
-bool link_is_signed(struct rtnl_link *link)
+bool link_is_managed(struct rtnl_link *link)
 {
 	const char *alias = rtnl_link_get_ifalias(link);
 
@@ -104,7 +104,7 @@ int link_up(struct nl_sock *sock, struct rtnl_link *link, uint32_t mtu, struct e
 	return rc;
 }
 
-int link_join(struct nl_sock *sock, struct rtnl_link *link, struct rtnl_link *bridge, struct err *err)
+int link_join_bridge(struct nl_sock *sock, struct rtnl_link *link, struct rtnl_link *bridge, struct err *err)
 {
 	int rc;
 
@@ -114,5 +114,5 @@ int link_join(struct nl_sock *sock, struct rtnl_link *link, struct rtnl_link *br
 		return err_set(err, EBUSY, "network interface '%s' is already part of another bridge",
 			       rtnl_link_get_name(link));
 	rc = rtnl_link_enslave(sock, bridge, link);
-	return rc < 0 ? link_failed(err, rc, rtnl_link_get_name(link), "add it to the bridge") : 0;
+	return rc < 0 ? link_set_error(err, rc, rtnl_link_get_name(link), "add it to the bridge") : 0;
 }

@@ -20,10 +20,9 @@ static int find_bridge(const char *bridge, const struct net_place *place, struct
 {
 	if (strcmp(bridge, place->bridge) == 0)
 		return bridge_ensure(bridge, place->uplink, err);
-	return bridge_exists(bridge)
-		       ? 0
-		       : err_set(err, ENODEV, "%s has no bridge '%s': create it there, with a network card in it",
-				 place->host, bridge);
+	return bridge_exists(bridge) ? 0
+				     : err_set(err, ENODEV, "%s has no bridge '%s': create it there, with a NIC in it",
+					       place->host, bridge);
 }
 
 static int bridge_up(const Gantry__Network *n, const struct net_place *place, struct err *err)
@@ -106,7 +105,7 @@ static int overlay_up(const Gantry__Network *n, const struct net_place *place, s
 	if (rc < 0)
 		return rc;
 	if (has_address) {
-		ipv4_text(subnet.first - 1, first);
+		ipv4_to_string(subnet.first - 1, first);
 		snprintf(address, sizeof(address), "%s/%u", first, subnet.bits);
 	}
 	return bridge_address_set(bridge, has_address ? address : NULL, mac, err);
@@ -135,7 +134,7 @@ static const struct net_driver {
 	{TYPE(ROUTED), overlay_up, overlay_down},   {TYPE(OVS), ovs_up, bridge_down},
 };
 
-static const struct net_driver *driver(const Gantry__Network *n, struct err *err)
+static const struct net_driver *find_network_driver(const Gantry__Network *n, struct err *err)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(drivers); i++)
 		if (drivers[i].type == n->type)
@@ -146,19 +145,19 @@ static const struct net_driver *driver(const Gantry__Network *n, struct err *err
 
 int network_up(const Gantry__Network *n, const struct net_place *place, struct err *err)
 {
-	const struct net_driver *d = driver(n, err);
+	const struct net_driver *d = find_network_driver(n, err);
 
 	return d ? d->up(n, place, err) : -ENOTSUP;
 }
 
 int network_down(const Gantry__Network *n, struct err *err)
 {
-	const struct net_driver *d = driver(n, err);
+	const struct net_driver *d = find_network_driver(n, err);
 
 	return d ? d->down(n, err) : -ENOTSUP;
 }
 
-int network_numbers(uint32_t **ret, size_t *ret_n, struct err *err)
+int network_list_local_ids(uint32_t **ret, size_t *ret_n, struct err *err)
 {
 	char **names;
 	size_t n;

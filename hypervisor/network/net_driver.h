@@ -26,5 +26,5 @@ int network_up(const Gantry__Network *network, const struct net_place *place, st
  * unknown. Also fails like link_delete(). */
 int network_down(const Gantry__Network *network, struct err *err);
 /* Returns the numbers of the networks for which something was created on this host. Fails with the netlink errors of
- * link_failed(). Owner: caller. */
-int network_numbers(uint32_t **ret, size_t *ret_n, struct err *err);
+ * link_set_error(). Owner: caller. */
+int network_list_local_ids(uint32_t **ret, size_t *ret_n, struct err *err);

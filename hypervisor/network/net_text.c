@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-bool net_text_mac(const char *text, char ret[NET_TEXT_MAC_BYTES])
+bool net_text_normalize_mac(const char *text, char ret[NET_TEXT_MAC_BYTES])
 {
 	bool good = strlen(text) == NET_TEXT_MAC_BYTES - 1;
 
@@ -17,7 +17,7 @@ bool net_text_mac(const char *text, char ret[NET_TEXT_MAC_BYTES])
 	return good;
 }
 
-int net_text_address(const char *text, char ret[INET6_ADDRSTRLEN])
+int net_text_normalize_ip(const char *text, char ret[INET6_ADDRSTRLEN])
 {
 	int family = strchr(text, ':') ? AF_INET6 : AF_INET;
 	uint8_t bytes[16];

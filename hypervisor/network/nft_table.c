@@ -10,7 +10,7 @@
 #include "lib/base/cleanup.h"
 
 /* Returns 0, and the output (owner: caller). */
-static int run(const struct nft_table *t, const char *commands, char **ret, struct err *err)
+static int run_nft(const struct nft_table *t, const char *commands, char **ret, struct err *err)
 {
 	struct nft_ctx *nft = nft_ctx_new(NFT_CTX_DEFAULT);
 	int rc = 0;
@@ -32,15 +32,15 @@ static int run(const struct nft_table *t, const char *commands, char **ret, stru
 	return rc;
 }
 
-static int list(const struct nft_table *t, char **ret, struct err *err)
+static int list_nft_table(const struct nft_table *t, char **ret, struct err *err)
 {
 	_cleanup_free_ char *command = str_printf("list table %s %s", t->family, t->name);
 
-	return run(t, command, ret, err);
+	return run_nft(t, command, ret, err);
 }
 
 /* Cuts the learnt elements, which are between braces, out of a listing. Owner: caller; NULL: there are none. */
-static char *take_learnt(char *listing)
+static char *extract_learnt_elements(char *listing)
 {
 	char *set = strstr(listing, "\tset " NFT_LEARNT " {"), *end = set ? strstr(set, "\n\t}") : NULL;
 	char *from = set ? strstr(set, "\n\t\telements = ") : NULL, *learnt;
@@ -54,33 +54,33 @@ static char *take_learnt(char *listing)
 }
 
 /* The new table keeps what was learnt before. */
-static char *learnt_again(const struct nft_table *t, const char *text)
+static char *restore_learnt_elements(const struct nft_table *t, const char *text)
 {
 	_cleanup_free_ char *now = NULL, *learnt = NULL;
 
-	if (!text || !strstr(text, "set " NFT_LEARNT " ") || list(t, &now, NULL) < 0)
+	if (!text || !strstr(text, "set " NFT_LEARNT " ") || list_nft_table(t, &now, NULL) < 0)
 		return str_dup("");
-	learnt = take_learnt(now);
+	learnt = extract_learnt_elements(now);
 	return learnt ? str_printf("add element %s %s " NFT_LEARNT " %s}\n", t->family, t->name, learnt) : str_dup("");
 }
 
 /* "add" before "delete", which fails if the table does not exist. */
-static int make(struct nft_table *t, const char *text, struct err *err)
+static int recreate_table(struct nft_table *t, const char *text, struct err *err)
 {
-	_cleanup_free_ char *learnt = learnt_again(t, text);
+	_cleanup_free_ char *learnt = restore_learnt_elements(t, text);
 	_cleanup_free_ char *whole = text ? str_printf("table %s %s {\n%s}\n", t->family, t->name, text) : str_dup("");
 	_cleanup_free_ char *commands = str_printf("add table %s %s\ndelete table %s %s\n%s%s", t->family, t->name,
 						   t->family, t->name, whole, learnt);
 	char *found = NULL;
-	int rc = run(t, commands, NULL, err);
+	int rc = run_nft(t, commands, NULL, err);
 
 	if (rc == 0 && text)
-		rc = list(t, &found, err);
+		rc = list_nft_table(t, &found, err);
 	if (rc < 0)
 		return rc;
 	free(t->found);
 	if (found)
-		free(take_learnt(found));
+		free(extract_learnt_elements(found));
 	t->found = found;
 	return 0;
 }
@@ -91,7 +91,7 @@ int nft_table_set(struct nft_table *t, const char *text, struct err *err)
 
 	if (t->known && (text ? t->text && strcmp(t->text, text) == 0 : !t->text))
 		return 0;
-	rc = make(t, text, err);
+	rc = recreate_table(t, text, err);
 	/* A kernel without nftables has no rules either. */
 	if (rc < 0 && text)
 		return rc;
@@ -101,34 +101,34 @@ int nft_table_set(struct nft_table *t, const char *text, struct err *err)
 	return 0;
 }
 
-int nft_table_keep(struct nft_table *t, bool *ret_mended, struct err *err)
+int nft_table_repair(struct nft_table *t, bool *ret_mended, struct err *err)
 {
 	_cleanup_free_ char *now = NULL;
-	int rc = t->text ? list(t, &now, NULL) : 0;
+	int rc = t->text ? list_nft_table(t, &now, NULL) : 0;
 
 	*ret_mended = false;
 	if (now)
-		free(take_learnt(now));
+		free(extract_learnt_elements(now));
 	if (!t->text || (rc == 0 && strcmp(now, t->found) == 0))
 		return 0;
 	*ret_mended = true;
-	return make(t, t->text, err);
+	return recreate_table(t, t->text, err);
 }
 
 /* Whether this table names the interface. */
-static bool names(const struct nft_table *t, const char *ifname)
+static bool table_mentions_interface(const struct nft_table *t, const char *ifname)
 {
 	_cleanup_free_ char *text = NULL, *quoted = str_printf("\"%s\"", ifname);
 
-	return list(t, &text, NULL) == 0 && strstr(text, quoted);
+	return list_nft_table(t, &text, NULL) == 0 && strstr(text, quoted);
 }
 
-int nft_forward_drops(const char *ifname, char ***ret, size_t *ret_n, struct err *err)
+int nft_list_forward_drop_chains(const char *ifname, char ***ret, size_t *ret_n, struct err *err)
 {
 	const struct nft_table any = {.family = "of", .name = "others"};
 	char family[16] = "", table[128] = "", chain[128] = "", *rest = NULL;
 	_cleanup_free_ char *text = NULL;
-	int rc = run(&any, "list chains", &text, err);
+	int rc = run_nft(&any, "list chains", &text, err);
 
 	*ret = NULL;
 	*ret_n = 0;
@@ -138,7 +138,8 @@ int nft_forward_drops(const char *ifname, char ***ret, size_t *ret_n, struct err
 		const struct nft_table t = {.family = family, .name = table};
 
 		if (sscanf(line, "table %15s %127s", family, table) == 2 || sscanf(line, " chain %127s", chain) == 1 ||
-		    !strstr(line, "hook forward") || !strstr(line, "policy drop") || names(&t, ifname))
+		    !strstr(line, "hook forward") || !strstr(line, "policy drop") ||
+		    table_mentions_interface(&t, ifname))
 			continue;
 		*ret = mem_realloc(*ret, (*ret_n + 1) * sizeof(**ret));
 		(*ret)[(*ret_n)++] = str_printf("%s %s %s", family, table, chain);

@@ -23,8 +23,8 @@ struct nft_table {
 int nft_table_set(struct nft_table *t, const char *text, struct err *err);
 /* Checks that the table is unchanged. If it is not: *ret_mended, and the table is restored. Fails like
  * nft_table_set(). */
-int nft_table_keep(struct nft_table *t, bool *ret_mended, struct err *err);
+int nft_table_repair(struct nft_table *t, bool *ret_mended, struct err *err);
 /* Lists chains of any program, each as "ip filter FORWARD", that drop forwarded packets by default, in tables without a
  * rule for this interface. Fails like nft_table_set(). Owner: caller frees array and strings. */
-int nft_forward_drops(const char *ifname, char ***ret, size_t *ret_n, struct err *err);
+int nft_list_forward_drop_chains(const char *ifname, char ***ret, size_t *ret_n, struct err *err);
 void nft_table_free(struct nft_table *t); /* the table stays in the kernel */

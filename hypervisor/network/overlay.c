@@ -20,7 +20,8 @@
 #define VXLAN_TTL 8
 
 /* Takes `link`, which describes the interface to create. *ret: the interface; owner: caller. */
-static int make(struct nl_sock *sock, struct rtnl_link *link, const char *name, struct rtnl_link **ret, struct err *err)
+static int create_link(struct nl_sock *sock, struct rtnl_link *link, const char *name, struct rtnl_link **ret,
+		       struct err *err)
 {
 	int rc = rtnl_link_get_kernel(sock, 0, name, ret);
 
@@ -29,11 +30,11 @@ static int make(struct nl_sock *sock, struct rtnl_link *link, const char *name, 
 		rc = rtnl_link_add(sock, link, NLM_F_CREATE | NLM_F_EXCL);
 		if (rc == 0)
 			rc = rtnl_link_get_kernel(sock, 0, name, ret);
-		if (rc == 0 && link_sign(sock, *ret, err) < 0)
+		if (rc == 0 && link_mark_managed(sock, *ret, err) < 0)
 			rc = -NLE_FAILURE;
 	}
 	rtnl_link_put(link);
-	return rc < 0 ? link_failed(err, rc, name, "create it") : 0;
+	return rc < 0 ? link_set_error(err, rc, name, "create it") : 0;
 }
 
 int vlan_link_ensure(const char *name, const char *parent, uint32_t vlan, struct err *err)
@@ -43,18 +44,18 @@ int vlan_link_ensure(const char *name, const char *parent, uint32_t vlan, struct
 	int rc = link_name_check(name, err);
 
 	if (rc == 0)
-		rc = link_socket(&sock, err);
+		rc = link_open_netlink(&sock, err);
 	if (rc < 0)
 		return rc;
 	rc = rtnl_link_get_kernel(sock, 0, parent, &on);
 	if (rc < 0) {
-		rc = link_failed(err, rc, parent, "find it, for its VLAN");
+		rc = link_set_error(err, rc, parent, "find it, for its VLAN");
 	} else {
 		struct rtnl_link *wanted = rtnl_link_vlan_alloc();
 
 		rtnl_link_set_link(wanted, rtnl_link_get_ifindex(on));
 		rtnl_link_vlan_set_id(wanted, (uint16_t)vlan);
-		rc = make(sock, wanted, name, &link, err);
+		rc = create_link(sock, wanted, name, &link, err);
 	}
 	if (rc == 0 && (!rtnl_link_is_vlan(link) || rtnl_link_vlan_get_id(link) != (int)vlan ||
 			rtnl_link_get_link(link) != rtnl_link_get_ifindex(on)))
@@ -69,7 +70,7 @@ int vlan_link_ensure(const char *name, const char *parent, uint32_t vlan, struct
 }
 
 /* Entries for broadcasts and unknown destinations. */
-static int flood_to(struct nl_sock *sock, struct rtnl_link *link, const char *peer, struct err *err)
+static int set_flood_fdb_entry(struct nl_sock *sock, struct rtnl_link *link, const char *peer, struct err *err)
 {
 	static const uint8_t any[6];
 	struct rtnl_neigh *entry = rtnl_neigh_alloc();
@@ -89,7 +90,7 @@ static int flood_to(struct nl_sock *sock, struct rtnl_link *link, const char *pe
 	nl_addr_put(to);
 	nl_addr_put(mac);
 	rtnl_neigh_put(entry);
-	return rc < 0 && rc != -NLE_EXIST ? link_failed(err, rc, rtnl_link_get_name(link), peer) : 0;
+	return rc < 0 && rc != -NLE_EXIST ? link_set_error(err, rc, rtnl_link_get_name(link), peer) : 0;
 }
 
 int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peers, size_t n, size_t known,
@@ -97,7 +98,7 @@ int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peer
 {
 	struct rtnl_link *link = NULL, *wanted = rtnl_link_vxlan_alloc();
 	struct nl_sock *sock = NULL;
-	int rc = link_socket(&sock, err);
+	int rc = link_open_netlink(&sock, err);
 
 	if (rc < 0) {
 		rtnl_link_put(wanted);
@@ -109,11 +110,11 @@ int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peer
 	rtnl_link_vxlan_set_port(wanted, VXLAN_PORT);
 	rtnl_link_vxlan_set_ttl(wanted, VXLAN_TTL);
 	rtnl_link_vxlan_enable_learning(wanted);
-	rc = make(sock, wanted, name, &link, err);
+	rc = create_link(sock, wanted, name, &link, err);
 	if (rc == 0)
 		rc = link_up(sock, link, 0, err);
 	for (size_t i = known; i < n && rc == 0; i++)
-		rc = flood_to(sock, link, peers[i], err);
+		rc = set_flood_fdb_entry(sock, link, peers[i], err);
 	rtnl_link_put(link);
 	nl_socket_free(sock);
 	return rc;
@@ -135,7 +136,7 @@ static int set_mac(struct nl_sock *sock, struct rtnl_link *bridge, const char *m
 }
 
 /* Removes all IPv4 addresses but `wanted`. Returns whether that one exists. */
-static bool take_others_away(struct nl_sock *sock, int index, struct nl_addr *wanted)
+static bool remove_other_addresses(struct nl_sock *sock, int index, struct nl_addr *wanted)
 {
 	struct nl_cache *addresses = NULL;
 	bool there = false;
@@ -161,25 +162,25 @@ int bridge_address_set(const char *name, const char *address, const char *mac, s
 	struct rtnl_link *bridge = NULL;
 	struct nl_addr *local = NULL;
 	struct nl_sock *sock = NULL;
-	int rc = link_socket(&sock, err);
+	int rc = link_open_netlink(&sock, err);
 
 	if (rc < 0)
 		return rc;
 	rc = rtnl_link_get_kernel(sock, 0, name, &bridge);
 	if (rc < 0)
-		rc = link_failed(err, rc, name, "find it, for its address");
+		rc = link_set_error(err, rc, name, "find it, for its address");
 	else if (address && nl_addr_parse(address, AF_INET, &local) < 0)
 		rc = err_set(err, EINVAL, "'%s' is not a valid address for '%s'", address, name);
 	if (rc == 0 && address)
 		rc = set_mac(sock, bridge, mac, err);
-	if (rc == 0 && !take_others_away(sock, rtnl_link_get_ifindex(bridge), local) && address) {
+	if (rc == 0 && !remove_other_addresses(sock, rtnl_link_get_ifindex(bridge), local) && address) {
 		struct rtnl_addr *wanted = rtnl_addr_alloc();
 
 		rtnl_addr_set_ifindex(wanted, rtnl_link_get_ifindex(bridge));
 		rtnl_addr_set_local(wanted, local);
 		rc = rtnl_addr_add(sock, wanted, 0);
 		rtnl_addr_put(wanted);
-		rc = rc < 0 ? link_failed(err, rc, name, "give it its address") : 0;
+		rc = rc < 0 ? link_set_error(err, rc, name, "give it its address") : 0;
 	}
 	nl_addr_put(local);
 	rtnl_link_put(bridge);
@@ -191,15 +192,15 @@ int link_delete(const char *name, struct err *err)
 {
 	struct rtnl_link *link = NULL;
 	struct nl_sock *sock = NULL;
-	int rc = link_socket(&sock, err), nl;
+	int rc = link_open_netlink(&sock, err), nl;
 
 	if (rc < 0)
 		return rc;
 	nl = rtnl_link_get_kernel(sock, 0, name, &link);
-	if (nl == 0 && link_is_signed(link))
+	if (nl == 0 && link_is_managed(link))
 		nl = rtnl_link_delete(sock, link);
 	if (nl < 0 && nl != -NLE_OBJ_NOTFOUND && nl != -NLE_NODEV)
-		rc = link_failed(err, nl, name, "delete it");
+		rc = link_set_error(err, nl, name, "delete it");
 	rtnl_link_put(link);
 	nl_socket_free(sock);
 	return rc;

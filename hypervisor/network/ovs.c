@@ -23,21 +23,21 @@
 /* ---- bridges */
 
 /* Returns the kernel's kind of the interface; "": there is none. */
-static void kind_of(const char *ifname, char ret[16])
+static void get_link_kind(const char *ifname, char ret[16])
 {
 	struct rtnl_link *link = NULL;
 	struct nl_sock *sock = NULL;
 
 	*ret = '\0';
-	if (link_socket(&sock, NULL))
+	if (link_open_netlink(&sock, NULL))
 		return;
 	if (rtnl_link_get_kernel(sock, 0, ifname, &link) == 0)
-		snprintf(ret, 16, "%s", rtnl_link_get_type(link) ? rtnl_link_get_type(link) : "card");
+		snprintf(ret, 16, "%s", rtnl_link_get_type(link) ? rtnl_link_get_type(link) : "nic");
 	rtnl_link_put(link);
 	nl_socket_free(sock);
 }
 
-static bool runs(void)
+static bool is_ovs_running(void)
 {
 	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	const struct sockaddr_un at = {.sun_family = AF_UNIX, .sun_path = DATABASE};
@@ -49,10 +49,10 @@ int ovs_bridge_check(const char *bridge, const char *host, struct err *err)
 {
 	char kind[16];
 
-	if (!runs())
+	if (!is_ovs_running())
 		return err_set(err, ENODEV,
 			       "Open vSwitch does not run on %s: install openvswitch-switch there, or start it", host);
-	kind_of(bridge, kind);
+	get_link_kind(bridge, kind);
 	if (strcmp(kind, "bridge") == 0)
 		return err_set(err, ENODEV, "'%s' of %s is not an Open vSwitch bridge but one of the kernel", bridge,
 			       host);
@@ -60,7 +60,7 @@ int ovs_bridge_check(const char *bridge, const char *host, struct err *err)
 	if (strcmp(kind, "openvswitch") != 0 && strcmp(kind, "tun") != 0)
 		return err_set(err, ENODEV,
 			       "%s has no Open vSwitch bridge '%s': create it there ('ovs-vsctl add-br %s'), with a "
-			       "network card in it",
+			       "NIC in it",
 			       host, bridge, bridge);
 	return 0;
 }
@@ -69,7 +69,7 @@ bool ovs_is_userspace(const char *bridge)
 {
 	char kind[16];
 
-	kind_of(bridge, kind);
+	get_link_kind(bridge, kind);
 	return strcmp(kind, "tun") == 0;
 }
 
@@ -86,7 +86,7 @@ struct ovs_ports {
 	struct port *ports;
 	size_t n;
 	char **gone; /* ports of this program in the database that should not exist */
-	bool looked, running, again;
+	bool checked, running, again;
 	char *error;
 };
 
@@ -99,7 +99,7 @@ struct ovs_ports *ovs_ports_new(uv_loop_t *loop)
 }
 
 /* The arguments in ovs-vsctl's form. */
-static char *vlans_of(const struct ovs_port *p)
+static char *format_vlan_args(const struct ovs_port *p)
 {
 	const char *at = p->trunk;
 	struct buf text = {0};
@@ -108,7 +108,7 @@ static char *vlans_of(const struct ovs_port *p)
 
 	if (p->vlan)
 		return str_printf("tag=%u", p->vlan);
-	while (trunk_next(&at, &first, &last))
+	while (vlan_trunk_next_range(&at, &first, &last))
 		for (uint32_t vlan = first; vlan <= last; vlan++)
 			buf_printf(&text, "%s%u", text.len ? "," : "trunks=", vlan);
 	ret = str_dup(text.len ? buf_str(&text) : "trunks=[]");
@@ -116,7 +116,7 @@ static char *vlans_of(const struct ovs_port *p)
 	return ret;
 }
 
-static void forget_ports(struct ovs_ports *o)
+static void free_ports(struct ovs_ports *o)
 {
 	for (size_t i = 0; i < o->n; i++) {
 		free(o->ports[i].tap);
@@ -129,7 +129,7 @@ static void forget_ports(struct ovs_ports *o)
 	o->n = 0;
 }
 
-static void forget_gone(struct ovs_ports *o)
+static void free_stale_ports(struct ovs_ports *o)
 {
 	for (size_t i = 0; o->gone && o->gone[i]; i++)
 		free(o->gone[i]);
@@ -137,9 +137,9 @@ static void forget_gone(struct ovs_ports *o)
 	o->gone = NULL;
 }
 
-static void step(struct ovs_ports *o);
+static void reconcile_next_port(struct ovs_ports *o);
 
-static void fail(struct ovs_ports *o, const char *text)
+static void record_ovs_error(struct ovs_ports *o, const char *text)
 {
 	if (!o->error || strcmp(o->error, text) != 0)
 		log_error("Open vSwitch ports: %s", text);
@@ -148,9 +148,9 @@ static void fail(struct ovs_ports *o, const char *text)
 
 /* Finds the ports that are right, and those to remove. A record is a line with the name, and one with the marks of all
  * programs that set some. */
-static void compare(struct ovs_ports *o, const char *said)
+static void diff_ports(struct ovs_ports *o, const char *output)
 {
-	_cleanup_free_ char *text = str_dup(said);
+	_cleanup_free_ char *text = str_dup(output);
 	char *rest = NULL, *name, *marks;
 	size_t n = 0;
 
@@ -169,45 +169,45 @@ static void compare(struct ovs_ports *o, const char *said)
 	}
 }
 
-static void on_listed(void *data, const struct subprocess_result *result)
+static void on_ports_listed(void *data, const struct subprocess_result *result)
 {
 	struct ovs_ports *o = data;
 	struct err err;
 
 	o->running = false;
-	if (subprocess_check(result, "ovs-vsctl", &err) < 0) {
-		fail(o, err.text);
+	if (subprocess_check_exit(result, "ovs-vsctl", &err) < 0) {
+		record_ovs_error(o, err.text);
 		return;
 	}
-	compare(o, result->out);
-	o->looked = true;
-	step(o);
+	diff_ports(o, result->out);
+	o->checked = true;
+	reconcile_next_port(o);
 }
 
-static void on_changed(void *data, const struct subprocess_result *result)
+static void on_port_changed(void *data, const struct subprocess_result *result)
 {
 	struct ovs_ports *o = data;
 	struct err err;
 
 	o->running = false;
-	if (subprocess_check(result, "ovs-vsctl", &err) < 0)
-		fail(o, err.text);
+	if (subprocess_check_exit(result, "ovs-vsctl", &err) < 0)
+		record_ovs_error(o, err.text);
 	else
 		str_set(&o->error, NULL);
-	step(o);
+	reconcile_next_port(o);
 }
 
-static void run(struct ovs_ports *o, const char *const *argv, subprocess_cb cb)
+static void run_ovs_vsctl(struct ovs_ports *o, const char *const *argv, subprocess_cb cb)
 {
 	const struct subprocess_options options = {.argv = argv, .timeout_ms = TIMEOUT_MS, .output_bytes = LIST_BYTES};
 	struct err err;
 
 	o->running = subprocess_run(o->loop, &options, cb, o, NULL, &err) == 0;
 	if (!o->running)
-		fail(o, err.text);
+		record_ovs_error(o, err.text);
 }
 
-static void list(struct ovs_ports *o)
+static void list_ports(struct ovs_ports *o)
 {
 	static const char *const argv[] = {"ovs-vsctl", "--bare", "--columns=name,external_ids",
 					   "find",	"Port",	  "external_ids:gantry!=\"\"",
@@ -216,10 +216,10 @@ static void list(struct ovs_ports *o)
 	o->again = false;
 	for (size_t i = 0; i < o->n; i++)
 		o->ports[i].done = false;
-	run(o, argv, on_listed);
+	run_ovs_vsctl(o, argv, on_ports_listed);
 }
 
-static void remove_gone(struct ovs_ports *o)
+static void remove_stale_ports(struct ovs_ports *o)
 {
 	const char **argv;
 	size_t n = 0, at = 0;
@@ -234,36 +234,36 @@ static void remove_gone(struct ovs_ports *o)
 		argv[at++] = "del-port";
 		argv[at++] = o->gone[i];
 	}
-	run(o, argv, on_changed);
+	run_ovs_vsctl(o, argv, on_port_changed);
 	free(argv);
-	forget_gone(o);
+	free_stale_ports(o);
 }
 
-static void add(struct ovs_ports *o, struct port *p)
+static void add_port(struct ovs_ports *o, struct port *p)
 {
 	_cleanup_free_ char *mark = str_printf("external_ids:%s", p->mark);
 	const char *const argv[] = {"ovs-vsctl", "--",	    "--if-exists", "del-port", p->tap, "--",
 				    "add-port",	 p->bridge, p->tap,	   p->vlans,   mark,   NULL};
 
 	p->done = true;
-	run(o, argv, on_changed);
+	run_ovs_vsctl(o, argv, on_port_changed);
 }
 
 /* Each command runs by itself: a port that fails does not prevent the others. */
-static void step(struct ovs_ports *o)
+static void reconcile_next_port(struct ovs_ports *o)
 {
-	if (o->again || !o->looked) {
-		forget_gone(o);
-		list(o);
+	if (o->again || !o->checked) {
+		free_stale_ports(o);
+		list_ports(o);
 		return;
 	}
 	if (o->gone) {
-		remove_gone(o);
+		remove_stale_ports(o);
 		return;
 	}
 	for (size_t i = 0; i < o->n; i++) {
 		if (!o->ports[i].done) {
-			add(o, &o->ports[i]);
+			add_port(o, &o->ports[i]);
 			return;
 		}
 	}
@@ -272,9 +272,9 @@ static void step(struct ovs_ports *o)
 void ovs_ports_set(struct ovs_ports *o, const struct ovs_port *ports, size_t n)
 {
 	/* Without ports, now and before, the database need not be read. */
-	if (n == 0 && o->n == 0 && ((o->looked && !o->gone) || !runs()))
+	if (n == 0 && o->n == 0 && ((o->checked && !o->gone) || !is_ovs_running()))
 		return;
-	forget_ports(o);
+	free_ports(o);
 	o->ports = mem_alloc((n + 1) * sizeof(*o->ports));
 	for (; o->n < n; o->n++) {
 		const struct ovs_port *p = &ports[o->n];
@@ -283,11 +283,11 @@ void ovs_ports_set(struct ovs_ports *o, const struct ovs_port *ports, size_t n)
 		o->ports[o->n] = (struct port){
 			.tap = str_dup(p->tap),
 			.bridge = str_dup(p->bridge),
-			.vlans = vlans_of(p),
+			.vlans = format_vlan_args(p),
 			.mark = str_printf("gantry=%u.%08x", if_nametoindex(p->tap), str_hash(all)),
 		};
 	}
 	o->again = true;
 	if (!o->running)
-		step(o);
+		reconcile_next_port(o);
 }

@@ -17,17 +17,17 @@
 /* Reads the next address of the list; returns its family, 0: none is left, or the rest is invalid. */
 static int next_address(const char **list, char address[INET6_ADDRSTRLEN])
 {
-	char word[INET6_ADDRSTRLEN];
+	char token[INET6_ADDRSTRLEN];
 	size_t len;
 
 	*list += strspn(*list, " ");
 	len = strcspn(*list, " ");
-	if (len >= sizeof(word))
+	if (len >= sizeof(token))
 		return 0;
-	memcpy(word, *list, len);
-	word[len] = '\0';
+	memcpy(token, *list, len);
+	token[len] = '\0';
 	*list += len;
-	return net_text_address(word, address);
+	return net_text_normalize_ip(token, address);
 }
 
 #define ROUTER_KNOWN_S 9000 /* the longest lifetime that a router may advertise */
@@ -39,14 +39,14 @@ struct guard_sets {
 	struct buf rates, rated, guarded, macs, arp, ip, ip6, neighbours;
 };
 
-static void add(struct buf *set, const char *ifname, const char *what)
+static void add_set_element(struct buf *set, const char *ifname, const char *what)
 {
 	buf_printf(set, "%s\"%s\"%s", set->len ? ", " : "", ifname, what);
 }
 
 /* A neighbour advertisement may name only the guest's own addresses; nft 1.0.6 has no expression for its target
  * address, which begins 8 bytes after the header, and accepts it in no set. */
-static void add_neighbour(struct guard_sets *s, const char *ifname, const char *address)
+static void add_neighbour_advert_rule(struct guard_sets *s, const char *ifname, const char *address)
 {
 	uint8_t bytes[16];
 
@@ -65,43 +65,43 @@ static void add_port(struct guard_sets *s, const struct port_guard *p)
 	const char *list = p->ip;
 	int family;
 
-	add(&s->guarded, p->ifname, "");
-	if (!net_text_mac(p->mac, mac))
+	add_set_element(&s->guarded, p->ifname, "");
+	if (!net_text_normalize_mac(p->mac, mac))
 		return;
 	snprintf(what, sizeof(what), " . %s", mac);
-	add(&s->macs, p->ifname, what);
+	add_set_element(&s->macs, p->ifname, what);
 	/* The guest asks whether somebody has an address. */
 	snprintf(what, sizeof(what), " . %s . 0.0.0.0", mac);
-	add(&s->arp, p->ifname, what);
+	add_set_element(&s->arp, p->ifname, what);
 	while ((family = next_address(&list, address)) > 0) {
 		snprintf(what, sizeof(what), " . %s", address);
-		add(family == AF_INET ? &s->ip : &s->ip6, p->ifname, what);
+		add_set_element(family == AF_INET ? &s->ip : &s->ip6, p->ifname, what);
 		if (family == AF_INET6)
-			add_neighbour(s, p->ifname, address);
+			add_neighbour_advert_rule(s, p->ifname, address);
 		snprintf(what, sizeof(what), " . %s . %s", mac, address);
 		if (family == AF_INET)
-			add(&s->arp, p->ifname, what);
+			add_set_element(&s->arp, p->ifname, what);
 	}
 }
 
 /* A name that cannot be written never reaches this: tap_create() refuses it. */
-static bool is_guarded(const struct port_guard *p)
+static bool has_anti_spoofing(const struct port_guard *p)
 {
 	return (p->rate_bytes_per_s != 0 || p->ip[0] != '\0') && net_text_is_ifname(p->ifname);
 }
 
-static void add_rate(struct guard_sets *s, const struct port_guard *p, size_t i)
+static void add_rate_limit(struct guard_sets *s, const struct port_guard *p, size_t i)
 {
 	uint64_t burst = p->burst_bytes > BURST_LEAST_BYTES ? p->burst_bytes : BURST_LEAST_BYTES;
 	char what[40];
 
 	snprintf(what, sizeof(what), " : jump rate%zu", i);
-	add(&s->rated, p->ifname, what);
+	add_set_element(&s->rated, p->ifname, what);
 	buf_printf(&s->rates, "\tchain rate%zu {\n\t\tlimit rate over %llu bytes/second burst %llu bytes drop\n\t}\n",
 		   i, (unsigned long long)p->rate_bytes_per_s, (unsigned long long)burst);
 }
 
-static void write_set(struct buf *out, const char *name, const char *type, struct buf *elements)
+static void write_nft_set(struct buf *out, const char *name, const char *type, struct buf *elements)
 {
 	buf_printf(out, "\tset %s {\n\t\ttype ifname . %s\n", name, type);
 	if (elements->len != 0)
@@ -126,10 +126,10 @@ static void write_rules(struct buf *out, struct guard_sets *s, enum port_guard_f
 			   "\tset " NFT_LEARNT " {\n\t\ttypeof @th,64,128\n\t\tflags dynamic,timeout\n"
 			   "\t\ttimeout %ds\n\t\tsize %d\n\t}\n",
 			   ROUTER_KNOWN_S, ROUTERS_MOST);
-	write_set(out, "mac_of", "ether_addr", &s->macs);
-	write_set(out, "arp_of", "ether_addr . ipv4_addr", &s->arp);
-	write_set(out, "ip4_of", "ipv4_addr", &s->ip);
-	write_set(out, "ip6_of", "ipv6_addr", &s->ip6);
+	write_nft_set(out, "mac_of", "ether_addr", &s->macs);
+	write_nft_set(out, "arp_of", "ether_addr . ipv4_addr", &s->arp);
+	write_nft_set(out, "ip4_of", "ipv4_addr", &s->ip);
+	write_nft_set(out, "ip6_of", "ipv6_addr", &s->ip6);
 	buf_printf(out,
 		   "\tchain guarded {\n"
 		   "\t\tiifname . ether saddr != @mac_of drop\n"
@@ -152,7 +152,7 @@ static void write_rules(struct buf *out, struct guard_sets *s, enum port_guard_f
 }
 
 /* The first rules. A chain of the netdev family sees only interfaces that existed when it was created. */
-static void write_hook(struct buf *out, const struct port_guard *ports, size_t n, enum port_guard_family family)
+static void write_hook_chain(struct buf *out, const struct port_guard *ports, size_t n, enum port_guard_family family)
 {
 	buf_printf(out, "\tchain from_guests {\n\t\ttype filter hook ");
 	if (family == GUARD_BRIDGE) {
@@ -161,24 +161,24 @@ static void write_hook(struct buf *out, const struct port_guard *ports, size_t n
 	}
 	buf_printf(out, "ingress devices = { ");
 	for (size_t i = 0; i < n; i++)
-		if (is_guarded(&ports[i]))
+		if (has_anti_spoofing(&ports[i]))
 			buf_printf(out, "\"%s\", ", ports[i].ifname);
 	buf_printf(out, "} priority -300; policy accept;\n");
 	for (size_t i = 0; i < n; i++)
 		buf_printf(out, "\t\t# %s is interface %u\n", ports[i].ifname, if_nametoindex(ports[i].ifname));
 }
 
-char *port_guard_text(const struct port_guard *ports, size_t n, enum port_guard_family family)
+char *port_guard_build_ruleset(const struct port_guard *ports, size_t n, enum port_guard_family family)
 {
 	struct guard_sets s = {0};
 	struct buf out = {0};
 	char *text = NULL;
 
 	for (size_t i = 0; i < n; i++) {
-		if (!is_guarded(&ports[i]))
+		if (!has_anti_spoofing(&ports[i]))
 			continue;
 		if (ports[i].rate_bytes_per_s != 0)
-			add_rate(&s, &ports[i], i);
+			add_rate_limit(&s, &ports[i], i);
 		if (ports[i].ip[0] != '\0')
 			add_port(&s, &ports[i]);
 	}
@@ -186,7 +186,7 @@ char *port_guard_text(const struct port_guard *ports, size_t n, enum port_guard_
 		write_rules(&out, &s, family);
 	if (s.guarded.len != 0 || s.rated.len != 0) {
 		buf_printf(&out, "%s", buf_str(&s.rates));
-		write_hook(&out, ports, n, family);
+		write_hook_chain(&out, ports, n, family);
 		if (s.rated.len != 0)
 			buf_printf(&out, "\t\tiifname vmap { %s }\n", buf_str(&s.rated));
 		if (s.guarded.len != 0)

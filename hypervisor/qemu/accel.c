@@ -117,14 +117,14 @@ int accel_version_parse(const char *line, uint32_t *ret, char *ret_text, size_t 
 	return 0;
 }
 
-static void probe_end(struct probe *p, int rc, const struct err *err)
+static void finish_probe(struct probe *p, int rc, const struct err *err)
 {
 	p->cb(p->data, rc, rc < 0 ? NULL : &p->info, err);
 	free(p->binary);
 	free(p);
 }
 
-static void choose(struct probe *p, bool kvm_works, const char *why)
+static void choose_accelerator(struct probe *p, bool kvm_works, const char *why)
 {
 	struct err err = {0};
 	int rc = 0;
@@ -134,7 +134,7 @@ static void choose(struct probe *p, bool kvm_works, const char *why)
 	if (!kvm_works && !strcmp(p->wanted, "kvm"))
 		rc = err_set(&err, ENODEV, "accel kvm does not work on this host: %s; set 'accel: tcg' or 'auto' in %s",
 			     why, PATH_HOST_CONFIG);
-	probe_end(p, rc, &err);
+	finish_probe(p, rc, &err);
 }
 
 /* ---- the verdict of this boot: "VERSION kvm|tcg why" ---- */
@@ -153,7 +153,7 @@ static bool cache_read(struct probe *p)
 
 		why[strcspn(why, "\n")] = '\0';
 		found = true;
-		choose(p, !strcmp(accel, "kvm"), why);
+		choose_accelerator(p, !strcmp(accel, "kvm"), why);
 	}
 	buf_free(&text);
 	return found;
@@ -171,7 +171,7 @@ static void cache_write(const struct probe *p, bool kvm_works, const char *why)
 
 /* ---- the guest ---- */
 
-static void on_guest_ended(void *data, const struct subprocess_result *result)
+static void on_test_guest_exit(void *data, const struct subprocess_result *result)
 {
 	struct probe *p = data;
 	char why[160];
@@ -185,15 +185,15 @@ static void on_guest_ended(void *data, const struct subprocess_result *result)
 		snprintf(why, sizeof(why),
 			 "/dev/kvm exists, but a guest on it hangs or is very slow (not finished after %d ms)",
 			 ACCEL_GUEST_TIMEOUT_MS);
-	else if (subprocess_check(result, "QEMU", &err) < 0)
+	else if (subprocess_check_exit(result, "QEMU", &err) < 0)
 		snprintf(why, sizeof(why), "a guest on /dev/kvm failed: %.120s", err.text);
 	else
 		snprintf(why, sizeof(why), "a guest on /dev/kvm failed: it ended unexpectedly");
 	cache_write(p, works, why);
-	choose(p, works, why);
+	choose_accelerator(p, works, why);
 }
 
-static int guest_run(struct probe *p, struct err *err)
+static int run_kvm_test_guest(struct probe *p, struct err *err)
 {
 	const char *const argv[] = {p->binary,
 				    "-machine",
@@ -227,34 +227,34 @@ static int guest_run(struct probe *p, struct err *err)
 	if (rc == 0)
 		rc = atomic_file_write(ACCEL_DISK, sector, sizeof(sector), 0600, err);
 	if (rc == 0)
-		rc = subprocess_run(p->loop, &options, on_guest_ended, p, NULL, err);
+		rc = subprocess_run(p->loop, &options, on_test_guest_exit, p, NULL, err);
 	return rc;
 }
 
-static void on_version(void *data, const struct subprocess_result *result)
+static void on_qemu_version(void *data, const struct subprocess_result *result)
 {
 	struct probe *p = data;
 	struct err err = {0};
 	int rc;
 
-	if (subprocess_check(result, p->binary, &err) < 0) {
-		probe_end(p, err_prefix(&err, -ENOEXEC, "%s --version failed", p->binary), &err);
+	if (subprocess_check_exit(result, p->binary, &err) < 0) {
+		finish_probe(p, err_prefix(&err, -ENOEXEC, "%s --version failed", p->binary), &err);
 		return;
 	}
 	if (accel_version_parse(result->out, &p->info.qemu_version, p->info.qemu_version_text,
 				sizeof(p->info.qemu_version_text)) < 0) {
 		rc = err_set(&err, EINVAL, "%s --version prints no version: %.100s", p->binary, result->out);
-		probe_end(p, rc, &err);
+		finish_probe(p, rc, &err);
 		return;
 	}
 	if (!strcmp(p->wanted, "tcg")) {
-		choose(p, false, "asked for");
+		choose_accelerator(p, false, "asked for");
 	} else if (access("/dev/kvm", F_OK) < 0) {
-		choose(p, false, "there is no /dev/kvm");
+		choose_accelerator(p, false, "there is no /dev/kvm");
 	} else if (!cache_read(p)) {
-		rc = guest_run(p, &err);
+		rc = run_kvm_test_guest(p, &err);
 		if (rc < 0)
-			probe_end(p, rc, &err);
+			finish_probe(p, rc, &err);
 	}
 }
 
@@ -273,7 +273,7 @@ int accel_probe(uv_loop_t *loop, const char *binary, const char *wanted, accel_c
 	snprintf(p->wanted, sizeof(p->wanted), "%s", wanted);
 	p->cb = cb;
 	p->data = data;
-	rc = subprocess_run(loop, &options, on_version, p, NULL, err);
+	rc = subprocess_run(loop, &options, on_qemu_version, p, NULL, err);
 	if (rc < 0) {
 		free(p->binary);
 		free(p);

@@ -6,14 +6,14 @@
 
 #include "lib/base/buf.h"
 
-static const char *text_of(json_t *object, const char *key)
+static const char *get_json_string(json_t *object, const char *key)
 {
 	return json_string_value(json_object_get(object, key));
 }
 
-static bool has(json_t *object, const char *key, const char *value)
+static bool json_field_equals(json_t *object, const char *key, const char *value)
 {
-	return text_of(object, key) && strcmp(text_of(object, key), value) == 0;
+	return get_json_string(object, key) && strcmp(get_json_string(object, key), value) == 0;
 }
 
 /* ---- records ---- */
@@ -27,7 +27,7 @@ struct block_job *block_jobs_find(const struct block_jobs *jobs, const char *id)
 	return job;
 }
 
-static struct block_job *find_or_add(struct block_jobs *jobs, const char *id)
+static struct block_job *find_or_add_job(struct block_jobs *jobs, const char *id)
 {
 	struct block_job *job = block_jobs_find(jobs, id);
 
@@ -67,29 +67,30 @@ void block_jobs_detach(struct block_jobs *jobs)
 /* ---- what QEMU reports ---- */
 
 /* "paused" and "standby" alone are no errors: a job passes through them whenever QEMU drains its disk. */
-static enum block_job_state state_of(json_t *info)
+static enum block_job_state parse_job_state(json_t *info)
 {
-	if (has(info, "status", "created") || has(info, "status", "running") || has(info, "status", "paused"))
+	if (json_field_equals(info, "status", "created") || json_field_equals(info, "status", "running") ||
+	    json_field_equals(info, "status", "paused"))
 		return BLOCK_JOB_RUNNING;
-	if (has(info, "status", "ready") || has(info, "status", "standby"))
+	if (json_field_equals(info, "status", "ready") || json_field_equals(info, "status", "standby"))
 		return BLOCK_JOB_READY;
-	return has(info, "status", "concluded") ? BLOCK_JOB_CONCLUDED : BLOCK_JOB_ENDING;
+	return json_field_equals(info, "status", "concluded") ? BLOCK_JOB_CONCLUDED : BLOCK_JOB_ENDING;
 }
 
-static const char *error_of(json_t *info)
+static const char *parse_job_error(json_t *info)
 {
 	/* Resuming the guest resets io-status, but leaves the job paused. */
 	bool paused = json_is_true(json_object_get(info, "paused")) &&
-		      (has(info, "status", "paused") || has(info, "status", "standby"));
+		      (json_field_equals(info, "status", "paused") || json_field_equals(info, "status", "standby"));
 
-	if (state_of(info) >= BLOCK_JOB_ENDING)
-		return text_of(info, "error");
-	if (has(info, "io-status", "nospace"))
+	if (parse_job_state(info) >= BLOCK_JOB_ENDING)
+		return get_json_string(info, "error");
+	if (json_field_equals(info, "io-status", "nospace"))
 		return strerror(ENOSPC);
-	return paused || has(info, "io-status", "failed") ? strerror(EIO) : NULL;
+	return paused || json_field_equals(info, "io-status", "failed") ? strerror(EIO) : NULL;
 }
 
-static void on_jobs(void *data, int rc, json_t *list, const struct err *err)
+static void on_block_jobs_reply(void *data, int rc, json_t *list, const struct err *err)
 {
 	struct block_jobs *jobs = data;
 	json_t *info;
@@ -100,49 +101,49 @@ static void on_jobs(void *data, int rc, json_t *list, const struct err *err)
 		return;
 	jobs->loaded = true;
 	json_array_foreach (list, i, info) {
-		struct block_job *job = find_or_add(jobs, text_of(info, "device") ?: "");
+		struct block_job *job = find_or_add_job(jobs, get_json_string(info, "device") ?: "");
 
-		job->state = state_of(info);
+		job->state = parse_job_state(info);
 		job->done_bytes = (uint64_t)json_integer_value(json_object_get(info, "offset"));
 		job->total_bytes = (uint64_t)json_integer_value(json_object_get(info, "len"));
-		str_set(&job->error, error_of(info));
+		str_set(&job->error, parse_job_error(info));
 	}
 }
 
-static void query(struct block_jobs *jobs)
+static void query_block_jobs(struct block_jobs *jobs)
 {
 	if (jobs->qmp && !jobs->polling)
-		jobs->polling = qmp_execute(jobs->qmp, "query-block-jobs", NULL, on_jobs, jobs) == 0;
+		jobs->polling = qmp_execute(jobs->qmp, "query-block-jobs", NULL, on_block_jobs_reply, jobs) == 0;
 }
 
 /* QEMU sends the result of a job before the status "concluded". */
 void block_jobs_on_event(struct block_jobs *jobs, const char *event, json_t *data)
 {
-	struct block_job *job = block_jobs_find(jobs, text_of(data, "device") ?: "");
+	struct block_job *job = block_jobs_find(jobs, get_json_string(data, "device") ?: "");
 
-	if (strcmp(event, "JOB_STATUS_CHANGE") == 0 && text_of(data, "id")) {
-		job = find_or_add(jobs, text_of(data, "id"));
-		job->state = state_of(data);
-		if (has(data, "status", "null"))
+	if (strcmp(event, "JOB_STATUS_CHANGE") == 0 && get_json_string(data, "id")) {
+		job = find_or_add_job(jobs, get_json_string(data, "id"));
+		job->state = parse_job_state(data);
+		if (json_field_equals(data, "status", "null"))
 			remove_job(jobs, job);
 	} else if (job && strcmp(event, "BLOCK_JOB_COMPLETED") == 0) {
-		str_set(&job->error, text_of(data, "error"));
+		str_set(&job->error, get_json_string(data, "error"));
 	} else if (job && strcmp(event, "BLOCK_JOB_CANCELLED") == 0) {
 		str_set(&job->error, strerror(ECANCELED));
 	} else if (job && strcmp(event, "BLOCK_JOB_ERROR") == 0) {
-		job->read_failed = has(data, "operation", "read");
+		job->read_failed = json_field_equals(data, "operation", "read");
 		if (!job->error)
 			str_set(&job->error, strerror(EIO));
 		/* The event does not name the error. */
 		jobs->loaded = false;
-		query(jobs);
+		query_block_jobs(jobs);
 	}
 }
 
 bool block_jobs_load(struct block_jobs *jobs)
 {
 	if (!jobs->loaded)
-		query(jobs);
+		query_block_jobs(jobs);
 	return jobs->loaded;
 }
 
@@ -151,7 +152,7 @@ void block_jobs_poll(struct block_jobs *jobs, uint64_t now_ms, uint64_t interval
 	if (now_ms - jobs->polled_ms < interval_ms)
 		return;
 	jobs->polled_ms = now_ms;
-	query(jobs);
+	query_block_jobs(jobs);
 }
 
 /* ---- commands ---- */

@@ -7,7 +7,7 @@
 #include "lib/base/cleanup.h"
 
 /* Writes JSON, which cloud-init reads as YAML. It is unambiguous: an instance-id of digits stays a text. */
-static char *text_of(const char *begin, json_t *json)
+static char *dump_json(const char *begin, json_t *json)
 {
 	char *text = json_dumps(json, JSON_COMPACT | JSON_SORT_KEYS), *whole = str_printf("%s%s\n", begin, text);
 
@@ -16,7 +16,7 @@ static char *text_of(const char *begin, json_t *json)
 	return whole;
 }
 
-static json_t *list_of(char *const *texts, size_t n)
+static json_t *strings_to_json_array(char *const *texts, size_t n)
 {
 	json_t *list = json_array();
 
@@ -25,22 +25,22 @@ static json_t *list_of(char *const *texts, size_t n)
 	return list;
 }
 
-static char *meta_data(const Gantry__DomainSpec *spec)
+static char *build_meta_data(const Gantry__DomainSpec *spec)
 {
 	const Gantry__CloudInit *c = spec->cloud_init;
 
-	return text_of("", json_pack("{s:s, s:s, s:o}", "instance-id", c->instance_id, "local-hostname", c->hostname,
-				     "public-keys", list_of(c->ssh_keys, c->n_ssh_keys)));
+	return dump_json("", json_pack("{s:s, s:s, s:o}", "instance-id", c->instance_id, "local-hostname", c->hostname,
+				       "public-keys", strings_to_json_array(c->ssh_keys, c->n_ssh_keys)));
 }
 
-static char *user_data(const Gantry__DomainSpec *spec)
+static char *build_user_data(const Gantry__DomainSpec *spec)
 {
 	return str_dup(spec->cloud_init->user_data);
 }
 
-/* Uses version 1 of the network configuration: with version 2 this release of cloud-init takes the key for the card's
- * name. The card is found by its MAC address and named eth0. */
-static char *network_config(const Gantry__DomainSpec *spec)
+/* Uses version 1 of the network configuration: with version 2 this release of cloud-init takes the key for the NIC's
+ * name. The NIC is found by its MAC address and named eth0. */
+static char *build_network_config(const Gantry__DomainSpec *spec)
 {
 	const Gantry__CloudInit *c = spec->cloud_init;
 	json_t *subnet, *config;
@@ -53,14 +53,14 @@ static char *network_config(const Gantry__DomainSpec *spec)
 	config = json_pack("[{s:s, s:s, s:s, s:[o]}]", "type", "physical", "name", "eth0", "mac_address",
 			   spec->nics[0]->mac, "subnets", subnet);
 	if (c->n_dns > 0)
-		json_array_append_new(
-			config, json_pack("{s:s, s:o}", "type", "nameserver", "address", list_of(c->dns, c->n_dns)));
-	return text_of("", json_pack("{s:i, s:o}", "version", 1, "config", config));
+		json_array_append_new(config, json_pack("{s:s, s:o}", "type", "nameserver", "address",
+							strings_to_json_array(c->dns, c->n_dns)));
+	return dump_json("", json_pack("{s:i, s:o}", "version", 1, "config", config));
 }
 
 /* Runs early in each boot. cloud-init makes new host keys for a new instance, but keeps the machine-id of the machine
- * that the disk was copied from: DHCP servers would take both for one. The folder of an earlier instance shows that it
- * is a copy. */
+ * that the disk was copied from: DHCP servers would take both for one. The directory of an earlier instance shows that
+ * it is a copy. */
 static const char new_machine_id[] = "#!/bin/sh\n"
 				     "[ \"$(ls /var/lib/cloud/instances | wc -l)\" -gt 1 ] || exit 0\n"
 				     "exec cloud-init-per instance gantry-machine-id sh -c '\n"
@@ -70,7 +70,7 @@ static const char new_machine_id[] = "#!/bin/sh\n"
 				     "systemctl --no-block try-restart systemd-journald systemd-networkd'\n";
 
 /* Defaults that user-data can override. */
-static char *vendor_data(const Gantry__DomainSpec *spec)
+static char *build_vendor_data(const Gantry__DomainSpec *spec)
 {
 	const Gantry__CloudInit *c = spec->cloud_init;
 	json_t *config = json_object();
@@ -81,23 +81,23 @@ static char *vendor_data(const Gantry__DomainSpec *spec)
 		json_object_set_new(config, "password", json_string(c->password_hash));
 		json_object_set_new(config, "chpasswd", json_pack("{s:b}", "expire", 0));
 	}
-	_cleanup_free_ char *text = text_of("#cloud-config\n", config);
-	return text_of("#cloud-config-archive\n",
-		       json_pack("[{s:s, s:s}, {s:s, s:s}]", "type", "text/cloud-boothook", "content", new_machine_id,
-				 "type", "text/cloud-config", "content", text));
+	_cleanup_free_ char *text = dump_json("#cloud-config\n", config);
+	return dump_json("#cloud-config-archive\n",
+			 json_pack("[{s:s, s:s}, {s:s, s:s}]", "type", "text/cloud-boothook", "content", new_machine_id,
+				   "type", "text/cloud-config", "content", text));
 }
 
 static const struct {
 	const char *name;
 	char *(*text)(const Gantry__DomainSpec *spec);
 } files[] = {
-	{"meta-data", meta_data},
-	{"network-config", network_config},
-	{"user-data", user_data},
-	{"vendor-data", vendor_data},
+	{"meta-data", build_meta_data},
+	{"network-config", build_network_config},
+	{"user-data", build_user_data},
+	{"vendor-data", build_vendor_data},
 };
 
-const char *cloud_init_seed_name(size_t i)
+const char *cloud_init_seed_file_name(size_t i)
 {
 	return i < ARRAY_SIZE(files) ? files[i].name : NULL;
 }

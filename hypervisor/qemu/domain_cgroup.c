@@ -26,7 +26,7 @@ static int write_file(const char *path, const char *text)
 }
 
 /* Returns whether the file already has this value, or, for cgroup.procs, this line. */
-static bool says(const char *path, const char *text)
+static bool file_has_value(const char *path, const char *text)
 {
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
 	char have[FILE_BYTES_MAX + 1];
@@ -41,17 +41,17 @@ static bool says(const char *path, const char *text)
 	return false;
 }
 
-static int set(const char *root, const char *name, const char *file, const char *text)
+static int set_cgroup_value(const char *root, const char *name, const char *file, const char *text)
 {
 	_cleanup_free_ char *path = str_printf("%s/%s/%s", root, name, file);
 
-	return says(path, text) ? 0 : write_file(path, text);
+	return file_has_value(path, text) ? 0 : write_file(path, text);
 }
 
 /* Enables the controllers one by one, because a kernel may lack one of them. */
-static int offer(const char *folder)
+static int enable_controllers(const char *directory)
 {
-	_cleanup_free_ char *path = str_printf("%s/cgroup.subtree_control", folder);
+	_cleanup_free_ char *path = str_printf("%s/cgroup.subtree_control", directory);
 	int cpu = write_file(path, "+cpu"), memory = write_file(path, "+memory");
 
 	return cpu < 0 && memory < 0 ? cpu : 0;
@@ -67,9 +67,9 @@ int domain_cgroup_prepare(const char *root, struct err *err)
 		return err_set(err, ENOTSUP, "there is no cgroup v2 in %s", parent);
 	if (mkdir(root, 0755) < 0 && errno != EEXIST)
 		return err_set(err, errno, "cannot create %s: %s", root, strerror(errno));
-	rc = offer(parent);
+	rc = enable_controllers(parent);
 	if (rc == 0)
-		rc = offer(root);
+		rc = enable_controllers(root);
 	if (rc < 0)
 		return err_set(err, -rc, "the kernel enables neither cpu nor memory in %s: %s", root, strerror(-rc));
 	return 0;
@@ -77,7 +77,7 @@ int domain_cgroup_prepare(const char *root, struct err *err)
 
 int domain_cgroup_set(const char *root, const char *name, pid_t pid, const struct domain_cgroup *want, struct err *err)
 {
-	_cleanup_free_ char *folder = str_printf("%s/%s", root, name), *process = str_printf("%d", (int)pid);
+	_cleanup_free_ char *directory = str_printf("%s/%s", root, name), *process = str_printf("%d", (int)pid);
 	_cleanup_free_ char *weight = str_printf("%" PRIu32, want->cpu_weight),
 			    *memory = str_printf("%" PRIu64, want->memory_bytes);
 	_cleanup_free_ char *quota =
@@ -88,12 +88,12 @@ int domain_cgroup_set(const char *root, const char *name, pid_t pid, const struc
 	} settings[] = {{"cpu.weight", weight}, {"cpu.max", quota}, {"memory.max", memory}, {"cgroup.procs", process}};
 	int rc = 0;
 
-	if (mkdir(folder, 0755) < 0 && errno != EEXIST)
-		return err_set(err, errno, "cannot create %s: %s", folder, strerror(errno));
+	if (mkdir(directory, 0755) < 0 && errno != EEXIST)
+		return err_set(err, errno, "cannot create %s: %s", directory, strerror(errno));
 	for (size_t i = 0; i < ARRAY_SIZE(settings) - (pid == 0); i++) {
-		int one = set(root, name, settings[i].file, settings[i].text);
+		int one = set_cgroup_value(root, name, settings[i].file, settings[i].text);
 		if (one < 0 && rc == 0)
-			rc = err_set(err, -one, "%s/%s does not accept '%s': %s", folder, settings[i].file,
+			rc = err_set(err, -one, "%s/%s does not accept '%s': %s", directory, settings[i].file,
 				     settings[i].text, strerror(-one));
 	}
 	return rc;
@@ -101,7 +101,7 @@ int domain_cgroup_set(const char *root, const char *name, pid_t pid, const struc
 
 int domain_cgroup_remove(const char *root, const char *name)
 {
-	_cleanup_free_ char *folder = str_printf("%s/%s", root, name);
+	_cleanup_free_ char *directory = str_printf("%s/%s", root, name);
 
-	return rmdir(folder) == 0 || errno == ENOENT ? 0 : -errno;
+	return rmdir(directory) == 0 || errno == ENOENT ? 0 : -errno;
 }

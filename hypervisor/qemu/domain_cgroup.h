@@ -1,4 +1,4 @@
-/* A control group (cgroup v2) for each domain's QEMU, below one common folder, on hosts without systemd. Only
+/* A control group (cgroup v2) for each domain's QEMU, below one common directory, on hosts without systemd. Only
  * differences are written, so that the functions can be called often. They block for some reads and writes of kernel
  * files. */
 #pragma once
@@ -14,7 +14,7 @@ struct domain_cgroup {
 	uint64_t memory_bytes;
 };
 
-/* Creates the folder and enables the controllers cpu and memory in it. -ENOTSUP: the host has no cgroup v2 there;
+/* Creates the directory and enables the controllers cpu and memory in it. -ENOTSUP: the host has no cgroup v2 there;
  * -EACCES, -EROFS, -EBUSY: access is denied. */
 int domain_cgroup_prepare(const char *root, struct err *err);
 /* Creates or updates the group `name` below root with this process (0: none yet) and these limits. If the kernel lacks

@@ -52,7 +52,7 @@ static int append_limits(sd_bus_message *m, const struct domain_cgroup *limits)
 	return rc;
 }
 
-static int append_definition(sd_bus_message *m, const struct domain_scope *s)
+static int append_scope_properties(sd_bus_message *m, const struct domain_scope *s)
 {
 	int rc = sd_bus_message_append(m, "(sv)", "PIDs", "au", 1, (uint32_t)s->pid);
 
@@ -70,7 +70,7 @@ static int append_definition(sd_bus_message *m, const struct domain_scope *s)
 	return rc;
 }
 
-static int call_manager(sd_bus *bus, const struct domain_scope *s, bool create, sd_bus_error *error)
+static int call_systemd(sd_bus *bus, const struct domain_scope *s, bool create, sd_bus_error *error)
 {
 	sd_bus_message *m = NULL;
 	int rc = sd_bus_message_new_method_call(bus, &m, "org.freedesktop.systemd1", "/org/freedesktop/systemd1",
@@ -83,7 +83,7 @@ static int call_manager(sd_bus *bus, const struct domain_scope *s, bool create, 
 	if (rc >= 0)
 		rc = sd_bus_message_open_container(m, 'a', "(sv)");
 	if (rc >= 0 && create)
-		rc = append_definition(m, s);
+		rc = append_scope_properties(m, s);
 	if (rc >= 0)
 		rc = append_limits(m, &s->sent);
 	if (rc >= 0)
@@ -109,10 +109,10 @@ static void run_request(uv_work_t *work)
 	if (rc >= 0)
 		rc = sd_bus_start(bus);
 	if (rc >= 0)
-		rc = call_manager(bus, s, true, &error);
+		rc = call_systemd(bus, s, true, &error);
 	if (sd_bus_error_has_name(&error, "org.freedesktop.systemd1.UnitExists")) {
 		sd_bus_error_free(&error);
-		rc = call_manager(bus, s, false, &error);
+		rc = call_systemd(bus, s, false, &error);
 	}
 	s->result.rc = rc < 0 ? err_set(&s->result.err, -rc, "%s", error.message ?: strerror(-rc)) : 0;
 	sd_bus_error_free(&error);
@@ -138,7 +138,7 @@ static bool contains_process(const struct domain_scope *s)
 }
 
 /* Returns the pointer to a queued scope; for NULL the end of the queue. */
-static struct domain_scope **queue_link(struct domain_scopes *scopes, const struct domain_scope *s)
+static struct domain_scope **find_queue_link(struct domain_scopes *scopes, const struct domain_scope *s)
 {
 	struct domain_scope **at = &scopes->queue;
 
@@ -156,10 +156,10 @@ static void start_request(struct domain_scope *s)
 	uv_queue_work(s->scopes->loop, &s->work, run_request, on_request_done);
 }
 
-static void enqueue(struct domain_scope *s)
+static void enqueue_scope(struct domain_scope *s)
 {
 	s->queued = true;
-	*queue_link(s->scopes, NULL) = s;
+	*find_queue_link(s->scopes, NULL) = s;
 	if (s->scopes->queue == s)
 		start_request(s);
 }
@@ -176,7 +176,7 @@ static void on_request_done(uv_work_t *work, int status)
 	if (s->released)
 		domain_scope_free(s);
 	else if (limits_changed(s))
-		enqueue(s);
+		enqueue_scope(s);
 }
 
 struct domain_scope *domain_scope_new(struct domain_scopes *scopes, const char *uuid, const char *domain, pid_t pid)
@@ -195,7 +195,7 @@ int domain_scope_set(struct domain_scope *scope, const struct domain_cgroup *lim
 {
 	scope->wanted = *limits;
 	if (!scope->queued && (scope->last.rc < 0 || limits_changed(scope) || !contains_process(scope)))
-		enqueue(scope);
+		enqueue_scope(scope);
 	if (scope->last.rc < 0)
 		return err_set(err, -scope->last.rc, "systemd has not set the limits of %s: %s", scope->unit,
 			       scope->last.err.text);
@@ -211,7 +211,7 @@ void domain_scope_free(struct domain_scope *scope)
 		return;
 	}
 	if (scope->queued)
-		*queue_link(scope->scopes, scope) = scope->next;
+		*find_queue_link(scope->scopes, scope) = scope->next;
 	free(scope->unit);
 	free(scope->description);
 	free(scope);

@@ -2,7 +2,7 @@
 
 #define ACTION(x) GANTRY__LIFECYCLE_ACTION__LIFECYCLE_##x
 
-static Gantry__LifecycleAction action_of(const Gantry__DomainSpec *spec, enum guest_end end)
+static Gantry__LifecycleAction configured_lifecycle_action(const Gantry__DomainSpec *spec, enum guest_end end)
 {
 	switch (end) {
 	case GUEST_END_POWEROFF:
@@ -16,9 +16,9 @@ static Gantry__LifecycleAction action_of(const Gantry__DomainSpec *spec, enum gu
 	}
 }
 
-enum guest_end_act guest_end_act(const Gantry__DomainSpec *spec, enum guest_end end)
+enum guest_end_act guest_end_lifecycle_action(const Gantry__DomainSpec *spec, enum guest_end end)
 {
-	switch (action_of(spec, end)) {
+	switch (configured_lifecycle_action(spec, end)) {
 	case ACTION(PRESERVE):
 		return GUEST_END_KEEP;
 	case ACTION(COREDUMP_DESTROY):
@@ -30,21 +30,21 @@ enum guest_end_act guest_end_act(const Gantry__DomainSpec *spec, enum guest_end 
 	}
 }
 
-bool guest_end_is_held(const Gantry__DomainSpec *spec)
+bool guest_end_pauses_qemu(const Gantry__DomainSpec *spec)
 {
-	return guest_end_act(spec, GUEST_END_POWEROFF) != GUEST_END_GO ||
-	       guest_end_act(spec, GUEST_END_REBOOT) != GUEST_END_GO ||
-	       guest_end_act(spec, GUEST_END_CRASH) != GUEST_END_GO;
+	return guest_end_lifecycle_action(spec, GUEST_END_POWEROFF) != GUEST_END_GO ||
+	       guest_end_lifecycle_action(spec, GUEST_END_REBOOT) != GUEST_END_GO ||
+	       guest_end_lifecycle_action(spec, GUEST_END_CRASH) != GUEST_END_GO;
 }
 
-bool guest_end_by_reboot(const Gantry__DomainSpec *spec)
+bool guest_end_includes_reboot(const Gantry__DomainSpec *spec)
 {
-	return spec->on_reboot == ACTION(DESTROY) || guest_end_act(spec, GUEST_END_REBOOT) != GUEST_END_GO;
+	return spec->on_reboot == ACTION(DESTROY) || guest_end_lifecycle_action(spec, GUEST_END_REBOOT) != GUEST_END_GO;
 }
 
-const char *guest_end_word(enum guest_end end)
+const char *guest_end_to_string(enum guest_end end)
 {
-	static const char *const words[] = {"poweroff", "reboot", "crash", "watchdog"};
+	static const char *const names[] = {"poweroff", "reboot", "crash", "watchdog"};
 
-	return words[end];
+	return names[end];
 }

@@ -2,16 +2,16 @@
 lib_qemu_args = static_library('qemu_args', ['cloud_init_seed.c',
   'guest_end.c', 'qemu_args.c',
   'qemu_limits.c',
-  'qemu_backup.c', 'qemu_fill.c', 'qemu_mirror.c', 'qemu_plug.c'],
-  include_directories : root_inc, dependencies : [dep_spec, dep_words, dep_jansson])
-dep_qemu_args = declare_dependency(link_with : lib_qemu_args, dependencies : [dep_spec, dep_words, dep_jansson])
+  'qemu_backup.c', 'qemu_live_restore.c', 'qemu_mirror.c', 'qemu_plug.c'],
+  include_directories : root_inc, dependencies : [dep_spec, dep_messages, dep_jansson])
+dep_qemu_args = declare_dependency(link_with : lib_qemu_args, dependencies : [dep_spec, dep_messages, dep_jansson])
 
 # ---- qemu: one QEMU process: QMP, life and death, accelerator.
 lib_hypervisor = static_library('hypervisor', ['accel.c', 'block_job.c', 'domain_cgroup.c', 'pidfile.c', 'qemu_facts.c',
   'qemu_process.c', 'qemu_profile.c', 'qmp.c', 'qmp_parser.c', 'qga_parser.c', 'qga_disks.c', 'qga_addresses.c',
-  'domain_scope.c', 'host_nodes.c', 'thread_hold.c'],
-  include_directories : root_inc, dependencies : [dep_qemu_args, dep_words, dep_daemon, dep_uv, dep_jansson,
+  'domain_scope.c', 'host_numa.c', 'thread_suspend.c'],
+  include_directories : root_inc, dependencies : [dep_qemu_args, dep_messages, dep_daemon, dep_uv, dep_jansson,
   dep_systemd])
-dep_hypervisor = declare_dependency(link_with : lib_hypervisor, dependencies : [dep_qemu_args, dep_words, dep_daemon,
+dep_hypervisor = declare_dependency(link_with : lib_hypervisor, dependencies : [dep_qemu_args, dep_messages, dep_daemon,
   dep_uv, dep_jansson, dep_systemd])
 install_data('gantry-qemu', install_dir : get_option('sysconfdir') / 'apparmor.d')

@@ -56,7 +56,7 @@ int pidfile_write(const char *path, pid_t pid, struct err *err)
 	return rc;
 }
 
-int pidfile_find(const char *path, pid_t *ret_pid, int *ret_pidfd, struct err *err)
+int pidfile_find_process(const char *path, pid_t *ret_pid, int *ret_pidfd, struct err *err)
 {
 	_cleanup_close_ int fd = -1;
 	unsigned long long noted, actual;

@@ -13,4 +13,4 @@ int pidfile_write(const char *path, pid_t pid, struct err *err);
 /* Finds the process. -ESRCH: there is no file or process, or the pid belongs to another process (the text says which).
  * The pid stays valid as long as the caller keeps *ret_pidfd open, which was opened before the check. Also fails like
  * atomic_file_read(). */
-int pidfile_find(const char *path, pid_t *ret_pid, int *ret_pidfd, struct err *err);
+int pidfile_find_process(const char *path, pid_t *ret_pid, int *ret_pidfd, struct err *err);

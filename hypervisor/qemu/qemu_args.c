@@ -40,7 +40,7 @@ void strv_free(char **v)
 	free(v);
 }
 
-static void push(struct qemu_args *a, char *owned)
+static void push_arg(struct qemu_args *a, char *owned)
 {
 	a->v = mem_realloc(a->v, (a->n + 2) * sizeof(*a->v));
 	a->v[a->n++] = owned;
@@ -52,24 +52,24 @@ __attribute__((format(printf, 3, 4))) static void add(struct qemu_args *a, const
 	char *value = NULL;
 	va_list args;
 
-	push(a, str_dup(option));
+	push_arg(a, str_dup(option));
 	if (!fmt)
 		return;
 	va_start(args, fmt);
 	if (vasprintf(&value, fmt, args) < 0)
 		abort();
 	va_end(args);
-	push(a, value);
+	push_arg(a, value);
 }
 
 /* Adds an option as JSON (-device, -blockdev, -netdev), in which paths need no escaping. Takes object over. */
-static void add_json(struct qemu_args *a, const char *option, json_t *object)
+static void add_json_option(struct qemu_args *a, const char *option, json_t *object)
 {
 	char *text = json_dumps(object, JSON_COMPACT);
 
 	if (text) {
-		push(a, str_dup(option));
-		push(a, text);
+		push_arg(a, str_dup(option));
+		push_arg(a, text);
 	}
 	a->bad_text |= !text;
 	json_decref(object);
@@ -98,22 +98,22 @@ static char *qemu_args_escape(const char *text)
 
 /* Checks the word before such options, where commas cannot be escaped: letters, digits and the characters in `more`.
  * key: its name in xl.cfg. */
-static int check_word(struct qemu_args *a, const char *key, const char *word, const char *more)
+static int check_option_value(struct qemu_args *a, const char *key, const char *value, const char *more)
 {
-	const char *p = word;
+	const char *p = value;
 
 	while (isalnum((unsigned char)*p) || (*p != '\0' && strchr(more, *p)))
 		p++;
-	if (*p == '\0' && *word != '-')
+	if (*p == '\0' && *value != '-')
 		return 0;
 	return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 			      "domain '%s': %s '%.60s' may only have letters, digits and %s, without options",
-			      a->spec->name, key, word, more);
+			      a->spec->name, key, value, more);
 }
 
 /* Puts a PCI device on the root bus: item `place` of `total` in `slots` slots from `first` on. Devices share slots only
  * if there are too many. */
-static int put_pci(struct qemu_args *a, json_t *device, int first, int slots, size_t place, size_t total)
+static int assign_pci_address(struct qemu_args *a, json_t *device, int first, int slots, size_t place, size_t total)
 {
 	size_t per_slot = (total + (size_t)slots - 1) / (size_t)slots;
 	char address[16];
@@ -134,7 +134,7 @@ static int put_pci(struct qemu_args *a, json_t *device, int first, int slots, si
 /* Disks and NICs can be added and removed while the guest runs. Each has its own slot, given by its name or number, so
  * that both sides of a migration agree. On q35 they are on a bus behind a bridge: PCIe needs a port for each slot, and
  * each port makes the pause of a migration longer (1 ms; a dozen of them 13 ms). */
-static void put_slot(struct qemu_args *a, json_t *device, unsigned slot)
+static void assign_hotplug_slot(struct qemu_args *a, json_t *device, unsigned slot)
 {
 	const char *driver = json_string_value(json_object_get(device, "driver"));
 	char address[16];
@@ -206,7 +206,7 @@ static int add_memory_backend(struct qemu_args *a)
 		json_object_update_new(backend, json_pack("{s:b, s:I}", "hugetlb", 1, "hugetlbsize", (json_int_t)page));
 	if (spec->n_shares)
 		json_object_set_new(backend, "share", json_true());
-	add_json(a, "-object", backend);
+	add_json_option(a, "-object", backend);
 	return 0;
 }
 
@@ -229,11 +229,11 @@ static int add_machine(struct qemu_args *a)
 	const char *machine = *spec->machine ? spec->machine : GUEST_MACHINE_DEFAULT;
 	const char *model = *spec->cpu_model ? spec->cpu_model : GUEST_CPU_DEFAULT;
 	bool kvm = !strcmp(a->host->accel, "kvm");
-	int rc = check_word(a, "gantry_machine", machine, "._-");
+	int rc = check_option_value(a, "gantry_machine", machine, "._-");
 
 	/* Features may follow the model; they name nothing of the host. */
 	if (rc == 0)
-		rc = check_word(a, "gantry_cpu", model, "._-+=,:");
+		rc = check_option_value(a, "gantry_cpu", model, "._-+=,:");
 	if (rc < 0)
 		return rc;
 	add(a, "-machine", "%s,vmport=off,dump-guest-core=off%s%s%s%s%s", machine, spec->no_acpi ? ",acpi=off" : "",
@@ -250,8 +250,8 @@ static int add_machine(struct qemu_args *a)
 	/* QEMU handles a guest's reboot unless it ends the domain. A panic ends QEMU and is reported by an event. If
 	 * the watchdog fires, or if a core or the whole guest is to be kept, QEMU pauses and the agent decides. */
 	add(a, "-action", "reboot=%s,shutdown=%s,panic=%s,watchdog=pause",
-	    guest_end_by_reboot(spec) ? "shutdown" : "reset", guest_end_is_held(spec) ? "pause" : "poweroff",
-	    guest_end_is_held(spec) ? "pause" : "shutdown");
+	    guest_end_includes_reboot(spec) ? "shutdown" : "reset", guest_end_pauses_qemu(spec) ? "pause" : "poweroff",
+	    guest_end_pauses_qemu(spec) ? "pause" : "shutdown");
 	return rc;
 }
 
@@ -270,7 +270,7 @@ static bool is_nfs(const char *uri)
 	return !strncmp(uri, NFS_SCHEME, strlen(NFS_SCHEME));
 }
 
-static int disk_fail(struct qemu_args *a, const Gantry__Disk *disk, const char *why)
+static int set_disk_error(struct qemu_args *a, const Gantry__Disk *disk, const char *why)
 {
 	return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "domain '%s': disk %s: %s",
 			      a->spec->name, disk->vdev, why);
@@ -282,7 +282,7 @@ bool qemu_args__has_medium(const Gantry__Disk *disk)
 }
 
 /* virtio-blk needs a medium, so that paravirtual CD-ROM drives use virtio-scsi. */
-static enum bus bus_of(const Gantry__DomainSpec *spec, const Gantry__Disk *disk, const struct vdev *vdev)
+static enum bus disk_bus(const Gantry__DomainSpec *spec, const Gantry__Disk *disk, const struct vdev *vdev)
 {
 	bool hvm = spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
 
@@ -295,19 +295,19 @@ static enum bus bus_of(const Gantry__DomainSpec *spec, const Gantry__Disk *disk,
 
 /* Sets the number of queues explicitly: by default it depends on the vCPUs at the start, which may differ between both
  * sides of a migration. */
-static uint32_t queues_of(const Gantry__DomainSpec *spec)
+static uint32_t queue_count(const Gantry__DomainSpec *spec)
 {
 	return spec->max_vcpus < QUEUES_MAX ? spec->max_vcpus : QUEUES_MAX;
 }
 
 /* Returns the disk's place among the virtio disks, which gives its name (vda, vdb, ...), and their number. */
-static size_t virtio_place(const Gantry__DomainSpec *spec, const struct vdev *mine, size_t *ret_total)
+static size_t virtio_disk_index(const Gantry__DomainSpec *spec, const struct vdev *mine, size_t *ret_total)
 {
 	size_t before = 0, total = 0;
 	struct vdev vdev;
 
 	for (size_t i = 0; i < spec->n_disks; i++) {
-		if (vdev_parse(spec->disks[i]->vdev, &vdev) < 0 || bus_of(spec, spec->disks[i], &vdev) != BUS_VIRTIO)
+		if (vdev_parse(spec->disks[i]->vdev, &vdev) < 0 || disk_bus(spec, spec->disks[i], &vdev) != BUS_VIRTIO)
 			continue;
 		total++;
 		before += vdev_compare(&vdev, mine) < 0;
@@ -320,7 +320,7 @@ bool qemu_args__disk_is_virtio(const Gantry__DomainSpec *spec, const Gantry__Dis
 {
 	struct vdev vdev;
 
-	return vdev_parse(disk->vdev, &vdev) == 0 && bus_of(spec, disk, &vdev) == BUS_VIRTIO;
+	return vdev_parse(disk->vdev, &vdev) == 0 && disk_bus(spec, disk, &vdev) == BUS_VIRTIO;
 }
 
 bool qemu_args__disks_have_slots(const Gantry__DomainSpec *spec)
@@ -329,7 +329,7 @@ bool qemu_args__disks_have_slots(const Gantry__DomainSpec *spec)
 	struct vdev vdev;
 
 	for (size_t i = 0; i < spec->n_disks; i++) {
-		if (vdev_parse(spec->disks[i]->vdev, &vdev) < 0 || bus_of(spec, spec->disks[i], &vdev) != BUS_VIRTIO)
+		if (vdev_parse(spec->disks[i]->vdev, &vdev) < 0 || disk_bus(spec, spec->disks[i], &vdev) != BUS_VIRTIO)
 			continue;
 		if (vdev.partition != 0 || vdev.disk >= QEMU_DISK_SLOTS || (taken & (1u << vdev.disk)))
 			return false;
@@ -355,7 +355,7 @@ static const char *format_driver(Gantry__DiskFormat format)
 }
 
 /* Splits nfs://HOST/PATH for QEMU's nfs driver. libnfs has no locks: the volume's lease protects it. */
-static json_t *nfs_node(const char *uri)
+static json_t *nfs_blockdev(const char *uri)
 {
 	const char *host = uri + strlen(NFS_SCHEME), *path = strchr(host, '/');
 	size_t len;
@@ -372,7 +372,7 @@ static json_t *nfs_node(const char *uri)
 }
 
 /* librados reads the monitors and the key in `conf`; qemu_plug.c has the key for a QEMU that cannot. */
-static json_t *rbd_node(const char *uri)
+static json_t *rbd_blockdev(const char *uri)
 {
 	struct ceph_address at;
 
@@ -382,7 +382,7 @@ static json_t *rbd_node(const char *uri)
 		       : NULL;
 }
 
-static json_t *file_node(const char *path)
+static json_t *file_blockdev(const char *path)
 {
 	bool device = !strncmp(path, "/dev/", 5) && strncmp(path, "/dev/shm/", 9);
 
@@ -390,7 +390,7 @@ static json_t *file_node(const char *path)
 }
 
 /* A server on this host. Requests wait for as long as it is away. */
-static json_t *socket_node(const char *path)
+static json_t *nbd_socket_blockdev(const char *path)
 {
 	return json_pack("{s:s, s:{s:s, s:s}, s:I}", "driver", "nbd", "server", "type", "unix", "path", path,
 			 "reconnect-delay", (json_int_t)UINT32_MAX);
@@ -399,10 +399,10 @@ static json_t *socket_node(const char *path)
 /* Returns the block node for a path, device or nfs://..., or NULL if it is something else. Owner: caller. */
 static json_t *qemu_args_file_node(const struct qemu_args *a, const char *uri)
 {
-	json_t *node = is_nfs(uri) ? nfs_node(uri) : *uri == '/' ? file_node(uri) : rbd_node(uri);
+	json_t *node = is_nfs(uri) ? nfs_blockdev(uri) : *uri == '/' ? file_blockdev(uri) : rbd_blockdev(uri);
 
 	if (!strncmp(uri, QEMU_SOCKET_URI, strlen(QEMU_SOCKET_URI)))
-		node = socket_node(uri + strlen(QEMU_SOCKET_URI));
+		node = nbd_socket_blockdev(uri + strlen(QEMU_SOCKET_URI));
 
 	/* QEMU accesses the server as the user that it had at its start. */
 	if (node && a->plugged && a->host->uid != 0 && is_nfs(uri)) {
@@ -412,7 +412,7 @@ static json_t *qemu_args_file_node(const struct qemu_args *a, const char *uri)
 	return node;
 }
 
-static void set_common(json_t *node, const Gantry__Disk *disk)
+static void set_common_blockdev_options(json_t *node, const Gantry__Disk *disk)
 {
 	json_object_set_new(node, "read-only", json_boolean(disk->readonly || disk->cdrom));
 	json_object_set_new(node, "discard", json_string(disk->discard ? "unmap" : "ignore"));
@@ -425,7 +425,7 @@ json_t *qemu_args__format_node(const Gantry__Disk *disk)
 	json_t *node = json_pack("{s:s, s:s+, s:s++}", "driver", format_driver(disk->format), "node-name", "disk-",
 				 disk->vdev, "file", "disk-", disk->vdev, "-file");
 
-	set_common(node, disk);
+	set_common_blockdev_options(node, disk);
 	return node;
 }
 
@@ -436,7 +436,7 @@ int qemu_args__blockdevs(struct qemu_args *a, size_t i)
 	json_t *below = qemu_args_file_node(a, from->uri), *above;
 
 	if (!below)
-		return disk_fail(a, disk, "its target is neither an absolute path nor nfs://ADDRESS/PATH");
+		return set_disk_error(a, disk, "its target is neither an absolute path nor nfs://ADDRESS/PATH");
 	json_object_set_new(below, "node-name", json_sprintf("disk-%s-file", disk->vdev));
 	/* aio=native needs no thread for each request. It is not for files: the whole guest would block
 	 * while the kernel allocates space. */
@@ -444,47 +444,47 @@ int qemu_args__blockdevs(struct qemu_args *a, size_t i)
 		json_object_set_new(below, "aio", json_string("native"));
 	else if (from->io_uring && json_object_get(below, "filename"))
 		json_object_set_new(below, "aio", json_string("io_uring"));
-	set_common(below, disk);
+	set_common_blockdev_options(below, disk);
 	above = qemu_args__format_node(disk);
 	if (from->filled) {
-		_cleanup_free_ char *name = qemu_fill_name(disk);
+		_cleanup_free_ char *name = qemu_live_restore_name(disk);
 
-		add_json(a, "-blockdev", qemu_fill_node(disk, from->filled));
+		add_json_option(a, "-blockdev", qemu_live_restore_node(disk, from->filled));
 		json_object_set_new(above, "backing", json_string(name));
 	}
-	add_json(a, "-blockdev", below);
-	add_json(a, "-blockdev", above);
+	add_json_option(a, "-blockdev", below);
+	add_json_option(a, "-blockdev", above);
 	return 0;
 }
 
-static int put_ide(struct qemu_args *a, const Gantry__Disk *disk, const struct vdev *vdev, json_t *device)
+static int assign_ide_address(struct qemu_args *a, const Gantry__Disk *disk, const struct vdev *vdev, json_t *device)
 {
 	char bus[16];
 
 	if (vdev->disk >= (a->q35 ? IDE_PORTS_Q35 : IDE_PORTS_PC))
-		return disk_fail(a, disk,
-				 a->q35 ? "the machine has only hda to hdf; use xvd names"
-					: "the machine has only hda to hdd; use xvd names");
+		return set_disk_error(a, disk,
+				      a->q35 ? "the machine has only hda to hdf; use xvd names"
+					     : "the machine has only hda to hdd; use xvd names");
 	snprintf(bus, sizeof(bus), "ide.%u", a->q35 ? vdev->disk : vdev->disk / 2);
 	json_object_set_new(device, "bus", json_string(bus));
 	json_object_set_new(device, "unit", json_integer(a->q35 ? 0 : vdev->disk % 2));
 	return 0;
 }
 
-static int put_on_bus(struct qemu_args *a, const Gantry__Disk *disk, const struct vdev *vdev, enum bus bus,
-		      json_t *device)
+static int assign_disk_bus(struct qemu_args *a, const Gantry__Disk *disk, const struct vdev *vdev, enum bus bus,
+			   json_t *device)
 {
 	size_t place, total;
 
 	switch (bus) {
 	case BUS_IDE:
 		json_object_set_new(device, "driver", json_string(disk->cdrom ? "ide-cd" : "ide-hd"));
-		return put_ide(a, disk, vdev, device);
+		return assign_ide_address(a, disk, vdev, device);
 	case BUS_SCSI:
 		json_object_set_new(device, "driver", json_string(disk->cdrom ? "scsi-cd" : "scsi-hd"));
 		json_object_set_new(device, "bus", json_string("scsi.0"));
 		if (vdev->disk >= SCSI_TARGETS)
-			return disk_fail(a, disk, "the SCSI bus has only 256 places");
+			return set_disk_error(a, disk, "the SCSI bus has only 256 places");
 		json_object_set_new(device, "scsi-id", json_integer(vdev->disk));
 		/* A partition's name has its own unit beside the whole disk's, so that sda and sda1 do not collide. */
 		json_object_set_new(device, "lun", json_integer(vdev->partition));
@@ -494,15 +494,15 @@ static int put_on_bus(struct qemu_args *a, const Gantry__Disk *disk, const struc
 	}
 	json_object_set_new(device, "driver", json_string("virtio-blk-pci"));
 	if (qemu_args__disks_have_slots(a->spec)) {
-		put_slot(a, device, QEMU_SLOT_DISKS + vdev->disk);
+		assign_hotplug_slot(a, device, QEMU_SLOT_DISKS + vdev->disk);
 		return 0;
 	}
-	place = virtio_place(a->spec, vdev, &total);
-	return put_pci(a, device, QEMU_SLOT_DISKS, QEMU_DISK_SLOTS, place, total);
+	place = virtio_disk_index(a->spec, vdev, &total);
+	return assign_pci_address(a, device, QEMU_SLOT_DISKS, QEMU_DISK_SLOTS, place, total);
 }
 
 /* The firmware tries disks and CD-ROM drives in the order of their names. */
-static size_t boot_place(const Gantry__DomainSpec *spec, size_t i, const struct vdev *mine)
+static size_t disk_boot_index(const Gantry__DomainSpec *spec, size_t i, const struct vdev *mine)
 {
 	struct vdev vdev;
 	size_t before = 0;
@@ -517,9 +517,9 @@ static void add_queues(struct qemu_args *a, size_t i, json_t *device)
 {
 	_cleanup_free_ char *id = str_printf("io-%s", a->spec->disks[i]->vdev);
 
-	json_object_set_new(device, "num-queues", json_integer(queues_of(a->spec)));
+	json_object_set_new(device, "num-queues", json_integer(queue_count(a->spec)));
 	if (a->host->disks[i].thread) {
-		add_json(a, "-object", json_pack("{s:s, s:s}", "qom-type", "iothread", "id", id));
+		add_json_option(a, "-object", json_pack("{s:s, s:s}", "qom-type", "iothread", "id", id));
 		json_object_set_new(device, "iothread", json_string(id));
 	}
 }
@@ -535,16 +535,16 @@ int qemu_args__disk(struct qemu_args *a, size_t i)
 	int rc, bootindex;
 
 	if (vdev_parse(disk->vdev, &vdev) < 0)
-		return disk_fail(a, disk, "is not a disk name");
+		return set_disk_error(a, disk, "is not a disk name");
 	if (medium && !uri)
-		return disk_fail(a, disk, "its target was not resolved");
+		return set_disk_error(a, disk, "its target was not resolved");
 	if (!medium && !disk->cdrom)
-		return disk_fail(a, disk, "only a CD-ROM drive can be empty");
+		return set_disk_error(a, disk, "only a CD-ROM drive can be empty");
 	if (medium && (rc = qemu_args__blockdevs(a, i)) < 0)
 		return rc;
 	snprintf(id, sizeof(id), "vdev-%s", disk->vdev);
 	device = json_pack("{s:s}", "id", id);
-	rc = put_on_bus(a, disk, &vdev, bus_of(a->spec, disk, &vdev), device);
+	rc = assign_disk_bus(a, disk, &vdev, disk_bus(a->spec, disk, &vdev), device);
 	if (rc < 0) {
 		json_decref(device);
 		return rc;
@@ -563,10 +563,10 @@ int qemu_args__disk(struct qemu_args *a, size_t i)
 		add_queues(a, i, device);
 	if (!disk->cdrom)
 		json_object_set_new(device, "serial", json_string(disk->vdev));
-	bootindex = qemu_args_bootindex(a->spec, disk->cdrom ? 'd' : 'c', boot_place(a->spec, i, &vdev));
+	bootindex = qemu_args_bootindex(a->spec, disk->cdrom ? 'd' : 'c', disk_boot_index(a->spec, i, &vdev));
 	if (bootindex >= 0 && !a->plugged)
 		json_object_set_new(device, "bootindex", json_integer(bootindex));
-	add_json(a, "-device", device);
+	add_json_option(a, "-device", device);
 	return 0;
 }
 
@@ -575,24 +575,24 @@ static bool needs_scsi(const Gantry__DomainSpec *spec)
 	struct vdev vdev;
 
 	for (size_t i = 0; i < spec->n_disks; i++)
-		if (vdev_parse(spec->disks[i]->vdev, &vdev) == 0 && bus_of(spec, spec->disks[i], &vdev) == BUS_SCSI)
+		if (vdev_parse(spec->disks[i]->vdev, &vdev) == 0 && disk_bus(spec, spec->disks[i], &vdev) == BUS_SCSI)
 			return true;
 	return false;
 }
 
 /* Adds the disk with cloud-init's data after all others, whose names do not change. It is not a CD-ROM: guests detect
  * those late, maybe after cloud-init has looked for its data. */
-static void add_seed(struct qemu_args *a)
+static void add_cloud_init_disk(struct qemu_args *a)
 {
 	_cleanup_free_ char *image = str_printf("%s/" CLOUD_INIT_IMAGE, a->host->run_dir);
 	json_t *device = json_pack("{s:s, s:s, s:s, s:i, s:s}", "driver", "virtio-blk-pci", "id", "vdev-cloud-init",
 				   "drive", "cloud-init", "num-queues", 1, "serial", "cloud-init");
 
-	add_json(a, "-blockdev",
-		 json_pack("{s:s, s:s, s:s, s:b}", "driver", "file", "filename", image, "node-name", "cloud-init",
-			   "read-only", 1));
-	put_slot(a, device, QEMU_SLOT_SEED);
-	add_json(a, "-device", device);
+	add_json_option(a, "-blockdev",
+			json_pack("{s:s, s:s, s:s, s:b}", "driver", "file", "filename", image, "node-name",
+				  "cloud-init", "read-only", 1));
+	assign_hotplug_slot(a, device, QEMU_SLOT_SEED);
+	add_json_option(a, "-device", device);
 }
 
 static int add_disks(struct qemu_args *a)
@@ -601,26 +601,26 @@ static int add_disks(struct qemu_args *a)
 
 	if (needs_scsi(a->spec)) {
 		json_t *scsi = json_pack("{s:s, s:s, s:i}", "driver", "virtio-scsi-pci", "id", "scsi", "num_queues",
-					 (int)queues_of(a->spec));
+					 (int)queue_count(a->spec));
 
-		put_pci(a, scsi, QEMU_SLOT_SCSI, 1, 0, 1);
-		add_json(a, "-device", scsi);
+		assign_pci_address(a, scsi, QEMU_SLOT_SCSI, 1, 0, 1);
+		add_json_option(a, "-device", scsi);
 	}
 	for (size_t i = 0; rc == 0 && i < a->spec->n_disks; i++)
 		rc = qemu_args__disk(a, i);
 	if (rc == 0 && a->spec->cloud_init)
-		add_seed(a);
+		add_cloud_init_disk(a);
 	return rc;
 }
 
-/* ---- Network cards and the screen. */
+/* ---- NICs and the display. */
 
-struct word_pair {
-	const char *word, *device;
+struct device_model {
+	const char *value, *device;
 };
 
-/* Models of network cards in xl.cfg and QEMU. */
-static const struct word_pair nic_models[] = {
+/* Models of NICs in xl.cfg and QEMU. */
+static const struct device_model nic_models[] = {
 	{"virtio", "virtio-net-pci"},
 	{"virtio-net", "virtio-net-pci"},
 	{"virtio-net-pci", "virtio-net-pci"},
@@ -635,20 +635,20 @@ static const struct word_pair nic_models[] = {
 	{"i82559er", "i82559er"},
 };
 
-static const struct word_pair screens[] = {
+static const struct device_model vga_models[] = {
 	{"stdvga", "VGA"},  {"std", "VGA"},	      {"", "VGA"},    {"cirrus", "cirrus-vga"},
 	{"qxl", "qxl-vga"}, {"virtio", "virtio-vga"}, {"none", NULL},
 };
 
-static const struct word_pair *find_word(const struct word_pair *table, size_t n, const char *word)
+static const struct device_model *find_device_model(const struct device_model *table, size_t n, const char *value)
 {
 	for (size_t i = 0; i < n; i++)
-		if (!strcmp(table[i].word, word))
+		if (!strcmp(table[i].value, value))
 			return &table[i];
 	return NULL;
 }
 
-static int spec_fail(struct qemu_args *a, const char *what, const char *value, const char *remedy)
+static int set_spec_error(struct qemu_args *a, const char *what, const char *value, const char *remedy)
 {
 	return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 			      "domain '%s': %s '%s' is unknown: use %s", a->spec->name, what, value, remedy);
@@ -673,27 +673,29 @@ bool qemu_args__nics_have_slots(const Gantry__DomainSpec *spec)
 	return true;
 }
 
-/* Whether it is a virtio card that was booted with queues. */
-static bool has_queues(const Gantry__DomainSpec *spec, size_t i)
+/* Whether it is a virtio NIC that was booted with queues. */
+static bool is_multiqueue_nic(const Gantry__DomainSpec *spec, size_t i)
 {
-	const struct word_pair *model =
-		find_word(nic_models, ARRAY_SIZE(nic_models), spec_nic_model(spec, spec->nics[i]));
+	const struct device_model *model =
+		find_device_model(nic_models, ARRAY_SIZE(nic_models), spec_nic_model(spec, spec->nics[i]));
 
 	return model && !strcmp(model->device, "virtio-net-pci") && spec->nic_queues > 0 && !spec->isolated;
 }
 
 unsigned qemu_args_nic_queues(const Gantry__DomainSpec *spec, size_t i)
 {
-	return !has_queues(spec, i) ? 1 : spec->nic_queues < LIMIT_NIC_QUEUES ? spec->nic_queues : LIMIT_NIC_QUEUES;
+	return !is_multiqueue_nic(spec, i)	     ? 1
+	       : spec->nic_queues < LIMIT_NIC_QUEUES ? spec->nic_queues
+						     : LIMIT_NIC_QUEUES;
 }
 
-static json_t *tap_of(const struct qemu_args *a, size_t i, const char *id, json_t *device)
+static json_t *tap_netdev(const struct qemu_args *a, size_t i, const char *id, json_t *device)
 {
 	json_t *tap = json_pack("{s:s, s:s, s:s, s:s, s:s}", "type", "tap", "id", id, "ifname", a->host->nics[i].ifname,
 				"script", "no", "downscript", "no");
 	int queues = (int)qemu_args_nic_queues(a->spec, i);
 
-	if (!has_queues(a->spec, i))
+	if (!is_multiqueue_nic(a->spec, i))
 		return tap;
 	/* QEMU offers this feature, but vhost-net of Linux 6.1 does not: a guest that uses it could not move there. */
 	json_object_set_new(device, "queue_reset", json_false());
@@ -710,7 +712,8 @@ static json_t *tap_of(const struct qemu_args *a, size_t i, const char *id, json_
 int qemu_args__nic(struct qemu_args *a, size_t i)
 {
 	const Gantry__Nic *nic = a->spec->nics[i];
-	const struct word_pair *model = find_word(nic_models, ARRAY_SIZE(nic_models), spec_nic_model(a->spec, nic));
+	const struct device_model *model =
+		find_device_model(nic_models, ARRAY_SIZE(nic_models), spec_nic_model(a->spec, nic));
 	const char *ifname = a->host->nics && !a->spec->isolated ? a->host->nics[i].ifname : NULL;
 	int bootindex = qemu_args_bootindex(a->spec, 'n', i), rc = 0;
 	unsigned number = qemu_args_nic_number(a->spec, i);
@@ -718,8 +721,8 @@ int qemu_args__nic(struct qemu_args *a, size_t i)
 	json_t *device;
 
 	if (!model)
-		return spec_fail(a, "vif model", nic->model,
-				 "virtio, e1000e, e1000, rtl8139, vmxnet3, pcnet or ne2k_pci");
+		return set_spec_error(a, "vif model", nic->model,
+				      "virtio, e1000e, e1000, rtl8139, vmxnet3, pcnet or ne2k_pci");
 	if (!ifname && !a->spec->isolated)
 		return err_set(a->err, EINVAL, "domain '%s': vif %s has no tap", a->spec->name, nic->mac);
 	snprintf(netdev, sizeof(netdev), "net%u", number);
@@ -727,9 +730,9 @@ int qemu_args__nic(struct qemu_args *a, size_t i)
 	device =
 		json_pack("{s:s, s:s, s:s, s:s}", "driver", model->device, "id", id, "netdev", netdev, "mac", nic->mac);
 	if (qemu_args__nics_have_slots(a->spec))
-		put_slot(a, device, QEMU_SLOT_NICS + number);
+		assign_hotplug_slot(a, device, QEMU_SLOT_NICS + number);
 	else
-		rc = put_pci(a, device, QEMU_SLOT_NICS, QEMU_NIC_SLOTS, i, a->spec->n_nics);
+		rc = assign_pci_address(a, device, QEMU_SLOT_NICS, QEMU_NIC_SLOTS, i, a->spec->n_nics);
 	if (rc < 0) {
 		json_decref(device);
 		return rc;
@@ -741,11 +744,11 @@ int qemu_args__nic(struct qemu_args *a, size_t i)
 	if (nic->mtu && !strcmp(model->device, "virtio-net-pci"))
 		json_object_set_new(device, "host_mtu", json_integer(nic->mtu));
 	if (ifname)
-		add_json(a, "-netdev", tap_of(a, i, netdev, device));
+		add_json_option(a, "-netdev", tap_netdev(a, i, netdev, device));
 	else /* a hub of QEMU with no other port */
-		add_json(a, "-netdev",
-			 json_pack("{s:s, s:s, s:i}", "type", "hubport", "id", netdev, "hubid", (int)number));
-	add_json(a, "-device", device);
+		add_json_option(a, "-netdev",
+				json_pack("{s:s, s:s, s:i}", "type", "hubport", "id", netdev, "hubid", (int)number));
+	add_json_option(a, "-device", device);
 	return 0;
 }
 
@@ -762,15 +765,15 @@ static int add_vnc(struct qemu_args *a, const Gantry__Display *display)
 {
 	const char *listen = *display->vnc_listen ? display->vnc_listen : "127.0.0.1";
 	bool ipv6 = strchr(listen, ':') != NULL;
-	int rc = check_word(a, "vnclisten", listen, ".:-%");
+	int rc = check_option_value(a, "vnclisten", listen, ".:-%");
 
 	if (rc == 0)
-		rc = check_word(a, "keymap", display->keymap, "-_");
+		rc = check_option_value(a, "keymap", display->keymap, "-_");
 	if (rc < 0)
 		return rc;
 	/* QEMU would take this word for a type of socket. */
 	if (!strcmp(listen, "unix"))
-		return spec_fail(a, "vnclisten", listen, "an address");
+		return set_spec_error(a, "vnclisten", listen, "an address");
 	add(a, "-vnc", "%s%s%s:%u%s%s", ipv6 ? "[" : "", listen, ipv6 ? "]" : "", display->vnc_display,
 	    display->vnc_unused ? ",to=99" : "", *display->vnc_password ? ",password=on" : "");
 	if (*display->keymap)
@@ -782,28 +785,29 @@ static int add_vnc(struct qemu_args *a, const Gantry__Display *display)
 static int add_display(struct qemu_args *a)
 {
 	const Gantry__Display *display = NULL;
-	const struct word_pair *screen = find_word(screens, ARRAY_SIZE(screens), a->spec->vga);
+	const struct device_model *vga = find_device_model(vga_models, ARRAY_SIZE(vga_models), a->spec->vga);
 	json_t *device;
 
 	for (size_t i = 0; !display && i < a->spec->n_displays; i++)
 		if (a->spec->displays[i]->vnc)
 			display = a->spec->displays[i];
-	if (!screen)
-		return spec_fail(a, "vga", a->spec->vga, "stdvga, cirrus, qxl, virtio or none");
+	if (!vga)
+		return set_spec_error(a, "vga", a->spec->vga, "stdvga, cirrus, qxl, virtio or none");
 	if (display && add_vnc(a, display) < 0)
 		return -EINVAL;
-	if (!screen->device || (!display && !*a->spec->vga))
+	if (!vga->device || (!display && !*a->spec->vga))
 		return 0;
-	device = json_pack("{s:s, s:s}", "driver", screen->device, "id", "video");
-	if (a->spec->video_memory_mib && !strcmp(screen->device, "VGA"))
+	device = json_pack("{s:s, s:s}", "driver", vga->device, "id", "video");
+	if (a->spec->video_memory_mib && !strcmp(vga->device, "VGA"))
 		json_object_set_new(device, "vgamem_mb", json_integer(a->spec->video_memory_mib));
-	put_pci(a, device, QEMU_SLOT_VGA, 1, 0, 1);
-	add_json(a, "-device", device);
-	/* A tablet: only absolute positions work on a remote screen. */
+	assign_pci_address(a, device, QEMU_SLOT_VGA, 1, 0, 1);
+	add_json_option(a, "-device", device);
+	/* A tablet: only absolute positions work on a remote display. */
 	device = json_pack("{s:s, s:s}", "driver", "qemu-xhci", "id", "usb");
-	put_pci(a, device, QEMU_SLOT_USB, 1, 0, 1);
-	add_json(a, "-device", device);
-	add_json(a, "-device", json_pack("{s:s, s:s, s:s}", "driver", "usb-tablet", "id", "tablet", "bus", "usb.0"));
+	assign_pci_address(a, device, QEMU_SLOT_USB, 1, 0, 1);
+	add_json_option(a, "-device", device);
+	add_json_option(a, "-device",
+			json_pack("{s:s, s:s, s:s}", "driver", "usb-tablet", "id", "tablet", "bus", "usb.0"));
 	return 0;
 }
 
@@ -826,7 +830,7 @@ char *qemu_args__device_id(const Gantry__HeldDevice *held, size_t function)
 }
 
 /* Drivers of graphics cards need a PCI Express port; the bus of the disks is conventional PCI. */
-static void add_function(struct qemu_args *a, const Gantry__HeldDevice *held, size_t function, json_t *device)
+static void add_pci_function(struct qemu_args *a, const Gantry__HeldDevice *held, size_t function, json_t *device)
 {
 	bool port = held->slot < DEVICE_PORTS;
 	_cleanup_free_ char *id = qemu_args__device_id(held, function);
@@ -834,13 +838,13 @@ static void add_function(struct qemu_args *a, const Gantry__HeldDevice *held, si
 	if (port)
 		json_object_set_new(device, "bus", json_sprintf("port%u", held->slot));
 	else
-		put_slot(a, device, 0);
+		assign_hotplug_slot(a, device, 0);
 	json_object_set_new(device, "addr",
 			    json_sprintf("%x.%zx", port ? 0 : QEMU_SLOT_DEVICES + held->slot - DEVICE_PORTS, function));
 	json_object_set_new(device, "id", json_string(id));
 	if (held->n_addresses > 1)
 		json_object_set_new(device, "multifunction", json_true());
-	add_json(a, "-device", device);
+	add_json_option(a, "-device", device);
 }
 
 /* QEMU opens the device at this port whenever one with this ID appears there. */
@@ -851,11 +855,11 @@ static void add_usb(struct qemu_args *a, const Gantry__HeldDevice *held)
 	unsigned vendor = 0, product = 0;
 
 	sscanf(held->id, "%4x:%4x", &vendor, &product);
-	add_function(a, held, 0, json_pack("{s:s}", "driver", "qemu-xhci"));
-	add_json(a, "-device",
-		 json_pack("{s:s, s:s, s:o, s:i, s:s, s:i, s:i}", "driver", "usb-host", "id", id, "bus",
-			   json_sprintf("%s.0", controller), "hostbus", atoi(held->addresses[0]), "hostport",
-			   port ? port + 1 : "0", "vendorid", (int)vendor, "productid", (int)product));
+	add_pci_function(a, held, 0, json_pack("{s:s}", "driver", "qemu-xhci"));
+	add_json_option(a, "-device",
+			json_pack("{s:s, s:s, s:o, s:i, s:s, s:i, s:i}", "driver", "usb-host", "id", id, "bus",
+				  json_sprintf("%s.0", controller), "hostbus", atoi(held->addresses[0]), "hostport",
+				  port ? port + 1 : "0", "vendorid", (int)vendor, "productid", (int)product));
 }
 
 int qemu_args__device(struct qemu_args *a, const Gantry__HeldDevice *held)
@@ -868,38 +872,39 @@ int qemu_args__device(struct qemu_args *a, const Gantry__HeldDevice *held)
 	if (held->kind == DEVICE(USB)) {
 		add_usb(a, held);
 	} else if (held->kind == DEVICE(MDEV)) {
-		device_mdev_name(a->spec->uuid, held, mdev);
-		add_function(a, held, 0,
-			     json_pack("{s:s, s:o}", "driver", "vfio-pci", "sysfsdev",
-				       json_sprintf("/sys/bus/mdev/devices/%s", mdev)));
+		device_mdev_uuid(a->spec->uuid, held, mdev);
+		add_pci_function(a, held, 0,
+				 json_pack("{s:s, s:o}", "driver", "vfio-pci", "sysfsdev",
+					   json_sprintf("/sys/bus/mdev/devices/%s", mdev)));
 	}
 	/* A running guest looks at the slot when function 0 arrives. */
 	for (size_t i = held->n_addresses; held->kind == DEVICE(PCI) && i-- > 0;)
-		add_function(a, held, i,
-			     json_pack("{s:s, s:o}", "driver", "vfio-pci", "sysfsdev",
-				       json_sprintf("/sys/bus/pci/devices/%s", held->addresses[i])));
+		add_pci_function(a, held, i,
+				 json_pack("{s:s, s:o}", "driver", "vfio-pci", "sysfsdev",
+					   json_sprintf("/sys/bus/pci/devices/%s", held->addresses[i])));
 	return 0;
 }
 
 /* Adds the devices of the host, and their ports. These are further functions in the slots of other devices, because the
  * root bus has no free slot. */
-static int add_devices(struct qemu_args *a)
+static int add_host_devices(struct qemu_args *a)
 {
 	int rc = 0;
 
 	for (unsigned i = 0; a->q35 && i < a->spec->device_ports && i < DEVICE_PORTS; i++)
-		add_json(a, "-device",
-			 json_pack("{s:s, s:o, s:s, s:o, s:i}", "driver", "pcie-root-port", "id",
-				   json_sprintf("port%u", i), "bus", "pcie.0", "addr",
-				   json_sprintf("%x.%x", i < PORTS_PER_SLOT ? QEMU_SLOT_WATCHDOG : QEMU_SLOT_SERIAL,
-						i % PORTS_PER_SLOT + 1),
-				   "chassis", (int)i + 1));
+		add_json_option(
+			a, "-device",
+			json_pack("{s:s, s:o, s:s, s:o, s:i}", "driver", "pcie-root-port", "id",
+				  json_sprintf("port%u", i), "bus", "pcie.0", "addr",
+				  json_sprintf("%x.%x", i < PORTS_PER_SLOT ? QEMU_SLOT_WATCHDOG : QEMU_SLOT_SERIAL,
+					       i % PORTS_PER_SLOT + 1),
+				  "chassis", (int)i + 1));
 	for (size_t i = 0; rc == 0 && i < a->spec->n_held; i++)
 		rc = qemu_args__device(a, a->spec->held[i]);
 	return rc;
 }
 
-/* ---- Shared folders: a virtiofs device for each, whose requests a virtiofsd answers. */
+/* ---- Shared directories: a virtiofs device for each, whose requests a virtiofsd answers. */
 
 char *qemu_args_share_path(const char *run_dir, size_t i, const char *ending)
 {
@@ -907,7 +912,7 @@ char *qemu_args_share_path(const char *run_dir, size_t i, const char *ending)
 }
 
 /* They are further functions of the balloon's slot: not every machine has a slot left. */
-static int add_shares(struct qemu_args *a)
+static int add_virtiofs_shares(struct qemu_args *a)
 {
 	if (a->spec->n_shares > LIMIT_DOMAIN_SHARES)
 		return err_set(a->err, EINVAL, "domain '%s': more than %d shares", a->spec->name, LIMIT_DOMAIN_SHARES);
@@ -919,8 +924,8 @@ static int add_shares(struct qemu_args *a)
 					   "chardev", id, "tag", a->spec->shares[i]->tag, "queue-size", 1024);
 
 		add(a, "-chardev", "socket,id=%s,path=%s", id, escaped);
-		put_pci(a, device, QEMU_SLOT_BALLOON, 1, i + 1, QEMU_SLOT_FUNCTIONS);
-		add_json(a, "-device", device);
+		assign_pci_address(a, device, QEMU_SLOT_BALLOON, 1, i + 1, QEMU_SLOT_FUNCTIONS);
+		add_json_option(a, "-device", device);
 	}
 	return 0;
 }
@@ -928,7 +933,7 @@ static int add_shares(struct qemu_args *a)
 /* ---- UEFI: the firmware, its variables, Secure Boot and the TPM. */
 
 /* As with disks: the next host must read what this one wrote. */
-static json_t *store_node(const struct qemu_args *a, const char *uri)
+static json_t *firmware_blockdev(const struct qemu_args *a, const char *uri)
 {
 	json_t *node = qemu_args_file_node(a, uri);
 
@@ -937,9 +942,9 @@ static json_t *store_node(const struct qemu_args *a, const char *uri)
 	return node;
 }
 
-char *qemu_args_store_name(const char *uri)
+char *qemu_args_firmware_image_name(const char *uri)
 {
-	json_t *node = store_node(&(struct qemu_args){0}, uri), *raw;
+	json_t *node = firmware_blockdev(&(struct qemu_args){0}, uri), *raw;
 
 	if (!node)
 		return NULL;
@@ -954,18 +959,18 @@ char *qemu_args_store_name(const char *uri)
 
 int qemu_args__uefi_vars(struct qemu_args *a, const char *uri)
 {
-	json_t *file = store_node(a, uri);
+	json_t *file = firmware_blockdev(a, uri);
 
 	if (!file)
 		return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 				      "domain '%s': the path of its UEFI variable store is invalid: '%s'",
 				      a->spec->name, uri);
 	json_object_set_new(file, "node-name", json_string(QEMU_UEFI_NODE "-file"));
-	add_json(a, "-blockdev", file);
+	add_json_option(a, "-blockdev", file);
 	/* A device, or a store with the state of a TPM, is larger than the flash chip. QEMU requires the same size. */
-	add_json(a, "-blockdev",
-		 json_pack("{s:s, s:s, s:i, s:s}", "driver", "raw", "node-name", QEMU_UEFI_NODE, "size",
-			   FIRMWARE_VARS_BYTES, "file", QEMU_UEFI_NODE "-file"));
+	add_json_option(a, "-blockdev",
+			json_pack("{s:s, s:s, s:i, s:s}", "driver", "raw", "node-name", QEMU_UEFI_NODE, "size",
+				  FIRMWARE_VARS_BYTES, "file", QEMU_UEFI_NODE "-file"));
 	return 0;
 }
 
@@ -981,7 +986,7 @@ static void add_tpm(struct qemu_args *a)
 {
 	add(a, "-chardev", "socket,id=swtpm,fd=%d", QEMU_TPM_FD);
 	add(a, "-tpmdev", "emulator,id=tpm,chardev=swtpm");
-	add_json(a, "-device", json_pack("{s:s, s:s}", "driver", "tpm-crb", "tpmdev", "tpm"));
+	add_json_option(a, "-device", json_pack("{s:s, s:s}", "driver", "tpm-crb", "tpmdev", "tpm"));
 }
 
 /* Adds the firmware with its variables, Secure Boot and the TPM.
@@ -990,10 +995,10 @@ static int add_uefi(struct qemu_args *a)
 {
 	_cleanup_free_ char *shown = str_printf("%s/uefi-vars", a->host->run_dir);
 
-	add_json(a, "-blockdev",
-		 json_pack("{s:s, s:s, s:s, s:b}", "driver", "file", "filename",
-			   a->spec->secure_boot ? QEMU_UEFI_SECURE_CODE : QEMU_UEFI_CODE, "node-name", "uefi-code",
-			   "read-only", 1));
+	add_json_option(a, "-blockdev",
+			json_pack("{s:s, s:s, s:s, s:b}", "driver", "file", "filename",
+				  a->spec->secure_boot ? QEMU_UEFI_SECURE_CODE : QEMU_UEFI_CODE, "node-name",
+				  "uefi-code", "read-only", 1));
 	if (a->spec->secure_boot)
 		add_secure_boot(a);
 	if (a->spec->tpm)
@@ -1018,7 +1023,7 @@ static int add_firmware_and_kernel(struct qemu_args *a)
 		return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 				      "domain '%s': firmware '%s' is unknown: use bios, uefi or an absolute path",
 				      spec->name, fw);
-	if (spec_boots_kernel(spec)) {
+	if (spec_is_direct_kernel_boot(spec)) {
 		_cleanup_free_ char *cmdline = spec_guest_cmdline(spec);
 		add(a, "-kernel", "%s", spec->kernel);
 		if (*spec->ramdisk)
@@ -1029,7 +1034,7 @@ static int add_firmware_and_kernel(struct qemu_args *a)
 	return 0;
 }
 
-static void add_control(struct qemu_args *a)
+static void add_control_sockets(struct qemu_args *a)
 {
 	_cleanup_free_ char *run = qemu_args_escape(a->host->run_dir), *log = qemu_args_escape(a->host->log_dir);
 	_cleanup_free_ char *name = qemu_args_escape(a->spec->name);
@@ -1047,12 +1052,12 @@ static void add_control(struct qemu_args *a)
 }
 
 /* Adds a device that is alone in its slot, so that it always fits. */
-static void add_alone(struct qemu_args *a, int slot, json_t *device)
+static void add_device_in_own_slot(struct qemu_args *a, int slot, json_t *device)
 {
-	put_pci(a, device, slot, 1, 0, 1);
+	assign_pci_address(a, device, slot, 1, 0, 1);
 	if (has_ports_in(a, slot))
 		json_object_set_new(device, "multifunction", json_true());
-	add_json(a, "-device", device);
+	add_json_option(a, "-device", device);
 }
 
 static void add_common_devices(struct qemu_args *a)
@@ -1063,18 +1068,20 @@ static void add_common_devices(struct qemu_args *a)
 	if (a->spec->n_shares)
 		json_object_set_new(balloon, "multifunction", json_true());
 	if (a->q35)
-		add_alone(a, QEMU_SLOT_BRIDGE, json_pack("{s:s, s:s}", "driver", "pcie-pci-bridge", "id", PLUG_BUS));
-	add_alone(a, QEMU_SLOT_BALLOON, balloon);
-	add_json(a, "-device", json_pack("{s:s}", "driver", "pvpanic"));
+		add_device_in_own_slot(a, QEMU_SLOT_BRIDGE,
+				       json_pack("{s:s, s:s}", "driver", "pcie-pci-bridge", "id", PLUG_BUS));
+	add_device_in_own_slot(a, QEMU_SLOT_BALLOON, balloon);
+	add_json_option(a, "-device", json_pack("{s:s}", "driver", "pvpanic"));
 	/* With ioeventfd each of its 64 queues has a descriptor, which QEMU's main loop polls at every turn, and which
 	 * is removed and added again whenever the guest is paused. The guest does not see the difference. */
-	add_alone(a, QEMU_SLOT_SERIAL,
-		  json_pack("{s:s, s:s, s:b}", "driver", "virtio-serial-pci", "id", "serial", "ioeventfd", 0));
-	add_json(a, "-device",
-		 json_pack("{s:s, s:s, s:s, s:s, s:s}", "driver", "virtserialport", "id", QEMU_GUEST_AGENT_ID, "bus",
-			   "serial.0", "chardev", QEMU_GUEST_AGENT_ID, "name", "org.qemu.guest_agent.0"));
+	add_device_in_own_slot(
+		a, QEMU_SLOT_SERIAL,
+		json_pack("{s:s, s:s, s:b}", "driver", "virtio-serial-pci", "id", "serial", "ioeventfd", 0));
+	add_json_option(a, "-device",
+			json_pack("{s:s, s:s, s:s, s:s, s:s}", "driver", "virtserialport", "id", QEMU_GUEST_AGENT_ID,
+				  "bus", "serial.0", "chardev", QEMU_GUEST_AGENT_ID, "name", "org.qemu.guest_agent.0"));
 	/* The watchdog is inactive until the guest starts it. */
-	add_alone(a, QEMU_SLOT_WATCHDOG, json_pack("{s:s, s:s}", "driver", "i6300esb", "id", "watchdog"));
+	add_device_in_own_slot(a, QEMU_SLOT_WATCHDOG, json_pack("{s:s, s:s}", "driver", "i6300esb", "id", "watchdog"));
 }
 
 /* Comes after the guest agent's port, whose number on the bus must not change. */
@@ -1085,9 +1092,9 @@ static void add_xenstore_port(struct qemu_args *a)
 	if (!a->spec->xenstore_port)
 		return;
 	add(a, "-chardev", "socket,id=xenstore,path=%s/" QEMU_XENSTORE_SOCKET ",server=on,wait=off", run);
-	add_json(a, "-device",
-		 json_pack("{s:s, s:s, s:s, s:s, s:s}", "driver", "virtserialport", "id", "xenstore", "bus", "serial.0",
-			   "chardev", "xenstore", "name", "org.gantry.xenstore.0"));
+	add_json_option(a, "-device",
+			json_pack("{s:s, s:s, s:s, s:s, s:s}", "driver", "virtserialport", "id", "xenstore", "bus",
+				  "serial.0", "chardev", "xenstore", "name", "org.gantry.xenstore.0"));
 }
 
 static void add_identity(struct qemu_args *a)
@@ -1121,14 +1128,14 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
 		add(&a, QEMU_FIRMWARE_PROGRAM, "%s", host->run_dir);
 	if (host->profile)
 		add(&a, QEMU_PROFILE_PROGRAM, "--profile=%s", host->profile);
-	push(&a, str_dup(host->binary));
+	push_arg(&a, str_dup(host->binary));
 	add_identity(&a);
 	rc = add_machine(&a);
 	if (rc == 0)
 		rc = add_memory_backend(&a);
 	if (rc == 0)
 		rc = add_firmware_and_kernel(&a);
-	add_control(&a);
+	add_control_sockets(&a);
 	add_common_devices(&a);
 	add_xenstore_port(&a);
 	if (rc == 0)
@@ -1136,11 +1143,11 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
 	if (rc == 0)
 		rc = add_disks(&a);
 	if (rc == 0)
-		rc = add_shares(&a);
+		rc = add_virtiofs_shares(&a);
 	if (rc == 0)
 		rc = add_nics(&a);
 	if (rc == 0)
-		rc = add_devices(&a);
+		rc = add_host_devices(&a);
 	if (rc == 0)
 		rc = qemu_args__check_texts(&a);
 	if (rc < 0) {
@@ -1155,14 +1162,14 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
  * guest's reads with garbage instead of an error. */
 #define RECONNECT_S (10 * 365 * 86400)
 
-char *qemu_fill_name(const Gantry__Disk *disk)
+char *qemu_live_restore_name(const Gantry__Disk *disk)
 {
 	return str_printf("fill-%s", disk->vdev);
 }
 
-json_t *qemu_fill_node(const Gantry__Disk *disk, const char *socket)
+json_t *qemu_live_restore_node(const Gantry__Disk *disk, const char *socket)
 {
-	_cleanup_free_ char *name = qemu_fill_name(disk);
+	_cleanup_free_ char *name = qemu_live_restore_name(disk);
 
 	return json_pack("{s:s, s:s, s:{s:s, s:s}, s:b, s:i}", "driver", "nbd", "node-name", name, "server", "type",
 			 "unix", "path", socket, "read-only", 1, "reconnect-delay", RECONNECT_S);

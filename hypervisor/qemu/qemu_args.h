@@ -26,10 +26,10 @@
 #define QEMU_UEFI_NODE "uefi-vars"
 
 /* Comes before the QEMU of a domain with Secure Boot or a TPM (hypervisor/firmware/README.md). It reads this file in
- * RUN_DIR, keeps the TPM's files in that folder, and hands QEMU the TPM's socket as this descriptor. */
+ * RUN_DIR, keeps the TPM's files in that directory, and hands QEMU the TPM's socket as this descriptor. */
 #define QEMU_FIRMWARE_PROGRAM "gantry-firmware"
 #define QEMU_FIRMWARE_JOB "firmware.json"
-#define QEMU_TPM_FOLDER "tpm"
+#define QEMU_TPM_DIRECTORY "tpm"
 #define QEMU_TPM_FD 3
 
 /* Starts a program under an AppArmor profile (Debian's package apparmor). */
@@ -44,13 +44,13 @@
 
 struct qemu_args_disk {
 	const char *uri;    /* path, device or nfs://..., resolved by storage; NULL: an empty drive */
-	const char *filled; /* it is filled from this socket (qemu_fill.h); NULL: it is complete */
+	const char *filled; /* it is filled from this socket (qemu_live_restore.h); NULL: it is complete */
 	bool thread;	    /* a virtio disk gets an I/O thread; see "I/O threads" in docs/internals/agent.md */
 	bool io_uring;	    /* if it is a file */
 };
 struct qemu_args_nic {
 	const char *ifname; /* an existing tap; NULL if the domain is isolated */
-	bool vhost;	    /* the host has vhost-net, if the card can use it */
+	bool vhost;	    /* the host has vhost-net, if the NIC can use it */
 };
 
 struct qemu_args_host {
@@ -83,9 +83,9 @@ char *qemu_args_share_path(const char *run_dir, size_t i, const char *ending);
 uint64_t qemu_args_ram_bytes(const Gantry__DomainSpec *spec, const char *accel, uint32_t qemu_version);
 /* Returns the name by which qemu-img and qemu-io open the firmware store at uri while a QEMU has it open; NULL: the uri
  * is invalid. Owner: caller. */
-char *qemu_args_store_name(const char *uri);
+char *qemu_args_firmware_image_name(const char *uri);
 
-/* Returns the node for this socket. The disk has qemu_fill_name() as its `backing`. Owner: caller. */
-json_t *qemu_fill_node(const Gantry__Disk *disk, const char *socket);
+/* Returns the node for this socket. The disk has qemu_live_restore_name() as its `backing`. Owner: caller. */
+json_t *qemu_live_restore_node(const Gantry__Disk *disk, const char *socket);
 /* Name of the node and of the job. Owner: caller. */
-char *qemu_fill_name(const Gantry__Disk *disk);
+char *qemu_live_restore_name(const Gantry__Disk *disk);

@@ -26,7 +26,7 @@ struct bitmap {
 	uint64_t time_ms, size;
 };
 
-static void add(json_t *list, const char *command, json_t *args)
+static void add_qmp_command(json_t *list, const char *command, json_t *args)
 {
 	json_t *one = json_pack("{s:s}", "execute", command);
 
@@ -35,12 +35,12 @@ static void add(json_t *list, const char *command, json_t *args)
 	json_array_append_new(list, one);
 }
 
-static json_t *named(const char *key, const char *before, const Gantry__Disk *disk, const char *after)
+static json_t *disk_name_arg(const char *key, const char *before, const Gantry__Disk *disk, const char *after)
 {
 	return json_pack("{s:s++}", key, before, disk->vdev, after);
 }
 
-static json_t *node_of(json_t *nodes, const char *before, const Gantry__Disk *disk, const char *after)
+static json_t *find_block_node(json_t *nodes, const char *before, const Gantry__Disk *disk, const char *after)
 {
 	_cleanup_free_ char *name = str_printf("%s%s%s", before, disk->vdev, after);
 	json_t *node;
@@ -54,7 +54,7 @@ static json_t *node_of(json_t *nodes, const char *before, const Gantry__Disk *di
 	return NULL;
 }
 
-bool qemu_backup_has(const Gantry__Disk *disk)
+bool qemu_backup_includes_disk(const Gantry__Disk *disk)
 {
 	return !disk->cdrom && !disk->empty && disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
 }
@@ -70,7 +70,7 @@ static bool read_number(const char *name, const char **end, uint64_t *ret)
 	if (digits <= name || digits[-1] != '-')
 		return false;
 	*end = digits - 1;
-	return str_take_number(&digits, ret);
+	return str_parse_number(&digits, ret);
 }
 
 static bool read_bitmap(json_t *bitmap, struct bitmap *ret)
@@ -87,25 +87,25 @@ static bool read_bitmap(json_t *bitmap, struct bitmap *ret)
 	return true;
 }
 
-static bool is_of(const struct bitmap *b, const char *repository)
+static bool is_bitmap_of_repo(const struct bitmap *b, const char *repository)
 {
 	return b->repository_len == strlen(MOMENT) + strlen(repository) &&
 	       strncmp(b->name + strlen(MOMENT), repository, strlen(repository)) == 0;
 }
 
-static json_t *bitmaps_of(json_t *nodes, const Gantry__Disk *disk)
+static json_t *disk_bitmaps(json_t *nodes, const Gantry__Disk *disk)
 {
-	return json_object_get(node_of(nodes, DISK, disk, ""), "dirty-bitmaps");
+	return json_object_get(find_block_node(nodes, DISK, disk, ""), "dirty-bitmaps");
 }
 
-uint64_t qemu_backup_size(const Gantry__DomainSpec *spec, size_t i, json_t *nodes)
+uint64_t qemu_backup_disk_size(const Gantry__DomainSpec *spec, size_t i, json_t *nodes)
 {
-	json_t *image = json_object_get(node_of(nodes, DISK, spec->disks[i], ""), "image");
+	json_t *image = json_object_get(find_block_node(nodes, DISK, spec->disks[i], ""), "image");
 
 	return (uint64_t)json_integer_value(json_object_get(image, "virtual-size"));
 }
 
-uint64_t qemu_backup_bits(json_t *nodes)
+uint64_t qemu_backup_total_bitmap_bits(json_t *nodes)
 {
 	json_t *node, *one;
 	uint64_t bits = 0;
@@ -122,7 +122,7 @@ uint64_t qemu_backup_bits(json_t *nodes)
 	return bits;
 }
 
-uint64_t qemu_backup_base(const Gantry__DomainSpec *spec, const char *repository, json_t *nodes)
+uint64_t qemu_backup_base_time(const Gantry__DomainSpec *spec, const char *repository, json_t *nodes)
 {
 	uint64_t newest = 0;
 	struct bitmap b;
@@ -130,22 +130,22 @@ uint64_t qemu_backup_base(const Gantry__DomainSpec *spec, const char *repository
 	size_t k;
 
 	for (size_t i = 0; i < spec->n_disks; i++)
-		json_array_foreach (bitmaps_of(nodes, spec->disks[i]), k, one)
-			if (read_bitmap(one, &b) && is_of(&b, repository) && b.time_ms > newest)
+		json_array_foreach (disk_bitmaps(nodes, spec->disks[i]), k, one)
+			if (read_bitmap(one, &b) && is_bitmap_of_repo(&b, repository) && b.time_ms > newest)
 				newest = b.time_ms;
 	return newest;
 }
 
-char *qemu_backup_bitmap(const Gantry__DomainSpec *spec, size_t i, const char *repository, uint64_t base_ms,
-			 json_t *nodes)
+char *qemu_backup_bitmap_name(const Gantry__DomainSpec *spec, size_t i, const char *repository, uint64_t base_ms,
+			      json_t *nodes)
 {
 	struct bitmap b;
 	json_t *one;
 	size_t k;
 
-	json_array_foreach (bitmaps_of(nodes, spec->disks[i]), k, one)
-		if (read_bitmap(one, &b) && is_of(&b, repository) && b.time_ms == base_ms &&
-		    b.size == qemu_backup_size(spec, i, nodes))
+	json_array_foreach (disk_bitmaps(nodes, spec->disks[i]), k, one)
+		if (read_bitmap(one, &b) && is_bitmap_of_repo(&b, repository) && b.time_ms == base_ms &&
+		    b.size == qemu_backup_disk_size(spec, i, nodes))
 			return str_dup(b.name);
 	return NULL;
 }
@@ -160,102 +160,104 @@ int qemu_backup_fdset(size_t i)
 json_t *qemu_backup_prepare(const Gantry__DomainSpec *spec, size_t i)
 {
 	const Gantry__Disk *disk = spec->disks[i];
-	json_t *list = json_array(), *scratch = named("node-name", SCRATCH, disk, ""),
-	       *filter = named("node-name", DISK, disk, FILTER);
+	json_t *list = json_array(), *scratch = disk_name_arg("node-name", SCRATCH, disk, ""),
+	       *filter = disk_name_arg("node-name", DISK, disk, FILTER);
 
 	/* Nothing of it is needed after a power failure. */
 	json_object_update_new(scratch, json_pack("{s:s, s:o, s:s, s:{s:b}}", "driver", "file", "filename",
 						  json_sprintf("/dev/fdset/%d", qemu_backup_fdset(i)), "discard",
 						  "unmap", "cache", "no-flush", 1));
-	add(list, "blockdev-add", scratch);
-	add(list, "remove-fd", json_pack("{s:i}", "fdset-id", qemu_backup_fdset(i)));
+	add_qmp_command(list, "blockdev-add", scratch);
+	add_qmp_command(list, "remove-fd", json_pack("{s:i}", "fdset-id", qemu_backup_fdset(i)));
 	/* unmap: what the guest discards is discarded, and copied before. */
-	json_object_update_new(filter, named("file", DISK, disk, ""));
-	json_object_update_new(filter, named("target", SCRATCH, disk, ""));
+	json_object_update_new(filter, disk_name_arg("file", DISK, disk, ""));
+	json_object_update_new(filter, disk_name_arg("target", SCRATCH, disk, ""));
 	json_object_update_new(filter, json_pack("{s:s, s:s, s:b, s:s, s:i}", "driver", "copy-before-write", "discard",
 						 disk->discard ? "unmap" : "ignore", "read-only", disk->readonly,
 						 "on-cbw-error", "break-snapshot", "cbw-timeout", QEMU_BACKUP_WAIT_S));
-	add(list, "blockdev-add", filter);
+	add_qmp_command(list, "blockdev-add", filter);
 	return list;
 }
 
-static json_t *set_drive(const Gantry__Disk *disk, const char *after)
+static json_t *set_device_drive(const Gantry__Disk *disk, const char *after)
 {
-	json_t *args = named("path", "/machine/peripheral/vdev-", disk, "");
+	json_t *args = disk_name_arg("path", "/machine/peripheral/vdev-", disk, "");
 
 	json_object_set_new(args, "property", json_string("drive"));
-	json_object_update_new(args, named("value", DISK, disk, after));
+	json_object_update_new(args, disk_name_arg("value", DISK, disk, after));
 	return args;
 }
 
-static void act(json_t *actions, const char *type, json_t *data)
+static void add_transaction_action(json_t *actions, const char *type, json_t *data)
 {
 	json_array_append_new(actions, json_pack("{s:s, s:o}", "type", type, "data", data));
 }
 
-static json_t *on_bitmap(const Gantry__Disk *disk, const char *key, const char *name)
+static json_t *bitmap_args(const Gantry__Disk *disk, const char *key, const char *name)
 {
-	json_t *data = named("node", DISK, disk, "");
+	json_t *data = disk_name_arg("node", DISK, disk, "");
 
 	json_object_set_new(data, key, json_string(name));
 	return data;
 }
 
-json_t *qemu_backup_switch(const Gantry__DomainSpec *spec, const struct qemu_backup *now, bool runs, json_t *nodes)
+json_t *qemu_backup_start_point_in_time(const Gantry__DomainSpec *spec, const struct qemu_backup *now, bool runs,
+					json_t *nodes)
 {
 	json_t *list = json_array(), *actions = json_array(), *one;
 	struct bitmap b;
 	size_t k;
 
 	if (runs)
-		add(list, "stop", NULL);
+		add_qmp_command(list, "stop", NULL);
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
-		if (!qemu_backup_has(disk))
+		if (!qemu_backup_includes_disk(disk))
 			continue;
 		_cleanup_free_ char *name = str_printf(MOMENT "%s-%" PRIu64 "-%" PRIu64, now->repository, now->time_ms,
-						       qemu_backup_size(spec, i, nodes));
-		add(list, "qom-set", set_drive(disk, FILTER));
-		json_t *bitmap = on_bitmap(disk, "name", name);
+						       qemu_backup_disk_size(spec, i, nodes));
+		add_qmp_command(list, "qom-set", set_device_drive(disk, FILTER));
+		json_t *bitmap = bitmap_args(disk, "name", name);
 		json_object_set_new(bitmap, "granularity", json_integer(BIT_BYTES));
-		act(actions, "block-dirty-bitmap-add", bitmap);
-		json_array_foreach (bitmaps_of(nodes, disk), k, one)
-			if (read_bitmap(one, &b) && is_of(&b, now->repository))
-				act(actions, "block-dirty-bitmap-disable", on_bitmap(disk, "name", b.name));
+		add_transaction_action(actions, "block-dirty-bitmap-add", bitmap);
+		json_array_foreach (disk_bitmaps(nodes, disk), k, one)
+			if (read_bitmap(one, &b) && is_bitmap_of_repo(&b, now->repository))
+				add_transaction_action(actions, "block-dirty-bitmap-disable",
+						       bitmap_args(disk, "name", b.name));
 	}
-	add(list, "transaction", json_pack("{s:o}", "actions", actions));
+	add_qmp_command(list, "transaction", json_pack("{s:o}", "actions", actions));
 	if (runs)
-		add(list, "cont", NULL);
+		add_qmp_command(list, "cont", NULL);
 	return list;
 }
 
-json_t *qemu_backup_listen(void)
+json_t *qemu_backup_start_nbd_server(void)
 {
 	json_t *list = json_array();
 
-	add(list, "nbd-server-start",
-	    json_pack("{s:{s:s, s:{s:s}}}", "addr", "type", "fd", "data", "str", QEMU_BACKUP_SOCKET));
+	add_qmp_command(list, "nbd-server-start",
+			json_pack("{s:{s:s, s:{s:s}}}", "addr", "type", "fd", "data", "str", QEMU_BACKUP_SOCKET));
 	return list;
 }
 
 json_t *qemu_backup_export(const Gantry__DomainSpec *spec, size_t i, const char *base)
 {
 	const Gantry__Disk *disk = spec->disks[i];
-	json_t *list = json_array(), *node = named("node-name", MOMENT, disk, ""),
-	       *export = named("node-name", MOMENT, disk, "");
+	json_t *list = json_array(), *node = disk_name_arg("node-name", MOMENT, disk, ""),
+	       *export = disk_name_arg("node-name", MOMENT, disk, "");
 
 	json_object_set_new(node, "driver", json_string("snapshot-access"));
-	json_object_update_new(node, named("file", DISK, disk, FILTER));
-	add(list, "blockdev-add", node);
-	json_object_update_new(export, named("id", MOMENT, disk, ""));
+	json_object_update_new(node, disk_name_arg("file", DISK, disk, FILTER));
+	add_qmp_command(list, "blockdev-add", node);
+	json_object_update_new(export, disk_name_arg("id", MOMENT, disk, ""));
 	json_object_update_new(export, json_pack("{s:s, s:s}", "type", "nbd", "name", disk->vdev));
 	if (base)
-		json_object_set_new(export, "bitmaps", json_pack("[o]", on_bitmap(disk, "name", base)));
-	add(list, "block-export-add", export);
+		json_object_set_new(export, "bitmaps", json_pack("[o]", bitmap_args(disk, "name", base)));
+	add_qmp_command(list, "block-export-add", export);
 	return list;
 }
 
-uint64_t qemu_backup_requests(json_t *devices)
+uint64_t qemu_backup_guest_io_count(json_t *devices)
 {
 	static const char *const kinds[] = {"rd_operations", "wr_operations", "flush_operations"};
 	uint64_t sum = 0;
@@ -271,10 +273,10 @@ uint64_t qemu_backup_requests(json_t *devices)
 /* ---- the end of a run ---- */
 
 /* A repository has one bitmap of the disk, but during a run two. */
-static void join_bitmaps(const Gantry__Disk *disk, json_t *nodes, const struct qemu_backup *run, bool good,
-			 json_t *list)
+static void merge_bitmaps(const Gantry__Disk *disk, json_t *nodes, const struct qemu_backup *run, bool good,
+			  json_t *list)
 {
-	json_t *bitmaps = bitmaps_of(nodes, disk), *one, *other;
+	json_t *bitmaps = disk_bitmaps(nodes, disk), *one, *other;
 	struct bitmap new, old;
 	size_t i, k;
 
@@ -290,73 +292,76 @@ static void join_bitmaps(const Gantry__Disk *disk, json_t *nodes, const struct q
 			if (old.time_ms >= new.time_ms)
 				continue;
 			if (good) {
-				add(list, "block-dirty-bitmap-remove", on_bitmap(disk, "name", old.name));
+				add_qmp_command(list, "block-dirty-bitmap-remove", bitmap_args(disk, "name", old.name));
 				continue;
 			}
 			/* It records again before it gets what was recorded meanwhile. */
-			json_t *actions = json_array(), *merge = on_bitmap(disk, "target", old.name);
+			json_t *actions = json_array(), *merge = bitmap_args(disk, "target", old.name);
 			json_object_set_new(merge, "bitmaps", json_pack("[s]", new.name));
-			act(actions, "block-dirty-bitmap-enable", on_bitmap(disk, "name", old.name));
-			act(actions, "block-dirty-bitmap-merge", merge);
-			act(actions, "block-dirty-bitmap-remove", on_bitmap(disk, "name", new.name));
-			add(list, "transaction", json_pack("{s:o}", "actions", actions));
+			add_transaction_action(actions, "block-dirty-bitmap-enable",
+					       bitmap_args(disk, "name", old.name));
+			add_transaction_action(actions, "block-dirty-bitmap-merge", merge);
+			add_transaction_action(actions, "block-dirty-bitmap-remove",
+					       bitmap_args(disk, "name", new.name));
+			add_qmp_command(list, "transaction", json_pack("{s:o}", "actions", actions));
 		}
-		if (alone && !good && run && is_of(&new, run->repository) && new.time_ms == run->time_ms)
-			add(list, "block-dirty-bitmap-remove", on_bitmap(disk, "name", new.name));
+		if (alone && !good && run && is_bitmap_of_repo(&new, run->repository) && new.time_ms == run->time_ms)
+			add_qmp_command(list, "block-dirty-bitmap-remove", bitmap_args(disk, "name", new.name));
 	}
 }
 
 /* Whether the guest's device uses the filter. */
 static bool filter_is_used(json_t *devices, const Gantry__Disk *disk)
 {
-	return node_of(devices, DISK, disk, FILTER) != NULL;
+	return find_block_node(devices, DISK, disk, FILTER) != NULL;
 }
 
-json_t *qemu_backup_tidy(const Gantry__DomainSpec *spec, json_t *nodes, json_t *devices, const struct qemu_backup *run,
-			 bool good, bool clients)
+json_t *qemu_backup_cleanup(const Gantry__DomainSpec *spec, json_t *nodes, json_t *devices,
+			    const struct qemu_backup *run, bool good, bool clients)
 {
 	json_t *list = json_array();
 	bool filters = false;
 
 	for (size_t i = 0; i < spec->n_disks; i++) {
-		json_t *args = named("id", MOMENT, spec->disks[i], "");
+		json_t *args = disk_name_arg("id", MOMENT, spec->disks[i], "");
 		json_object_set_new(args, "mode", json_string("hard"));
-		if (node_of(nodes, MOMENT, spec->disks[i], ""))
-			add(list, "block-export-del", args);
+		if (find_block_node(nodes, MOMENT, spec->disks[i], ""))
+			add_qmp_command(list, "block-export-del", args);
 		else
 			json_decref(args);
-		filters |= node_of(nodes, DISK, spec->disks[i], FILTER) != NULL;
+		filters |= find_block_node(nodes, DISK, spec->disks[i], FILTER) != NULL;
 	}
 	if (clients)
 		return list;
 	/* Nobody else has an NBD server while there is a filter. */
 	if (filters)
-		add(list, "nbd-server-stop", NULL);
+		add_qmp_command(list, "nbd-server-stop", NULL);
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
-		if (node_of(nodes, DISK, disk, FILTER)) {
-			add(list, "blockdev-del", named("node-name", MOMENT, disk, ""));
+		if (find_block_node(nodes, DISK, disk, FILTER)) {
+			add_qmp_command(list, "blockdev-del", disk_name_arg("node-name", MOMENT, disk, ""));
 			/* Only a device that still has the filter gets its node back. */
 			if (filter_is_used(devices, disk))
-				add(list, "qom-set", set_drive(disk, ""));
-			add(list, "blockdev-del", named("node-name", DISK, disk, FILTER));
+				add_qmp_command(list, "qom-set", set_device_drive(disk, ""));
+			add_qmp_command(list, "blockdev-del", disk_name_arg("node-name", DISK, disk, FILTER));
 		}
-		if (node_of(nodes, SCRATCH, disk, ""))
-			add(list, "blockdev-del", named("node-name", SCRATCH, disk, ""));
-		join_bitmaps(disk, nodes, run, good, list);
+		if (find_block_node(nodes, SCRATCH, disk, ""))
+			add_qmp_command(list, "blockdev-del", disk_name_arg("node-name", SCRATCH, disk, ""));
+		merge_bitmaps(disk, nodes, run, good, list);
 	}
 	return list;
 }
 
-json_t *qemu_backup_forget(const Gantry__DomainSpec *spec, json_t *nodes)
+json_t *qemu_backup_remove_bitmaps(const Gantry__DomainSpec *spec, json_t *nodes)
 {
 	json_t *list = json_array(), *one;
 	struct bitmap b;
 	size_t k;
 
 	for (size_t i = 0; i < spec->n_disks; i++)
-		json_array_foreach (bitmaps_of(nodes, spec->disks[i]), k, one)
+		json_array_foreach (disk_bitmaps(nodes, spec->disks[i]), k, one)
 			if (read_bitmap(one, &b))
-				add(list, "block-dirty-bitmap-remove", on_bitmap(spec->disks[i], "name", b.name));
+				add_qmp_command(list, "block-dirty-bitmap-remove",
+						bitmap_args(spec->disks[i], "name", b.name));
 	return list;
 }

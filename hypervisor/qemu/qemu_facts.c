@@ -28,20 +28,20 @@ struct probe {
 
 /* ---- lists of words ---- */
 
-static int compare_words(const void *a, const void *b)
+static int compare_strings(const void *a, const void *b)
 {
 	return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
 /* Joins the words in order, without duplicates, separated by blanks. words[] are borrowed. */
-static void join_words(const char **words, size_t n, char **field)
+static void join_sorted_unique(const char **names, size_t n, char **field)
 {
 	struct buf text = {0};
 
-	qsort(words, n, sizeof(*words), compare_words);
+	qsort(names, n, sizeof(*names), compare_strings);
 	for (size_t i = 0; i < n; i++)
-		if (!i || strcmp(words[i], words[i - 1]) != 0)
-			buf_printf(&text, "%s%s", text.len ? " " : "", words[i]);
+		if (!i || strcmp(names[i], names[i - 1]) != 0)
+			buf_printf(&text, "%s%s", text.len ? " " : "", names[i]);
 	pb_set_string(field, buf_str(&text));
 	buf_free(&text);
 }
@@ -49,7 +49,7 @@ static void join_words(const char **words, size_t n, char **field)
 /* ---- what QEMU says ---- */
 
 /* Returns the answer to the command with this id, or NULL if there is none or an error. Owner: caller. */
-static json_t *answer_to(const char *lines, const char *id)
+static json_t *find_reply_by_id(const char *lines, const char *id)
 {
 	for (const char *line = lines, *end; *line; line = end + (*end == '\n')) {
 		json_t *message, *value;
@@ -68,7 +68,7 @@ static json_t *answer_to(const char *lines, const char *id)
 	return NULL;
 }
 
-static const char *text_of(json_t *object, const char *key)
+static const char *get_json_string(json_t *object, const char *key)
 {
 	const char *text = json_string_value(json_object_get(object, key));
 
@@ -76,7 +76,7 @@ static const char *text_of(json_t *object, const char *key)
 }
 
 /* Counts the features that are on in a model's expansion. ret_words: gets their names, borrowed; or NULL. */
-static size_t features_on(json_t *expansion, const char **ret_words)
+static size_t count_enabled_features(json_t *expansion, const char **ret_names)
 {
 	json_t *props = json_object_get(json_object_get(expansion, "model"), "props"), *value;
 	const char *key;
@@ -85,14 +85,14 @@ static size_t features_on(json_t *expansion, const char **ret_words)
 	json_object_foreach (props, key, value) {
 		if (!json_is_true(value))
 			continue;
-		if (ret_words)
-			ret_words[n] = key;
+		if (ret_names)
+			ret_names[n] = key;
 		n++;
 	}
 	return n;
 }
 
-static void set_missing(json_t *features, Gantry__CpuModel *model)
+static void set_missing_features(json_t *features, Gantry__CpuModel *model)
 {
 	struct buf text = {0};
 	size_t i, n = json_array_size(features);
@@ -109,7 +109,7 @@ static void set_missing(json_t *features, Gantry__CpuModel *model)
 	buf_free(&text);
 }
 
-static Gantry__CpuModel *find_model(const Gantry__HostFacts *facts, const char *name)
+static Gantry__CpuModel *find_cpu_model(const Gantry__HostFacts *facts, const char *name)
 {
 	for (size_t i = 0; i < facts->n_cpu_models; i++)
 		if (!strcmp(facts->cpu_models[i]->name, name))
@@ -126,7 +126,7 @@ static bool is_plain_alias(const char *alias, const char *name)
 }
 
 /* Reads the models that are the same CPU on every host, so neither `host` nor `max`. */
-static void read_models(json_t *definitions, Gantry__HostFacts *facts)
+static void read_cpu_models(json_t *definitions, Gantry__HostFacts *facts)
 {
 	Gantry__CpuModel *model;
 	json_t *one;
@@ -134,48 +134,48 @@ static void read_models(json_t *definitions, Gantry__HostFacts *facts)
 
 	json_array_foreach (definitions, i, one) {
 		if (!json_is_true(json_object_get(one, "migration-safe")) ||
-		    json_is_true(json_object_get(one, "static")) || *text_of(one, "alias-of") ||
+		    json_is_true(json_object_get(one, "static")) || *get_json_string(one, "alias-of") ||
 		    facts->n_cpu_models == LIMIT_CPU_MODELS)
 			continue;
 		model = PB_NEW(Gantry__CpuModel, gantry__cpu_model__init);
-		pb_set_string(&model->name, text_of(one, "name"));
-		set_missing(json_object_get(one, "unavailable-features"), model);
+		pb_set_string(&model->name, get_json_string(one, "name"));
+		set_missing_features(json_object_get(one, "unavailable-features"), model);
 		PB_APPEND(facts, cpu_models, model);
 	}
 	json_array_foreach (definitions, i, one) {
-		model = find_model(facts, text_of(one, "alias-of"));
-		if (model && !is_plain_alias(text_of(one, "name"), model->name))
-			pb_set_string(&model->alias, text_of(one, "name"));
+		model = find_cpu_model(facts, get_json_string(one, "alias-of"));
+		if (model && !is_plain_alias(get_json_string(one, "name"), model->name))
+			pb_set_string(&model->alias, get_json_string(one, "name"));
 	}
 }
 
-static void read_machines(json_t *machines, Gantry__HostFacts *facts)
+static void read_machine_types(json_t *machines, Gantry__HostFacts *facts)
 {
-	_cleanup_free_ const char **words = mem_alloc((2 * json_array_size(machines) + 1) * sizeof(*words));
+	_cleanup_free_ const char **names = mem_alloc((2 * json_array_size(machines) + 1) * sizeof(*names));
 	size_t i, n = 0;
 	json_t *one;
 
 	json_array_foreach (machines, i, one) {
-		words[n++] = text_of(one, "name");
-		if (*text_of(one, "alias"))
-			words[n++] = text_of(one, "alias");
+		names[n++] = get_json_string(one, "name");
+		if (*get_json_string(one, "alias"))
+			names[n++] = get_json_string(one, "alias");
 	}
-	join_words(words, n, &facts->machines);
+	join_sorted_unique(names, n, &facts->machines);
 }
 
-int qemu_facts_read_first(const char *lines, Gantry__HostFacts *facts, struct err *err)
+int qemu_facts_parse_models(const char *lines, Gantry__HostFacts *facts, struct err *err)
 {
-	json_t *definitions = answer_to(lines, "definitions"), *machines = answer_to(lines, "machines"),
-	       *all = answer_to(lines, "all");
+	json_t *definitions = find_reply_by_id(lines, "definitions"), *machines = find_reply_by_id(lines, "machines"),
+	       *all = find_reply_by_id(lines, "all");
 	int rc = 0;
 
 	if (definitions && machines && all) {
-		const char **words = mem_alloc((features_on(all, NULL) + 1) * sizeof(*words));
+		const char **names = mem_alloc((count_enabled_features(all, NULL) + 1) * sizeof(*names));
 
-		join_words(words, features_on(all, words), &facts->cpu_features);
-		free(words);
-		read_models(definitions, facts);
-		read_machines(machines, facts);
+		join_sorted_unique(names, count_enabled_features(all, names), &facts->cpu_features);
+		free(names);
+		read_cpu_models(definitions, facts);
+		read_machine_types(machines, facts);
 	} else {
 		rc = err_set(err, EPROTO, "QEMU does not list the %s that it supports",
 			     !definitions ? "processors"
@@ -188,7 +188,7 @@ int qemu_facts_read_first(const char *lines, Gantry__HostFacts *facts, struct er
 	return rc;
 }
 
-int qemu_facts_read_second(const char *lines, Gantry__HostFacts *facts, struct err *err)
+int qemu_facts_parse_features(const char *lines, Gantry__HostFacts *facts, struct err *err)
 {
 	for (size_t i = 0; i < facts->n_cpu_models; i++) {
 		Gantry__CpuModel *model = facts->cpu_models[i];
@@ -196,11 +196,11 @@ int qemu_facts_read_second(const char *lines, Gantry__HostFacts *facts, struct e
 
 		if (*model->missing)
 			continue;
-		expansion = answer_to(lines, model->name);
+		expansion = find_reply_by_id(lines, model->name);
 		if (!expansion)
 			return err_set(err, EPROTO, "QEMU does not list the features of its CPU model '%s'",
 				       model->name);
-		model->features = (uint32_t)features_on(expansion, NULL);
+		model->features = (uint32_t)count_enabled_features(expansion, NULL);
 		json_decref(expansion);
 	}
 	return 0;
@@ -234,7 +234,7 @@ static void cache_write(const char *key, const Gantry__HostFacts *facts)
 
 /* ---- asking ---- */
 
-static void probe_end(struct probe *p, int rc, const struct err *err)
+static void finish_probe(struct probe *p, int rc, const struct err *err)
 {
 	if (rc < 0) {
 		gantry__host_facts__free_unpacked(p->facts, NULL);
@@ -247,7 +247,7 @@ static void probe_end(struct probe *p, int rc, const struct err *err)
 }
 
 /* Starts a QEMU that answers the commands on its input and exits. It has neither a guest nor memory, so it is fast. */
-static int ask(struct probe *p, const char *commands, subprocess_cb cb, struct err *err)
+static int run_probe_qemu(struct probe *p, const char *commands, subprocess_cb cb, struct err *err)
 {
 	const char *const argv[] = {p->binary,	       "-M",	   "none", "-accel", p->accel, "-S", "-nodefaults",
 				    "-no-user-config", "-display", "none", "-qmp",   "stdio",  NULL};
@@ -259,27 +259,27 @@ static int ask(struct probe *p, const char *commands, subprocess_cb cb, struct e
 	return subprocess_run(p->loop, &options, cb, p, NULL, err);
 }
 
-static int check_run(const struct probe *p, const struct subprocess_result *result, struct err *err)
+static int check_probe_exit(const struct probe *p, const struct subprocess_result *result, struct err *err)
 {
-	int rc = subprocess_check(result, p->binary, err);
+	int rc = subprocess_check_exit(result, p->binary, err);
 
 	return rc < 0 ? err_prefix(err, rc, "cannot query the features of %s", p->binary) : 0;
 }
 
-static void on_second(void *data, const struct subprocess_result *result)
+static void on_cpu_features(void *data, const struct subprocess_result *result)
 {
 	struct probe *p = data;
 	struct err err = {0};
-	int rc = check_run(p, result, &err);
+	int rc = check_probe_exit(p, result, &err);
 
 	if (rc == 0)
-		rc = qemu_facts_read_second(result->out, p->facts, &err);
+		rc = qemu_facts_parse_features(result->out, p->facts, &err);
 	if (rc == 0)
 		cache_write(p->key, p->facts);
-	probe_end(p, rc, &err);
+	finish_probe(p, rc, &err);
 }
 
-static int ask_second(struct probe *p, struct err *err)
+static int query_cpu_features(struct probe *p, struct err *err)
 {
 	struct buf commands = {0};
 	int rc;
@@ -292,35 +292,36 @@ static int ask_second(struct probe *p, struct err *err)
 				   "\"static\",\"model\":{\"name\":\"%s\"}}}\n",
 				   p->facts->cpu_models[i]->name, p->facts->cpu_models[i]->name);
 	buf_printf(&commands, "{\"execute\":\"quit\"}\n");
-	rc = ask(p, buf_str(&commands), on_second, err);
+	rc = run_probe_qemu(p, buf_str(&commands), on_cpu_features, err);
 	buf_free(&commands);
 	return rc;
 }
 
-static void on_first(void *data, const struct subprocess_result *result)
+static void on_cpu_models(void *data, const struct subprocess_result *result)
 {
 	struct probe *p = data;
 	struct err err = {0};
-	int rc = check_run(p, result, &err);
+	int rc = check_probe_exit(p, result, &err);
 
 	if (rc == 0)
-		rc = qemu_facts_read_first(result->out, p->facts, &err);
+		rc = qemu_facts_parse_models(result->out, p->facts, &err);
 	if (rc == 0)
-		rc = ask_second(p, &err);
+		rc = query_cpu_features(p, &err);
 	if (rc < 0)
-		probe_end(p, rc, &err);
+		finish_probe(p, rc, &err);
 }
 
-static int ask_first(struct probe *p, struct err *err)
+static int query_cpu_models(struct probe *p, struct err *err)
 {
-	return ask(p,
-		   "{\"execute\":\"qmp_capabilities\"}\n"
-		   "{\"execute\":\"query-cpu-definitions\",\"id\":\"definitions\"}\n"
-		   "{\"execute\":\"query-machines\",\"id\":\"machines\"}\n"
-		   "{\"execute\":\"query-cpu-model-expansion\",\"id\":\"all\",\"arguments\":{\"type\":\"static\","
-		   "\"model\":{\"name\":\"max\"}}}\n"
-		   "{\"execute\":\"quit\"}\n",
-		   on_first, err);
+	return run_probe_qemu(
+		p,
+		"{\"execute\":\"qmp_capabilities\"}\n"
+		"{\"execute\":\"query-cpu-definitions\",\"id\":\"definitions\"}\n"
+		"{\"execute\":\"query-machines\",\"id\":\"machines\"}\n"
+		"{\"execute\":\"query-cpu-model-expansion\",\"id\":\"all\",\"arguments\":{\"type\":\"static\","
+		"\"model\":{\"name\":\"max\"}}}\n"
+		"{\"execute\":\"quit\"}\n",
+		on_cpu_models, err);
 }
 
 int qemu_facts_probe(uv_loop_t *loop, const char *binary, const struct accel_info *accel, qemu_facts_cb cb, void *data,
@@ -334,11 +335,11 @@ int qemu_facts_probe(uv_loop_t *loop, const char *binary, const struct accel_inf
 	snprintf(p->accel, sizeof(p->accel), "%s", accel->accel);
 	p->facts = cache_read(p->key);
 	if (p->facts) {
-		probe_end(p, 0, NULL);
+		finish_probe(p, 0, NULL);
 		return 0;
 	}
 	p->facts = PB_NEW(Gantry__HostFacts, gantry__host_facts__init);
-	rc = ask_first(p, err);
+	rc = query_cpu_models(p, err);
 	if (rc < 0) {
 		gantry__host_facts__free_unpacked(p->facts, NULL);
 		free(p->binary);

@@ -10,4 +10,4 @@
 #define QEMU_LIMITS_COMMAND "block_set_io_throttle"
 
 /* Returns the arguments of that command; for a disk without limits they remove all. Owner: caller. */
-json_t *qemu_limits(const Gantry__DomainSpec *spec, const Gantry__Disk *disk);
+json_t *qemu_io_throttle_args(const Gantry__DomainSpec *spec, const Gantry__Disk *disk);

@@ -11,7 +11,7 @@
 #define COPY "copy-"
 #define NOTHING "none-"
 
-static json_t *named(const char *key, const char *prefix, const Gantry__Disk *disk, const char *suffix)
+static json_t *disk_name_arg(const char *key, const char *prefix, const Gantry__Disk *disk, const char *suffix)
 {
 	_cleanup_free_ char *name = str_printf("%s%s%s", prefix, disk->vdev, suffix);
 
@@ -41,7 +41,7 @@ int qemu_mirror_begin(const Gantry__DomainSpec *spec, size_t i, const struct qem
 	open.discard = true;
 	one.disks = disks;
 	one.n_disks = 1;
-	rc = qemu_plug_nodes(&one, 0, &place, ret, err);
+	rc = qemu_plug_block_nodes(&one, 0, &place, ret, err);
 	if (rc < 0)
 		return rc;
 	for (size_t k = 0; k < ret->n; k++) {
@@ -63,33 +63,33 @@ int qemu_mirror_begin(const Gantry__DomainSpec *spec, size_t i, const struct qem
 	return 0;
 }
 
-static void shut(const char *prefix, const Gantry__Disk *disk, struct qemu_steps *ret)
+static void add_blockdev_del_steps(const char *prefix, const Gantry__Disk *disk, struct qemu_steps *ret)
 {
-	qemu_steps_add(ret, QEMU_STEP_SHUT, "blockdev-del", named("node-name", prefix, disk, ""));
-	qemu_steps_add(ret, QEMU_STEP_SHUT, "blockdev-del", named("node-name", prefix, disk, "-file"));
+	qemu_steps_add(ret, QEMU_STEP_SHUT, "blockdev-del", disk_name_arg("node-name", prefix, disk, ""));
+	qemu_steps_add(ret, QEMU_STEP_SHUT, "blockdev-del", disk_name_arg("node-name", prefix, disk, "-file"));
 }
 
 void qemu_mirror_close(const Gantry__Disk *disk, struct qemu_steps *ret)
 {
-	shut(COPY, disk, ret);
+	add_blockdev_del_steps(COPY, disk, ret);
 }
 
-json_t *qemu_mirror_drive(const Gantry__Disk *disk)
+json_t *qemu_mirror_get_drive_args(const Gantry__Disk *disk)
 {
-	json_t *args = named("path", "/machine/peripheral/vdev-", disk, "");
+	json_t *args = disk_name_arg("path", "/machine/peripheral/vdev-", disk, "");
 
 	json_object_set_new(args, "property", json_string("drive"));
 	return args;
 }
 
-bool qemu_mirror_is_disk(const Gantry__Disk *disk, const char *node)
+bool qemu_mirror_is_disk_node(const Gantry__Disk *disk, const char *node)
 {
 	return strncmp(node, DISK, strlen(DISK)) == 0 && strcmp(node + strlen(DISK), disk->vdev) == 0;
 }
 
-static json_t *set_drive(const Gantry__Disk *disk, const char *prefix)
+static json_t *set_device_drive(const Gantry__Disk *disk, const char *prefix)
 {
-	json_t *args = qemu_mirror_drive(disk);
+	json_t *args = qemu_mirror_get_drive_args(disk);
 
 	json_object_set_new(args, "value", json_sprintf("%s%s", prefix, disk->vdev));
 	return args;
@@ -117,11 +117,11 @@ static int switch_uefi_vars(const Gantry__DomainSpec *spec, const struct qemu_ar
 	return 0;
 }
 
-int qemu_mirror_switch(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, bool detached,
-		       struct qemu_steps *ret, struct err *err)
+int qemu_mirror_pivot(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, bool detached,
+		      struct qemu_steps *ret, struct err *err)
 {
 	const Gantry__Disk *disk = spec->disks[i];
-	json_t *nothing = named("node-name", NOTHING, disk, "");
+	json_t *nothing = disk_name_arg("node-name", NOTHING, disk, "");
 	int rc = host->uefi_vars ? switch_uefi_vars(spec, host, ret, err) : 0;
 
 	if (rc < 0) {
@@ -134,13 +134,13 @@ int qemu_mirror_switch(const Gantry__DomainSpec *spec, size_t i, const struct qe
 		json_decref(nothing);
 	} else {
 		qemu_steps_add(ret, QEMU_STEP_DO, "blockdev-add", nothing);
-		qemu_steps_add(ret, QEMU_STEP_DO, "qom-set", set_drive(disk, NOTHING));
+		qemu_steps_add(ret, QEMU_STEP_DO, "qom-set", set_device_drive(disk, NOTHING));
 	}
-	shut(DISK, disk, ret);
-	rc = qemu_plug_nodes(spec, i, host, ret, err);
+	add_blockdev_del_steps(DISK, disk, ret);
+	rc = qemu_plug_block_nodes(spec, i, host, ret, err);
 	if (rc < 0)
 		return rc;
-	qemu_steps_add(ret, QEMU_STEP_DO, "qom-set", set_drive(disk, DISK));
-	qemu_steps_add(ret, QEMU_STEP_TRY, "blockdev-del", named("node-name", NOTHING, disk, ""));
+	qemu_steps_add(ret, QEMU_STEP_DO, "qom-set", set_device_drive(disk, DISK));
+	qemu_steps_add(ret, QEMU_STEP_TRY, "blockdev-del", disk_name_arg("node-name", NOTHING, disk, ""));
 	return 0;
 }

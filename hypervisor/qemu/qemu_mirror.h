@@ -14,10 +14,10 @@ int qemu_mirror_begin(const Gantry__DomainSpec *spec, size_t i, const struct qem
 /* Removes the copy's nodes, if there are any, and closes its file. */
 void qemu_mirror_close(const Gantry__Disk *disk, struct qemu_steps *ret);
 /* Switches the paused guest from the old place to the copy. detached: this was interrupted before, and the node that
- * qemu_mirror_drive() returns is not the disk. host->uefi_vars: the new place of the UEFI variables, or NULL if they do
- * not move. -EINVAL: the new place cannot be passed to QEMU. */
-int qemu_mirror_switch(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, bool detached,
-		       struct qemu_steps *ret, struct err *err);
+ * qemu_mirror_get_drive_args() returns is not the disk. host->uefi_vars: the new place of the UEFI variables, or NULL
+ * if they do not move. -EINVAL: the new place cannot be passed to QEMU. */
+int qemu_mirror_pivot(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, bool detached,
+		      struct qemu_steps *ret, struct err *err);
 /* Returns the arguments of qom-get for the name of the node that the guest's device uses. */
-json_t *qemu_mirror_drive(const Gantry__Disk *disk);
-bool qemu_mirror_is_disk(const Gantry__Disk *disk, const char *node);
+json_t *qemu_mirror_get_drive_args(const Gantry__Disk *disk);
+bool qemu_mirror_is_disk_node(const Gantry__Disk *disk, const char *node);

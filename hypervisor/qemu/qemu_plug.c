@@ -19,7 +19,8 @@
 #define FDSETS 1000000
 #define KEYRING_MAX_BYTES 4096
 
-static int refuse(const Gantry__DomainSpec *spec, const char *what, const char *name, const char *why, struct err *err)
+static int refuse_hotplug(const Gantry__DomainSpec *spec, const char *what, const char *name, const char *why,
+			  struct err *err)
 {
 	return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_CONSTRAINT,
 			      "domain '%s': %s %s %s; it can be changed while the domain is stopped", spec->name, what,
@@ -41,23 +42,23 @@ void qemu_steps_clear(struct qemu_steps *steps)
 	steps->n = 0;
 }
 
-static int set_of(const char *path)
+static int fdset_id_for_path(const char *path)
 {
 	return FDSET_FIRST + (int)(str_hash(path) % FDSETS);
 }
 
-void qemu_plug_forget(const char *path, struct qemu_steps *ret)
+void qemu_plug_remove_fdset(const char *path, struct qemu_steps *ret)
 {
-	qemu_steps_add(ret, QEMU_STEP_TRY, "remove-fd", json_pack("{s:i}", "fdset-id", set_of(path)));
+	qemu_steps_add(ret, QEMU_STEP_TRY, "remove-fd", json_pack("{s:i}", "fdset-id", fdset_id_for_path(path)));
 }
 
 /* Passes a file to a QEMU that has given up root and cannot open it itself. The node keeps it open, so that it need not
  * stay available afterwards. */
-static void add_handed_file(json_t *node, struct qemu_steps *ret)
+static void add_blockdev_by_fd(json_t *node, struct qemu_steps *ret)
 {
 	const char *path = json_string_value(json_object_get(node, "filename"));
 	bool writes = !json_is_true(json_object_get(node, "read-only"));
-	int set = set_of(path);
+	int set = fdset_id_for_path(path);
 	char name[32];
 
 	qemu_steps_add(ret, QEMU_STEP_DO, "add-fd", json_pack("{s:i, s:s}", "fdset-id", set, "opaque", path));
@@ -65,12 +66,12 @@ static void add_handed_file(json_t *node, struct qemu_steps *ret)
 	ret->v[ret->n - 1].writes = writes;
 	snprintf(name, sizeof(name), "/dev/fdset/%d", set);
 	qemu_steps_add(ret, QEMU_STEP_DO, "blockdev-add", node);
-	qemu_plug_forget(path, ret);
+	qemu_plug_remove_fdset(path, ret);
 	json_object_set_new(node, "filename", json_string(name));
 }
 
 /* Gives the key of a Ceph user to a QEMU that has given up root and cannot read it. The node keeps it. */
-static void add_with_key(json_t *node, struct qemu_steps *ret)
+static void add_rbd_with_secret(json_t *node, struct qemu_steps *ret)
 {
 	_cleanup_free_ char *id = str_printf("key-%s", json_string_value(json_object_get(node, "node-name")));
 
@@ -84,15 +85,15 @@ static void add_with_key(json_t *node, struct qemu_steps *ret)
 }
 
 static const char *const queue_keys[] = {"fds", "vhostfds"};
-static_assert(QEMU_STEPS_MAX >= 2 * LIMIT_NIC_QUEUES + 2, "a card has two files for each queue");
+static_assert(QEMU_STEPS_MAX >= 2 * LIMIT_NIC_QUEUES + 2, "a NIC has two files for each queue");
 
-static json_t *queue_file(const char *netdev, size_t kind, unsigned queue)
+static json_t *queue_fdname_args(const char *netdev, size_t kind, unsigned queue)
 {
 	return json_pack("{s:o}", "fdname", json_sprintf("%s-%s%u", netdev, queue_keys[kind], queue));
 }
 
 /* Only root can open vhost-net. QEMU takes its descriptors only together with those of the tap's queues. */
-static void add_handed_tap(json_t *tap, const char *ifname, struct qemu_steps *ret)
+static void add_tap_by_fd(json_t *tap, const char *ifname, struct qemu_steps *ret)
 {
 	const char *id = json_string_value(json_object_get(tap, "id"));
 	json_int_t queues = json_integer_value(json_object_get(tap, "queues"));
@@ -102,7 +103,7 @@ static void add_handed_tap(json_t *tap, const char *ifname, struct qemu_steps *r
 		struct buf names = {0};
 
 		for (unsigned q = 0; q == 0 || q < queues; q++) {
-			json_t *file = queue_file(id, kind, q);
+			json_t *file = queue_fdname_args(id, kind, q);
 
 			buf_printf(&names, "%s%s", q ? ":" : "", json_string_value(json_object_get(file, "fdname")));
 			qemu_steps_add(ret, QEMU_STEP_DO, "getfd", file);
@@ -136,8 +137,8 @@ json_t *qemu_step_args(const struct qemu_step *step)
 	return args;
 }
 
-/* Turns options of the command line into QMP commands, which take the same JSON. ifname: the tap of a card. */
-static int take_arguments(struct qemu_args *a, const char *ifname, struct qemu_steps *ret)
+/* Turns options of the command line into QMP commands, which take the same JSON. ifname: the tap of a NIC. */
+static int args_to_qmp_steps(struct qemu_args *a, const char *ifname, struct qemu_steps *ret)
 {
 	static const struct {
 		const char *option, *command;
@@ -154,11 +155,11 @@ static int take_arguments(struct qemu_args *a, const char *ifname, struct qemu_s
 				continue;
 			json_t *json = json_loads(a->v[i + 1], 0, NULL);
 			if (a->host->uid != 0 && json_object_get(json, "filename"))
-				add_handed_file(json, ret);
+				add_blockdev_by_fd(json, ret);
 			else if (a->host->uid != 0 && json_object_get(json, "conf"))
-				add_with_key(json, ret);
+				add_rbd_with_secret(json, ret);
 			else if (a->host->uid != 0 && json_object_get(json, "vhost"))
-				add_handed_tap(json, ifname, ret);
+				add_tap_by_fd(json, ifname, ret);
 			else if (json_object_get(json, "qom-type")) /* an I/O thread stays when its disk goes */
 				qemu_steps_add(ret, QEMU_STEP_TRY, commands[k].command, json);
 			else
@@ -168,7 +169,8 @@ static int take_arguments(struct qemu_args *a, const char *ifname, struct qemu_s
 	return qemu_args__check_texts(a);
 }
 
-static struct qemu_args begin(const Gantry__DomainSpec *spec, const struct qemu_args_host *host, struct err *err)
+static struct qemu_args init_hotplug_args(const Gantry__DomainSpec *spec, const struct qemu_args_host *host,
+					  struct err *err)
 {
 	return (struct qemu_args){.spec = spec,
 				  .host = host,
@@ -177,14 +179,14 @@ static struct qemu_args begin(const Gantry__DomainSpec *spec, const struct qemu_
 				  .q35 = !*spec->machine || strstr(spec->machine, "q35")};
 }
 
-int qemu_plug_nodes(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
-		    struct err *err)
+int qemu_plug_block_nodes(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host,
+			  struct qemu_steps *ret, struct err *err)
 {
-	struct qemu_args a = begin(spec, host, err);
+	struct qemu_args a = init_hotplug_args(spec, host, err);
 	int rc = qemu_args__blockdevs(&a, i);
 
 	if (rc == 0)
-		rc = take_arguments(&a, NULL, ret);
+		rc = args_to_qmp_steps(&a, NULL, ret);
 	strv_free(a.v);
 	return rc;
 }
@@ -192,51 +194,51 @@ int qemu_plug_nodes(const Gantry__DomainSpec *spec, size_t i, const struct qemu_
 int qemu_plug_uefi_vars(const Gantry__DomainSpec *spec, const struct qemu_args_host *host, struct qemu_steps *ret,
 			struct err *err)
 {
-	struct qemu_args a = begin(spec, host, err);
+	struct qemu_args a = init_hotplug_args(spec, host, err);
 	int rc = qemu_args__uefi_vars(&a, host->uefi_vars);
 
 	if (rc == 0)
-		rc = take_arguments(&a, NULL, ret);
+		rc = args_to_qmp_steps(&a, NULL, ret);
 	strv_free(a.v);
 	return rc;
 }
 
-static int check_disk(const Gantry__DomainSpec *spec, size_t i, struct err *err)
+static int check_disk_hotpluggable(const Gantry__DomainSpec *spec, size_t i, struct err *err)
 {
 	const Gantry__Disk *disk = spec->disks[i];
 
 	if (!qemu_args__disk_is_virtio(spec, disk))
-		return refuse(spec, "disk", disk->vdev,
-			      "is on a bus without hotplug (only xvd names can be attached and detached)", err);
+		return refuse_hotplug(spec, "disk", disk->vdev,
+				      "is on a bus without hotplug (only xvd names can be attached and detached)", err);
 	if (!qemu_args__disks_have_slots(spec))
-		return refuse(spec, "disk", disk->vdev,
-			      "cannot be attached or detached, because not all disks are whole ones from xvda to xvdo",
-			      err);
+		return refuse_hotplug(
+			spec, "disk", disk->vdev,
+			"cannot be attached or detached, because not all disks are whole ones from xvda to xvdo", err);
 	return 0;
 }
 
 int qemu_plug_disk(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
 		   struct err *err)
 {
-	struct qemu_args a = begin(spec, host, err);
-	int rc = check_disk(spec, i, err);
+	struct qemu_args a = init_hotplug_args(spec, host, err);
+	int rc = check_disk_hotpluggable(spec, i, err);
 
 	if (rc == 0)
 		rc = qemu_args__disk(&a, i);
 	if (rc == 0)
-		rc = take_arguments(&a, NULL, ret);
+		rc = args_to_qmp_steps(&a, NULL, ret);
 	if (rc == 0 && spec->disks[i]->limits)
-		qemu_plug_limits(spec, i, ret);
+		qemu_plug_set_io_limits(spec, i, ret);
 	strv_free(a.v);
 	return rc;
 }
 
-void qemu_plug_limits(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret)
+void qemu_plug_set_io_limits(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret)
 {
-	qemu_steps_add(ret, QEMU_STEP_DO, QEMU_LIMITS_COMMAND, qemu_limits(spec, spec->disks[i]));
+	qemu_steps_add(ret, QEMU_STEP_DO, QEMU_LIMITS_COMMAND, qemu_io_throttle_args(spec, spec->disks[i]));
 }
 
-static void drop_nodes(const Gantry__Disk *disk, struct qemu_steps *ret)
+static void delete_block_nodes(const Gantry__Disk *disk, struct qemu_steps *ret)
 {
 	char name[40];
 
@@ -249,35 +251,36 @@ static void drop_nodes(const Gantry__Disk *disk, struct qemu_steps *ret)
 int qemu_unplug_disk(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err)
 {
 	char id[40];
-	int rc = check_disk(spec, i, err);
+	int rc = check_disk_hotpluggable(spec, i, err);
 
 	if (rc < 0)
 		return rc;
 	snprintf(id, sizeof(id), "vdev-%s", spec->disks[i]->vdev);
 	qemu_steps_add(ret, QEMU_STEP_GONE, "device_del", json_pack("{s:s}", "id", id));
-	drop_nodes(spec->disks[i], ret);
+	delete_block_nodes(spec->disks[i], ret);
 	return 0;
 }
 
 static_assert(QEMU_NIC_SLOTS == 8 && QEMU_DISK_SLOTS == 15, "the texts say so");
 
-static int check_nic(const Gantry__DomainSpec *spec, size_t i, struct err *err)
+static int check_nic_hotpluggable(const Gantry__DomainSpec *spec, size_t i, struct err *err)
 {
 	if (qemu_args__nics_have_slots(spec))
 		return 0;
-	return refuse(spec, "NIC", spec->nics[i]->mac, "cannot be attached or detached: only the first eight can", err);
+	return refuse_hotplug(spec, "NIC", spec->nics[i]->mac,
+			      "cannot be attached or detached: only the first eight can", err);
 }
 
 int qemu_plug_nic(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
 		  struct err *err)
 {
-	struct qemu_args a = begin(spec, host, err);
-	int rc = check_nic(spec, i, err);
+	struct qemu_args a = init_hotplug_args(spec, host, err);
+	int rc = check_nic_hotpluggable(spec, i, err);
 
 	if (rc == 0)
 		rc = qemu_args__nic(&a, i);
 	if (rc == 0)
-		rc = take_arguments(&a, host->nics ? host->nics[i].ifname : NULL, ret);
+		rc = args_to_qmp_steps(&a, host->nics ? host->nics[i].ifname : NULL, ret);
 	strv_free(a.v);
 	return rc;
 }
@@ -286,7 +289,7 @@ int qemu_unplug_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps 
 {
 	unsigned number = qemu_args_nic_number(spec, i);
 	char id[24];
-	int rc = check_nic(spec, i, err);
+	int rc = check_nic_hotpluggable(spec, i, err);
 
 	if (rc < 0)
 		return rc;
@@ -297,22 +300,22 @@ int qemu_unplug_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps 
 	return 0;
 }
 
-void qemu_plug_forget_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret)
+void qemu_plug_close_nic_fds(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret)
 {
 	_cleanup_free_ char *id = str_printf("net%u", qemu_args_nic_number(spec, i));
 
 	for (size_t kind = 0; kind < ARRAY_SIZE(queue_keys); kind++)
 		for (unsigned q = 0; q < qemu_args_nic_queues(spec, i); q++)
-			qemu_steps_add(ret, QEMU_STEP_TRY, "closefd", queue_file(id, kind, q));
+			qemu_steps_add(ret, QEMU_STEP_TRY, "closefd", queue_fdname_args(id, kind, q));
 }
 
 int qemu_plug_device(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err)
 {
-	struct qemu_args a = begin(spec, &(struct qemu_args_host){0}, err);
+	struct qemu_args a = init_hotplug_args(spec, &(struct qemu_args_host){0}, err);
 	int rc = qemu_args__device(&a, spec->held[i]);
 
 	if (rc == 0)
-		rc = take_arguments(&a, NULL, ret);
+		rc = args_to_qmp_steps(&a, NULL, ret);
 	strv_free(a.v);
 	return rc;
 }
@@ -331,7 +334,7 @@ int qemu_change_medium(const Gantry__DomainSpec *spec, size_t i, const struct qe
 		       struct qemu_steps *ret, struct err *err)
 {
 	const Gantry__Disk *disk = spec->disks[i];
-	struct qemu_args a = begin(spec, host, err);
+	struct qemu_args a = init_hotplug_args(spec, host, err);
 	char id[40], node[40];
 	int rc = 0;
 
@@ -340,11 +343,11 @@ int qemu_change_medium(const Gantry__DomainSpec *spec, size_t i, const struct qe
 	/* If the tray is locked, this asks the guest to open it, and the next step fails. */
 	qemu_steps_add(ret, QEMU_STEP_DO, "blockdev-open-tray", json_pack("{s:s}", "id", id));
 	qemu_steps_add(ret, QEMU_STEP_TRAY, "blockdev-remove-medium", json_pack("{s:s}", "id", id));
-	drop_nodes(disk, ret);
+	delete_block_nodes(disk, ret);
 	if (qemu_args__has_medium(disk)) {
 		rc = qemu_args__blockdevs(&a, i);
 		if (rc == 0)
-			rc = take_arguments(&a, NULL, ret);
+			rc = args_to_qmp_steps(&a, NULL, ret);
 		qemu_steps_add(ret, QEMU_STEP_DO, "blockdev-insert-medium",
 			       json_pack("{s:s, s:s}", "id", id, "node-name", node));
 	}
@@ -353,7 +356,7 @@ int qemu_change_medium(const Gantry__DomainSpec *spec, size_t i, const struct qe
 	return rc;
 }
 
-enum qemu_step_result qemu_plug_result(enum qemu_step_kind kind, int rc)
+enum qemu_step_result qemu_plug_step_result(enum qemu_step_kind kind, int rc)
 {
 	if (rc == -ECONNRESET)
 		return QEMU_STEP_AGAIN;

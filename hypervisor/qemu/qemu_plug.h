@@ -44,12 +44,12 @@ int qemu_plug_disk(const Gantry__DomainSpec *spec, size_t i, const struct qemu_a
 int qemu_plug_nic(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
 		  struct err *err);
 /* Gives disk i the limits that it has in spec. */
-void qemu_plug_limits(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret);
+void qemu_plug_set_io_limits(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret);
 /* Plans the steps that unplug it, which also revert an addition that failed. Fails like qemu_plug_disk(). */
 int qemu_unplug_disk(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err);
 int qemu_unplug_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err);
 /* Closes the files that an addition has passed to QEMU before it failed. */
-void qemu_plug_forget_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret);
+void qemu_plug_close_nic_fds(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret);
 /* The same for a device of the host, spec->held[i]. -EINVAL: as in qemu_args_build(). */
 int qemu_plug_device(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err);
 void qemu_unplug_device(const Gantry__HeldDevice *held, struct qemu_steps *ret);
@@ -58,10 +58,10 @@ int qemu_change_medium(const Gantry__DomainSpec *spec, size_t i, const struct qe
 		       struct qemu_steps *ret, struct err *err);
 /* Closes a file that was passed to QEMU. While its guest is paused QEMU keeps the file open, even if it is unused:
  * repeat this when the guest runs (findings/qemu-fdset-while-paused.sh). */
-void qemu_plug_forget(const char *path, struct qemu_steps *ret);
+void qemu_plug_remove_fdset(const char *path, struct qemu_steps *ret);
 /* Adds the block nodes of disk i without a device (qemu_mirror.c). -EINVAL: as in qemu_args_build(). */
-int qemu_plug_nodes(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
-		    struct err *err);
+int qemu_plug_block_nodes(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host,
+			  struct qemu_steps *ret, struct err *err);
 /* The same for the UEFI variables at host->uefi_vars. -EINVAL: as in qemu_args_build(). */
 int qemu_plug_uefi_vars(const Gantry__DomainSpec *spec, const struct qemu_args_host *host, struct qemu_steps *ret,
 			struct err *err);
@@ -71,4 +71,4 @@ void qemu_steps_clear(struct qemu_steps *steps);
 
 enum qemu_step_result { QEMU_STEP_DONE, QEMU_STEP_AGAIN, QEMU_STEP_FAILED };
 /* Interprets the answer to a step. rc: as for qmp_reply_cb. */
-enum qemu_step_result qemu_plug_result(enum qemu_step_kind kind, int rc);
+enum qemu_step_result qemu_plug_step_result(enum qemu_step_kind kind, int rc);

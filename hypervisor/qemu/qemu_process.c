@@ -50,7 +50,7 @@ struct qemu_process {
 	off_t log_start;
 	pid_t pid;
 	int pidfd;
-	bool is_child, exited, released, told_ready, trouble_told;
+	bool is_child, exited, released, ready_reported, error_reported;
 	bool oob_kept; /* QEMU holds a copy of our end of the out-of-band session */
 	struct session_slot sessions[SESSION_COUNT];
 	struct block_jobs block_jobs;
@@ -60,7 +60,7 @@ struct qemu_process {
 	int open_handles; /* poll, retry and living sessions: the last one frees */
 	uint32_t qmp_timeout_ms;
 	uint64_t patient_until_ms; /* a silent QEMU is not reported before; 0 once it has answered */
-	struct err trouble;
+	struct err error;
 };
 
 static void process_unref(struct qemu_process *qp)
@@ -81,7 +81,7 @@ static void on_handle_closed(uv_handle_t *handle)
 
 /* ---- QMP sessions ---- */
 
-static void sessions_open(struct qemu_process *qp);
+static void open_qmp_sessions(struct qemu_process *qp);
 
 static void on_retry(uv_timer_t *timer)
 {
@@ -89,18 +89,18 @@ static void on_retry(uv_timer_t *timer)
 
 	if (qp->exited || qp->released)
 		return;
-	if (!qp->trouble_told && uv_now(qp->loop) >= qp->patient_until_ms) {
-		qp->trouble_told = true;
+	if (!qp->error_reported && uv_now(qp->loop) >= qp->patient_until_ms) {
+		qp->error_reported = true;
 		if (qp->cb.on_error)
-			qp->cb.on_error(qp->data, qp, &qp->trouble);
+			qp->cb.on_error(qp->data, qp, &qp->error);
 		if (qp->released)
 			return;
 	}
-	sessions_open(qp);
+	open_qmp_sessions(qp);
 }
 
 /* QEMU closes the old copy when it gets a new one with the same name. */
-static void keep_oob(struct qemu_process *qp)
+static void store_oob_fd_in_qemu(struct qemu_process *qp)
 {
 	int fd = qmp_socket(qp->sessions[SESSION_OOB].qmp);
 
@@ -122,8 +122,8 @@ static void on_qmp_ready(void *data, struct qmp *qmp)
 	}
 	if (!qp->sessions[SESSION_MAIN].ready || !qp->sessions[SESSION_OOB].ready)
 		return;
-	keep_oob(qp);
-	qp->trouble_told = false;
+	store_oob_fd_in_qemu(qp);
+	qp->error_reported = false;
 	qp->patient_until_ms = 0;
 	qp->qmp_timeout_ms = QMP_AGAIN_TIMEOUT_MS;
 	if (qp->cb.on_ready)
@@ -154,8 +154,8 @@ static void on_qmp_closed(void *data, int rc, const struct err *err)
 		block_jobs_detach(&qp->block_jobs);
 	if (!qp->released && !qp->exited) {
 		if (rc < 0)
-			qp->trouble = *err;
-		uv_timer_start(&qp->retry, on_retry, qp->trouble_told ? QMP_RETRY_MS : QMP_LOST_GRACE_MS, 0);
+			qp->error = *err;
+		uv_timer_start(&qp->retry, on_retry, qp->error_reported ? QMP_RETRY_MS : QMP_LOST_GRACE_MS, 0);
 	}
 	process_unref(qp);
 }
@@ -169,12 +169,12 @@ static bool is_oob_client(int fd, void *data)
 	       strncmp(peer.sun_path, data, sizeof(peer.sun_path)) == 0;
 }
 
-static void session_path(const struct session_slot *slot, char ret[PATH_MAX])
+static void qmp_socket_path(const struct session_slot *slot, char ret[PATH_MAX])
 {
 	snprintf(ret, PATH_MAX, "%s/%s", slot->owner->run_dir, session_file[slot - slot->owner->sessions]);
 }
 
-static bool listens_at(int fd, void *data)
+static bool is_listening_at(int fd, void *data)
 {
 	struct sockaddr_un own = {0};
 	socklen_t len = sizeof(own), size = sizeof(int);
@@ -189,7 +189,7 @@ static bool listens_at(int fd, void *data)
  * from the main thread to another one. If a connection arrives at this moment, both threads see it, and the slower one
  * blocks forever in accept(): QEMU hangs (seen once in some hundred starts on a busy machine). The flag applies to all
  * copies of a socket. Without the right to copy QEMU's sockets we take the risk. */
-static bool may_connect(void *data)
+static bool prepare_qmp_listeners(void *data)
 {
 	const struct session_slot *slot = data;
 	char path[PATH_MAX];
@@ -197,8 +197,8 @@ static bool may_connect(void *data)
 
 	if (!slot->owner->is_child)
 		return true;
-	session_path(slot, path);
-	fd = qemu_process_find_socket(slot->owner, listens_at, path);
+	qmp_socket_path(slot, path);
+	fd = qemu_process_find_socket(slot->owner, is_listening_at, path);
 	if (fd < 0)
 		return fd != -ENOENT;
 	fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) | O_NONBLOCK);
@@ -206,24 +206,24 @@ static bool may_connect(void *data)
 	return true;
 }
 
-static int session_open(struct qemu_process *qp, enum session i, const struct qmp_callbacks *callbacks)
+static int open_qmp_session(struct qemu_process *qp, enum session i, const struct qmp_callbacks *callbacks)
 {
 	struct session_slot *slot = &qp->sessions[i];
 	char path[PATH_MAX];
 	int fd = -ENOENT;
 
-	session_path(slot, path);
+	qmp_socket_path(slot, path);
 	if (i == SESSION_OOB && !qp->is_child)
 		fd = qemu_process_find_socket(qp, is_oob_client, path);
 	if (fd >= 0)
-		return qmp_attach(qp->loop, fd, path, callbacks, slot, &slot->qmp, &qp->trouble);
+		return qmp_attach(qp->loop, fd, path, callbacks, slot, &slot->qmp, &qp->error);
 	return qmp_connect(qp->loop, path, qp->qmp_timeout_ms, i == SESSION_OOB, callbacks, slot, &slot->qmp,
-			   &qp->trouble);
+			   &qp->error);
 }
 
-static void sessions_open(struct qemu_process *qp)
+static void open_qmp_sessions(struct qemu_process *qp)
 {
-	static const struct qmp_callbacks callbacks = {.may_connect = may_connect,
+	static const struct qmp_callbacks callbacks = {.may_connect = prepare_qmp_listeners,
 						       .on_ready = on_qmp_ready,
 						       .on_event = on_qmp_event,
 						       .on_close = on_qmp_closed};
@@ -231,14 +231,14 @@ static void sessions_open(struct qemu_process *qp)
 	for (int i = 0; i < SESSION_COUNT; i++) {
 		if (qp->sessions[i].qmp)
 			continue;
-		if (session_open(qp, i, &callbacks) < 0)
+		if (open_qmp_session(qp, i, &callbacks) < 0)
 			uv_timer_start(&qp->retry, on_retry, QMP_RETRY_MS, 0);
 		else
 			qp->open_handles++;
 	}
 }
 
-static void sessions_close(struct qemu_process *qp)
+static void close_qmp_sessions(struct qemu_process *qp)
 {
 	for (int i = 0; i < SESSION_COUNT; i++)
 		if (qp->sessions[i].qmp)
@@ -279,7 +279,7 @@ static void log_tail_read(const struct qemu_process *qp, char *ret, size_t size)
 			*cut = '\n';
 }
 
-static int reap(struct qemu_process *qp)
+static int reap_process(struct qemu_process *qp)
 {
 	int status = -1;
 
@@ -295,10 +295,10 @@ static void on_pidfd(uv_poll_t *poll, int status, int events)
 	int exit_status;
 
 	qp->exited = true;
-	exit_status = reap(qp);
+	exit_status = reap_process(qp);
 	uv_poll_stop(poll);
 	uv_timer_stop(&qp->retry);
-	sessions_close(qp);
+	close_qmp_sessions(qp);
 	log_tail_read(qp, tail, sizeof(tail));
 	if (qp->cb.on_exit)
 		qp->cb.on_exit(qp->data, qp, exit_status, tail);
@@ -318,7 +318,7 @@ static void process_supervise(struct qemu_process *qp)
 	uv_timer_init(qp->loop, &qp->retry);
 	qp->retry.data = qp;
 	qp->open_handles = 2;
-	sessions_open(qp);
+	open_qmp_sessions(qp);
 }
 
 static struct qemu_process *process_new(uv_loop_t *loop, const char *run_dir, const char *log_path,
@@ -344,7 +344,7 @@ static void process_discard(struct qemu_process *qp)
 	process_unref(qp);
 }
 
-static int log_open_for(const char *path, char *const *argv, off_t *ret_start)
+static int open_qemu_log(const char *path, char *const *argv, off_t *ret_start)
 {
 	int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
 
@@ -358,7 +358,7 @@ static int log_open_for(const char *path, char *const *argv, off_t *ret_start)
 }
 
 /* Removes the sockets of an earlier QEMU: we would connect to them before the new one listens. */
-static void run_files_remove(const char *run_dir)
+static void remove_stale_sockets(const char *run_dir)
 {
 	char path[PATH_MAX];
 
@@ -384,10 +384,10 @@ int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, 
 	off_t log_start = 0;
 	int rc;
 
-	log_fd = log_open_for(log_path, argv, &log_start);
+	log_fd = open_qemu_log(log_path, argv, &log_start);
 	if (log_fd < 0)
 		return err_set(err, -log_fd, "log %s: %s", log_path, strerror(-log_fd));
-	run_files_remove(run_dir);
+	remove_stale_sockets(run_dir);
 	qp = process_new(loop, run_dir, log_path, cb, data);
 	qp->log_start = log_start;
 	qp->is_child = true;
@@ -429,7 +429,7 @@ int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_pat
 	pid_t pid;
 
 	snprintf(path, sizeof(path), "%s/pid", run_dir);
-	rc = pidfile_find(path, &pid, &pidfd, err);
+	rc = pidfile_find_process(path, &pid, &pidfd, err);
 	if (rc < 0)
 		return rc;
 	qp = process_new(loop, run_dir, log_path, cb, data);
@@ -443,7 +443,7 @@ int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_pat
 	return 0;
 }
 
-void qemu_process_allow_ms(struct qemu_process *qp, uint64_t ms)
+void qemu_process_extend_timeout(struct qemu_process *qp, uint64_t ms)
 {
 	qp->patient_until_ms = uv_now(qp->loop) + ms;
 }
@@ -518,8 +518,8 @@ void qemu_process_free(struct qemu_process *qp)
 	qp->released = true;
 	qp->cb = (struct qemu_process_callbacks){0};
 	if (qp->exited)
-		run_files_remove(qp->run_dir);
-	sessions_close(qp);
+		remove_stale_sockets(qp->run_dir);
+	close_qmp_sessions(qp);
 	uv_close((uv_handle_t *)&qp->poll, on_handle_closed);
 	uv_close((uv_handle_t *)&qp->retry, on_handle_closed);
 }

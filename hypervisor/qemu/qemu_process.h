@@ -1,5 +1,5 @@
 /* A QEMU process. It is started in its own session (setsid), so that it outlives the agent, with pid file, log and
- * sockets in its run folder; it is supervised by pidfd and found again after a restart of the agent. Callbacks are
+ * sockets in its run directory; it is supervised by pidfd and found again after a restart of the agent. Callbacks are
  * called from the loop only, never from within a call, and not after qemu_process_free(). */
 #pragma once
 
@@ -11,8 +11,8 @@
 #include "hypervisor/qemu/qmp.h"
 #include "hypervisor/qemu/block_job.h"
 
-/* The folder in the run folder where a QEMU that is not root can create files and sockets. */
-#define QEMU_OWN_FOLDER "own"
+/* The directory in the run directory where a QEMU that is not root can create files and sockets. */
+#define QEMU_OWN_DIRECTORY "own"
 
 struct qemu_process;
 struct qemu_process_callbacks {
@@ -30,11 +30,11 @@ struct qemu_process_callbacks {
  * by callbacks. */
 int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, const char *log_path,
 		       const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err);
-/* Finds a running QEMU by run_dir/pid; see pidfile.h. -ESRCH: there is none. Also fails like pidfile_find(). */
+/* Finds a running QEMU by run_dir/pid; see pidfile.h. -ESRCH: there is none. Also fails like pidfile_find_process(). */
 int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_path,
 		       const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err);
 /* Gives a QEMU that has just been started at least this long to answer. */
-void qemu_process_allow_ms(struct qemu_process *qp, uint64_t ms);
+void qemu_process_extend_timeout(struct qemu_process *qp, uint64_t ms);
 struct qmp *qemu_process_qmp(struct qemu_process *qp); /* NULL until ready, and while a session is lost */
 /* Returns the out-of-band session, or NULL until it is up. It may work while the other one is frozen. QEMU keeps a copy
  * of our end, so that a restarted agent can continue the session: a frozen QEMU does not negotiate a new one. */

@@ -10,7 +10,7 @@
 
 #define PROFILES_BYTES_MAX (1 << 20)
 
-int qemu_profile_check(const char *loaded, struct err *err)
+int qemu_apparmor_profile_check(const char *loaded, struct err *err)
 {
 	struct buf text = {0};
 	bool found;

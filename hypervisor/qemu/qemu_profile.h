@@ -11,4 +11,4 @@
 /* Checks whether QEMU can be started with the profile, in enforce or complain mode. loaded: QEMU_PROFILES_LOADED, or a
  * test's file. -ENOENT: AppArmor, the profile, or the program that applies it is missing; the text says which, and the
  * remedy. */
-int qemu_profile_check(const char *loaded, struct err *err);
+int qemu_apparmor_profile_check(const char *loaded, struct err *err);

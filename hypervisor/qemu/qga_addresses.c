@@ -5,7 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
-static bool is_own_card(const json_t *interface, const Gantry__DomainSpec *spec)
+static bool is_configured_nic(const json_t *interface, const Gantry__DomainSpec *spec)
 {
 	const char *mac = json_string_value(json_object_get(interface, "hardware-address"));
 
@@ -55,11 +55,11 @@ static void add_interfaces(const json_t *list, const Gantry__DomainSpec *spec, b
 
 	for (size_t k = 0; k < 2; k++)
 		json_array_foreach (list, i, interface)
-			if (is_own_card(interface, spec) == own)
+			if (is_configured_nic(interface, spec) == own)
 				add_addresses(interface, families[k], found);
 }
 
-bool qga_addresses_read(const char *line, size_t len, const Gantry__DomainSpec *spec, struct qga_addresses *ret)
+bool qga_addresses_parse(const char *line, size_t len, const Gantry__DomainSpec *spec, struct qga_addresses *ret)
 {
 	json_t *root = json_loadb(line, len, 0, NULL), *list = json_object_get(root, "return");
 	bool is_list = json_is_array(list);

@@ -16,6 +16,6 @@ struct qga_addresses {
 };
 
 /* line: without its end. Returns false, and leaves *ret unchanged, if it is not such a list. Addresses of the domain's
- * own network cards come first, and IPv4 before IPv6. Loopback, link-local and multicast addresses are left out. */
-bool qga_addresses_read(const char *line, size_t len, const Gantry__DomainSpec *spec, struct qga_addresses *ret);
-#define QGA_ADDRESSES_QUESTION "{\"execute\":\"guest-network-get-interfaces\"}\n"
+ * own NICs come first, and IPv4 before IPv6. Loopback, link-local and multicast addresses are left out. */
+bool qga_addresses_parse(const char *line, size_t len, const Gantry__DomainSpec *spec, struct qga_addresses *ret);
+#define QGA_ADDRESSES_QUERY "{\"execute\":\"guest-network-get-interfaces\"}\n"

@@ -9,7 +9,7 @@
 #define DELIMITER 0xff
 #define WHERE_MAX 200 /* characters for people */
 
-static bool is_on(json_t *filesystem, const char *serial)
+static bool is_fs_on_disk(json_t *filesystem, const char *serial)
 {
 	json_t *disk;
 	size_t i;
@@ -22,14 +22,14 @@ static bool is_on(json_t *filesystem, const char *serial)
 	return false;
 }
 
-static void add_place(struct buf *where, const char *place)
+static void add_mount_point(struct buf *where, const char *place)
 {
 	if (where->len >= WHERE_MAX)
 		return;
 	buf_printf(where, "%s%.*s", where->len ? ", " : "", WHERE_MAX, place);
 }
 
-static char *for_people(struct buf *where)
+static char *format_mount_points(struct buf *where)
 {
 	char *text = str_dup(buf_str(where));
 
@@ -40,28 +40,28 @@ static char *for_people(struct buf *where)
 	return text;
 }
 
-enum qga_disk qga_disk_read(const char *line, size_t len, const char *serial, char **ret_where)
+enum qga_disk qga_disk_parse_mounts(const char *line, size_t len, const char *serial, char **ret_where)
 {
 	/* What precedes a delimiter is part of an earlier answer. */
 	const char *last = memrchr(line, DELIMITER, len);
 	const char *text = last ? last + 1 : line;
 	json_t *root = json_loadb(text, len - (size_t)(text - line), 0, NULL), *list = json_object_get(root, "return"),
 	       *filesystem;
-	enum qga_disk said = json_object_get(root, "error") ? QGA_DISK_UNKNOWN
-			     : json_is_array(list)	    ? QGA_DISK_FREE
-							    : QGA_DISK_UNSAID;
+	enum qga_disk result = json_object_get(root, "error") ? QGA_DISK_UNKNOWN
+			       : json_is_array(list)	      ? QGA_DISK_FREE
+							      : QGA_DISK_PENDING;
 	struct buf where = {0};
 	size_t i;
 
 	json_array_foreach (list, i, filesystem) {
 		const char *place = json_string_value(json_object_get(filesystem, "mountpoint"));
-		if (place && is_on(filesystem, serial))
-			add_place(&where, place);
+		if (place && is_fs_on_disk(filesystem, serial))
+			add_mount_point(&where, place);
 	}
 	if (where.len > 0) {
-		said = QGA_DISK_MOUNTED;
-		*ret_where = for_people(&where);
+		result = QGA_DISK_MOUNTED;
+		*ret_where = format_mount_points(&where);
 	}
 	json_decref(root);
-	return said;
+	return result;
 }

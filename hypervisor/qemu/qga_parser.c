@@ -13,7 +13,7 @@ void qga_parser_init(struct qga_parser *p)
 	p->skipping = false;
 }
 
-static enum qga_freeze freeze_of(json_t *root)
+static enum qga_freeze parse_freeze_status(json_t *root)
 {
 	const char *text = json_string_value(json_object_get(root, "return"));
 
@@ -25,28 +25,28 @@ static enum qga_freeze freeze_of(json_t *root)
 					     : QGA_FREEZE_UNSAID;
 }
 
-static bool line_answers(struct qga_parser *p, uint32_t first_id, uint32_t last_id)
+static bool is_expected_reply(struct qga_parser *p, uint32_t first_id, uint32_t last_id)
 {
 	json_t *root = json_loadb(p->line, p->len, 0, NULL), *value = json_object_get(root, "return");
-	enum qga_freeze freeze = freeze_of(root);
+	enum qga_freeze freeze = parse_freeze_status(root);
 	json_int_t id = json_integer_value(value);
-	bool answers = json_is_integer(value) && id >= (json_int_t)first_id && id <= (json_int_t)last_id;
+	bool matches = json_is_integer(value) && id >= (json_int_t)first_id && id <= (json_int_t)last_id;
 
 	if (freeze != QGA_FREEZE_UNSAID)
 		p->freeze = freeze;
 	json_decref(root);
-	return answers;
+	return matches;
 }
 
 bool qga_parser_feed(struct qga_parser *p, const void *data, size_t len, uint32_t first_id, uint32_t last_id)
 {
 	const unsigned char *bytes = data;
-	bool answered = false;
+	bool replied = false;
 
 	for (size_t i = 0; i < len; i++) {
 		if (bytes[i] == DELIMITER || bytes[i] == '\n') {
 			if (bytes[i] == '\n' && !p->skipping && p->len > 0)
-				answered |= line_answers(p, first_id, last_id);
+				replied |= is_expected_reply(p, first_id, last_id);
 			qga_parser_init(p);
 		} else if (p->len == sizeof(p->line)) {
 			p->skipping = true;
@@ -54,10 +54,10 @@ bool qga_parser_feed(struct qga_parser *p, const void *data, size_t len, uint32_
 			p->line[p->len++] = (char)bytes[i];
 		}
 	}
-	return answered;
+	return replied;
 }
 
-size_t qga_question(char *ret, size_t size, uint32_t id)
+size_t qga_format_ping(char *ret, size_t size, uint32_t id)
 {
 	return (size_t)snprintf(ret, size,
 				"\xff{\"execute\":\"guest-sync-delimited\",\"arguments\":{\"id\":%" PRIu32 "}}\n", id);

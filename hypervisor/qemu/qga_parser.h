@@ -30,6 +30,6 @@ void qga_parser_init(struct qga_parser *p);
 /* Returns whether these bytes complete an answer to one of the questions first_id to last_id. */
 bool qga_parser_feed(struct qga_parser *p, const void *data, size_t len, uint32_t first_id, uint32_t last_id);
 /* Writes the question, with the delimiter that makes the agent drop earlier input. Returns its length. size: at least
- * QGA_QUESTION_MAX. */
-#define QGA_QUESTION_MAX 96
-size_t qga_question(char *ret, size_t size, uint32_t id);
+ * QGA_QUERY_MAX. */
+#define QGA_QUERY_MAX 96
+size_t qga_format_ping(char *ret, size_t size, uint32_t id);

@@ -57,7 +57,7 @@ static void command_free(struct qmp_command *c)
 	free(c);
 }
 
-static void command_answer(struct qmp_command *c, int rc, json_t *ret, const struct err *err)
+static void complete_command(struct qmp_command *c, int rc, json_t *ret, const struct err *err)
 {
 	if (c->cb)
 		c->cb(c->data, rc, ret, err);
@@ -78,7 +78,7 @@ static void on_handle_closed(uv_handle_t *handle)
 		qmp->commands = c->next;
 		err_set(&err, ECONNRESET, "QMP command '%s' got no answer: %s", c->name,
 			qmp->close_rc ? qmp->close_err.text : "the session was closed");
-		command_answer(c, -ECONNRESET, NULL, &err);
+		complete_command(c, -ECONNRESET, NULL, &err);
 	}
 	if (qmp->cb.on_close)
 		qmp->cb.on_close(qmp->data, qmp->close_rc, &qmp->close_err);
@@ -203,8 +203,8 @@ static int command_queue(struct qmp *qmp, const char *verb, const char *command,
 	return 0;
 }
 
-static int execute(struct qmp *qmp, const char *verb, const char *command, json_t *args, int fd, qmp_reply_cb cb,
-		   void *data)
+static int execute_command(struct qmp *qmp, const char *verb, const char *command, json_t *args, int fd,
+			   qmp_reply_cb cb, void *data)
 {
 	if (!qmp->ready || qmp->closing) {
 		json_decref(args);
@@ -215,12 +215,12 @@ static int execute(struct qmp *qmp, const char *verb, const char *command, json_
 
 int qmp_execute(struct qmp *qmp, const char *command, json_t *args, qmp_reply_cb cb, void *data)
 {
-	return execute(qmp, "execute", command, args, -1, cb, data);
+	return execute_command(qmp, "execute", command, args, -1, cb, data);
 }
 
 int qmp_execute_oob(struct qmp *qmp, const char *command, json_t *args, qmp_reply_cb cb, void *data)
 {
-	return execute(qmp, "exec-oob", command, args, -1, cb, data);
+	return execute_command(qmp, "exec-oob", command, args, -1, cb, data);
 }
 
 int qmp_execute_with_fd(struct qmp *qmp, const char *command, json_t *args, int fd, qmp_reply_cb cb, void *data)
@@ -231,7 +231,7 @@ int qmp_execute_with_fd(struct qmp *qmp, const char *command, json_t *args, int 
 		json_decref(args);
 		return -errno;
 	}
-	rc = execute(qmp, "execute", command, args, copy, cb, data);
+	rc = execute_command(qmp, "execute", command, args, copy, cb, data);
 	if (rc < 0)
 		close(copy);
 	return rc;
@@ -291,12 +291,12 @@ static void handle_reply(struct qmp *qmp, const struct qmp_message *m)
 	*at = c->next;
 	qmp->n_commands--;
 	if (m->kind == QMP_MESSAGE_RETURN) {
-		command_answer(c, 0, m->body, &err);
+		complete_command(c, 0, m->body, &err);
 		return;
 	}
 	errnum = strcmp(m->name, "DeviceNotFound") == 0 ? ENOENT : qemu_errno(m->desc);
 	err_set(&err, errnum, "QEMU refused '%s': %s (%s)", c->name, m->desc, m->name);
-	command_answer(c, -errnum, NULL, &err);
+	complete_command(c, -errnum, NULL, &err);
 }
 
 static void handle_message(struct qmp *qmp, const struct qmp_message *m)

@@ -36,7 +36,7 @@ static int classify_error(struct qmp_message *m, json_t *error, struct err *err)
 	return 0;
 }
 
-static int classify(struct qmp_message *m, struct err *err)
+static int classify_message(struct qmp_message *m, struct err *err)
 {
 	json_t *part;
 
@@ -66,7 +66,7 @@ static int classify(struct qmp_message *m, struct err *err)
 	return err_set(err, EPROTO, "QEMU sent a message that is neither greeting, event, return nor error");
 }
 
-static int decode(const char *line, size_t len, struct qmp_message *ret, struct err *err)
+static int decode_line(const char *line, size_t len, struct qmp_message *ret, struct err *err)
 {
 	struct qmp_message m = {0};
 	json_error_t bad;
@@ -78,7 +78,7 @@ static int decode(const char *line, size_t len, struct qmp_message *ret, struct 
 	if (!json_is_object(m.root))
 		rc = err_set(err, EPROTO, "QEMU sent a line that is not a JSON object");
 	else
-		rc = classify(&m, err);
+		rc = classify_message(&m, err);
 	if (rc < 0) {
 		qmp_message_clear(&m);
 		return rc;
@@ -111,7 +111,7 @@ int qmp_parser_next(struct qmp_parser *p, struct qmp_message *ret, struct err *e
 			p->scanned = p->in.len;
 			return 0;
 		}
-		rc = is_blank(start, len) ? 0 : decode(start, len, ret, err);
+		rc = is_blank(start, len) ? 0 : decode_line(start, len, ret, err);
 		buf_consume(&p->in, len + 1);
 		p->scanned = 0;
 		if (rc)

@@ -9,7 +9,7 @@ static bool is_digit(uint8_t byte)
 	return byte >= DIGIT_0 && byte < ENVELOPE_MARK;
 }
 
-bool envelope_has_byte(uint8_t byte)
+bool envelope_is_valid_byte(uint8_t byte)
 {
 	return is_digit(byte) || byte == ENVELOPE_MARK;
 }

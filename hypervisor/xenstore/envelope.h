@@ -28,7 +28,7 @@ struct envelope {
 };
 
 /* Returns whether a byte can be a part of an envelope. */
-bool envelope_has_byte(uint8_t byte);
+bool envelope_is_valid_byte(uint8_t byte);
 /* Puts the plain message that begins at out->data[start] and ends the buffer into an envelope. */
 void envelope_wrap(struct buf *out, size_t start, uint32_t session);
 /* Reads the bytes at the start of data that belong together: an envelope, or something to skip (ret->session is 0).

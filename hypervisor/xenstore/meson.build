@@ -17,11 +17,11 @@ install_data('../../debian/systemd/gantry-xenstored.service', install_dir : get_
 
 lib_xenstore_relay = static_library('xenstore_relay', ['guest/relay.c'], dependencies : [dep_xenstore_wire])
 dep_xenstore_relay = declare_dependency(link_with : lib_xenstore_relay, dependencies : [dep_xenstore_wire])
-gantry_guest = executable('gantry-guest', ['guest/main_guest.c', 'guest/duties.c'],
+gantry_guest = executable('gantry-guest', ['guest/main_guest.c', 'guest/guest_tools.c'],
   dependencies : [dep_xenstore_relay, dep_xenstore_service, dep_system], install : true,
   install_dir : get_option('sbindir'))
 # All of it, for the lab's guest, which has no sanitizers.
-gantry_guest_sources = files('guest/main_guest.c', 'guest/duties.c', 'guest/relay.c', 'service.c', 'wire.c',
+gantry_guest_sources = files('guest/main_guest.c', 'guest/guest_tools.c', 'guest/relay.c', 'service.c', 'wire.c',
   'envelope.c', '../../lib/base/buf.c', '../../lib/base/err.c', '../../lib/base/spawn.c')
 install_data('../../debian/systemd/gantry-guest.service', install_dir : get_option('prefix') / 'lib/systemd/system')
 install_data('../../debian/systemd/60-gantry-guest.rules', install_dir : get_option('prefix') / 'lib/udev/rules.d')

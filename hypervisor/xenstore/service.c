@@ -19,11 +19,11 @@
 
 char *service_socket_path(void)
 {
-	const char *path = getenv("XENSTORED_PATH"), *folder = getenv("XENSTORED_RUNDIR");
+	const char *path = getenv("XENSTORED_PATH"), *directory = getenv("XENSTORED_RUNDIR");
 
 	if (path)
 		return str_dup(path);
-	return folder ? str_printf("%s/socket", folder) : str_dup(XS_SOCKET);
+	return directory ? str_printf("%s/socket", directory) : str_dup(XS_SOCKET);
 }
 
 /* Returns a socket that is bound or connected to a path. A leading @ means the abstract namespace. */
@@ -75,7 +75,7 @@ static int listen_at(const char *path)
 	return fd;
 }
 
-int service_signals(void)
+int service_open_signalfd(void)
 {
 	sigset_t set;
 
@@ -87,7 +87,7 @@ int service_signals(void)
 	return signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
 }
 
-static void say_ready(void)
+static void notify_systemd_ready(void)
 {
 	const char *path = getenv("NOTIFY_SOCKET");
 	int fd = path ? open_socket(path, SOCK_DGRAM, false) : -1;
@@ -103,7 +103,7 @@ int service_listen(const char *program, const char *path)
 	int fd = listen_at(path);
 
 	if (fd >= 0)
-		say_ready();
+		notify_systemd_ready();
 	else
 		fprintf(stderr, "%s: cannot listen on %s: %s; %s\n", program, path, strerror(-fd),
 			fd == -EADDRINUSE ? "stop the other XenStore daemon first"

@@ -57,7 +57,7 @@ void xs_append_result(struct buf *out, struct xs_header request, int rc)
 	xs_append_text(out, request, rc < 0 ? xs_error_name(-rc) : "OK", NULL, 0);
 }
 
-int xs_strings(const struct xs_message *message, const char **ret, size_t most)
+int xs_split_strings(const struct xs_message *message, const char **ret, size_t most)
 {
 	size_t len = message->header.len, n = 0;
 
@@ -77,13 +77,13 @@ const char *xs_error_name(int error)
 	return "EIO";
 }
 
-int xs_error(const struct xs_message *message)
+int xs_message_errno(const struct xs_message *message)
 {
 	const char *name;
 
 	if (message->header.type != XS_ERROR)
 		return 0;
-	if (xs_strings(message, &name, 1) == 1)
+	if (xs_split_strings(message, &name, 1) == 1)
 		for (size_t i = 0; i < ARRAY_SIZE(errors); i++)
 			if (!strcmp(errors[i].name, name))
 				return -errors[i].number;

@@ -57,8 +57,8 @@ int xs_append_text(struct buf *out, struct xs_header header, const char *text, c
 void xs_append_result(struct buf *out, struct xs_header request, int rc);
 /* Stores the first `most` strings of a payload in ret. Returns how many it has in all, or -EINVAL if the last one
  * lacks its NUL. */
-int xs_strings(const struct xs_message *message, const char **ret, size_t most);
+int xs_split_strings(const struct xs_message *message, const char **ret, size_t most);
 /* Returns the protocol's name of a positive errno; "EIO" for those that clients do not know. */
 const char *xs_error_name(int error);
 /* Returns 0, or the negative errno of a message of the type XS_ERROR; -EIO if it names no known error. */
-int xs_error(const struct xs_message *message);
+int xs_message_errno(const struct xs_message *message);

@@ -46,7 +46,7 @@ struct xs_client {
 
 /* ---- answers ---- */
 
-static void answer_first(struct xs_client *c, int rc, const char *payload, size_t len)
+static void complete_oldest_request(struct xs_client *c, int rc, const char *payload, size_t len)
 {
 	_cleanup_free_ struct request *r = c->first;
 	char text[XS_PAYLOAD_MAX + 1];
@@ -64,17 +64,17 @@ static void answer_first(struct xs_client *c, int rc, const char *payload, size_
 		r->cb(r->data, rc, text, len);
 }
 
-static void answer_unsent(struct xs_client *c)
+static void fail_unsent_requests(struct xs_client *c)
 {
 	while (c->first && (c->first->rc || !c->connected))
-		answer_first(c, c->first->rc ? c->first->rc : -ENOTCONN, "", 0);
+		complete_oldest_request(c, c->first->rc ? c->first->rc : -ENOTCONN, "", 0);
 }
 
-static void tell_watch(struct xs_client *c, const struct xs_message *m)
+static void dispatch_watch_event(struct xs_client *c, const struct xs_message *m)
 {
 	const char *strings[2];
 
-	if (xs_strings(m, strings, 2) < 2)
+	if (xs_split_strings(m, strings, 2) < 2)
 		return;
 	for (struct xs_client_watch *w = c->watches; w; w = w->next)
 		if (!strcmp(w->token, strings[1])) {
@@ -93,7 +93,7 @@ static void on_closed(uv_handle_t *handle)
 	c->closing = false;
 }
 
-static void drop(struct xs_client *c)
+static void drop_connection(struct xs_client *c)
 {
 	bool was_connected = c->connected;
 
@@ -104,7 +104,7 @@ static void drop(struct xs_client *c)
 	uv_close((uv_handle_t *)c->pipe, on_closed);
 	buf_free(&c->in);
 	buf_free(&c->out);
-	answer_unsent(c);
+	fail_unsent_requests(c);
 	if (was_connected)
 		c->on_connection(c->data, false);
 }
@@ -126,25 +126,25 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 	c->in.len += n > 0 ? (size_t)n : 0;
 	while (n >= 0 && (size = xs_parse(c->in.data + at, c->in.len - at, &m)) > 0) {
 		at += (size_t)size;
-		answer_unsent(c);
+		fail_unsent_requests(c);
 		if (m.header.type == XS_WATCH_EVENT) {
-			tell_watch(c, &m);
+			dispatch_watch_event(c, &m);
 		} else if (c->first && (m.header.type == c->first->type || m.header.type == XS_ERROR)) {
 			c->silent_ticks = 0;
-			answer_first(c, xs_error(&m), m.payload, m.header.len);
+			complete_oldest_request(c, xs_message_errno(&m), m.payload, m.header.len);
 		} else {
 			size = -1;
 			break;
 		}
 	}
 	if (size < 0)
-		drop(c);
+		drop_connection(c);
 	else
 		buf_consume(&c->in, at);
-	answer_unsent(c);
+	fail_unsent_requests(c);
 }
 
-static void on_soon(uv_idle_t *idle);
+static void on_idle_flush(uv_idle_t *idle);
 
 static void on_sent(uv_write_t *write, int rc)
 {
@@ -152,19 +152,19 @@ static void on_sent(uv_write_t *write, int rc)
 
 	buf_free(&c->sending);
 	if (rc < 0)
-		drop(c);
+		drop_connection(c);
 	else if (c->out.len)
-		uv_idle_start(&c->soon, on_soon);
+		uv_idle_start(&c->soon, on_idle_flush);
 }
 
-static void on_soon(uv_idle_t *idle)
+static void on_idle_flush(uv_idle_t *idle)
 {
 	struct xs_client *c = idle->data;
 	uv_buf_t bytes;
 	int rc;
 
 	uv_idle_stop(idle);
-	answer_unsent(c);
+	fail_unsent_requests(c);
 	if (!c->connected || c->sending.len || !c->out.len)
 		return;
 	c->sending = c->out;
@@ -185,7 +185,7 @@ static void send_request(struct xs_client *c, enum xs_type type, uint32_t tx, co
 		r->rc = xs_append_text(&c->out, (struct xs_header){.type = type, .tx_id = tx}, text, rest, rest_len);
 	*c->last = r;
 	c->last = &r->next;
-	uv_idle_start(&c->soon, on_soon);
+	uv_idle_start(&c->soon, on_idle_flush);
 }
 
 static void send_watch(struct xs_client *c, enum xs_type type, const struct xs_client_watch *w)
@@ -199,7 +199,7 @@ static void on_connect(uv_connect_t *connect, int rc)
 	struct xs_client *c = connect->data;
 
 	if (rc < 0 || uv_read_start((uv_stream_t *)c->pipe, on_alloc, on_read) < 0) {
-		drop(c);
+		drop_connection(c);
 		return;
 	}
 	c->connected = true;
@@ -215,7 +215,7 @@ static void on_tick(uv_timer_t *timer)
 
 	c->silent_ticks = c->connected && c->first ? c->silent_ticks + 1 : 0;
 	if (c->silent_ticks > XS_CLIENT_SILENT_MS / TICK_MS)
-		drop(c);
+		drop_connection(c);
 	if (c->pipe)
 		return;
 	c->pipe = mem_alloc(sizeof(*c->pipe));
@@ -252,7 +252,7 @@ struct listing {
 	void *data;
 };
 
-static void listing_end(struct listing *l, int rc, const char *names, size_t len)
+static void finish_listing(struct listing *l, int rc, const char *names, size_t len)
 {
 	if (l->cb)
 		l->cb(l->data, rc, rc == 0 ? names : "", rc == 0 ? len : 0);
@@ -262,45 +262,45 @@ static void listing_end(struct listing *l, int rc, const char *names, size_t len
 	free(l);
 }
 
-static void on_part(void *data, int rc, const char *answer, size_t len);
+static void on_directory_part(void *data, int rc, const char *reply, size_t len);
 
-static void ask_part(struct listing *l)
+static void request_directory_part(struct listing *l)
 {
 	_cleanup_free_ char *offset = str_printf("%zu", l->names.len);
 
-	send_request(l->client, XS_DIRECTORY_PART, l->tx, l->path, offset, strlen(offset) + 1, on_part, l);
+	send_request(l->client, XS_DIRECTORY_PART, l->tx, l->path, offset, strlen(offset) + 1, on_directory_part, l);
 }
 
-/* A part begins with the folder's generation. The last one ends with an empty name. */
-static void on_part(void *data, int rc, const char *answer, size_t len)
+/* A part begins with the directory's generation. The last one ends with an empty name. */
+static void on_directory_part(void *data, int rc, const char *reply, size_t len)
 {
 	struct listing *l = data;
-	size_t skip = strlen(answer) + 1;
-	bool is_last = len > skip && !answer[len - 2];
+	size_t skip = strlen(reply) + 1;
+	bool is_last = len > skip && !reply[len - 2];
 
 	if (rc < 0 || len <= skip || l->names.len > XS_CLIENT_LISTING_BYTES) {
-		listing_end(l, rc < 0 ? rc : -E2BIG, "", 0);
+		finish_listing(l, rc < 0 ? rc : -E2BIG, "", 0);
 		return;
 	}
-	if (l->names.len && strcmp(l->generation, answer) != 0) {
+	if (l->names.len && strcmp(l->generation, reply) != 0) {
 		l->names.len = 0;
-		ask_part(l);
+		request_directory_part(l);
 		return;
 	}
-	str_set(&l->generation, answer);
-	buf_append(&l->names, answer + skip, len - skip);
+	str_set(&l->generation, reply);
+	buf_append(&l->names, reply + skip, len - skip);
 	if (is_last)
-		listing_end(l, 0, (const char *)l->names.data, l->names.len - 1);
+		finish_listing(l, 0, (const char *)l->names.data, l->names.len - 1);
 	else
-		ask_part(l);
+		request_directory_part(l);
 }
 
-static void on_listed(void *data, int rc, const char *answer, size_t len)
+static void on_directory_reply(void *data, int rc, const char *reply, size_t len)
 {
 	if (rc == -E2BIG)
-		ask_part(data);
+		request_directory_part(data);
 	else
-		listing_end(data, rc, answer, len);
+		finish_listing(data, rc, reply, len);
 }
 
 void xs_client_directory(struct xs_client *c, uint32_t tx, const char *path, xs_reply_cb cb, void *data)
@@ -308,7 +308,7 @@ void xs_client_directory(struct xs_client *c, uint32_t tx, const char *path, xs_
 	struct listing *l = mem_alloc(sizeof(*l));
 
 	*l = (struct listing){.client = c, .tx = tx, .path = str_dup(path), .cb = cb, .data = data};
-	send_request(c, XS_DIRECTORY, tx, path, NULL, 0, on_listed, l);
+	send_request(c, XS_DIRECTORY, tx, path, NULL, 0, on_directory_reply, l);
 }
 
 /* ---- other requests ---- */
@@ -340,28 +340,28 @@ void xs_client_get_permissions(struct xs_client *c, uint32_t tx, const char *pat
 }
 
 /* The words are separated by blanks here, and end with a NUL each on the wire. */
-static void send_words(struct xs_client *c, enum xs_type type, uint32_t tx, const char *text, const char *words,
-		       xs_reply_cb cb, void *data)
+static void send_string_list(struct xs_client *c, enum xs_type type, uint32_t tx, const char *text, const char *tokens,
+			     xs_reply_cb cb, void *data)
 {
-	_cleanup_free_ char *list = str_dup(words);
+	_cleanup_free_ char *list = str_dup(tokens);
 
 	for (char *blank = list; (blank = strchr(blank, ' '));)
 		*blank++ = '\0';
-	send_request(c, type, tx, text, list, strlen(words) + 1, cb, data);
+	send_request(c, type, tx, text, list, strlen(tokens) + 1, cb, data);
 }
 
 void xs_client_set_permissions(struct xs_client *c, uint32_t tx, const char *path, const char *permissions,
 			       xs_reply_cb cb, void *data)
 {
-	send_words(c, XS_SET_PERMS, tx, path, permissions, cb, data);
+	send_string_list(c, XS_SET_PERMS, tx, path, permissions, cb, data);
 }
 
-void xs_client_begin(struct xs_client *c, xs_reply_cb cb, void *data)
+void xs_client_transaction_start(struct xs_client *c, xs_reply_cb cb, void *data)
 {
 	send_request(c, XS_TRANSACTION_START, 0, "", NULL, 0, cb, data);
 }
 
-void xs_client_end(struct xs_client *c, uint32_t tx, bool commit, xs_reply_cb cb, void *data)
+void xs_client_transaction_end(struct xs_client *c, uint32_t tx, bool commit, xs_reply_cb cb, void *data)
 {
 	send_request(c, XS_TRANSACTION_END, tx, commit ? "T" : "F", NULL, 0, cb, data);
 }
@@ -394,14 +394,14 @@ void xs_client_introduce(struct xs_client *c, uint32_t domid, xs_reply_cb cb, vo
 {
 	_cleanup_free_ char *id = str_printf("%u", domid);
 
-	send_words(c, XS_INTRODUCE, 0, id, "0 0", cb, data);
+	send_string_list(c, XS_INTRODUCE, 0, id, "0 0", cb, data);
 }
 
-void xs_client_shutdown(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data)
+void xs_client_notify_shutdown(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data)
 {
 	_cleanup_free_ char *id = str_printf("%u", domid);
 
-	send_words(c, XS_CONTROL, 0, "shutdown", id, cb, data);
+	send_string_list(c, XS_CONTROL, 0, "shutdown", id, cb, data);
 }
 
 void xs_client_release(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data)
@@ -411,7 +411,7 @@ void xs_client_release(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void
 	send_request(c, XS_RELEASE, 0, id, NULL, 0, cb, data);
 }
 
-void xs_client_attach(struct xs_client *c, uint32_t domid, const char *socket, xs_reply_cb cb, void *data)
+void xs_client_attach_domain(struct xs_client *c, uint32_t domid, const char *socket, xs_reply_cb cb, void *data)
 {
 	struct buf rest = {0};
 

@@ -18,7 +18,7 @@ struct xs_client;
 struct xs_client_watch;
 
 /* answer: len bytes and a NUL after them; valid during the call. Empty after an error. */
-typedef void (*xs_reply_cb)(void *data, int rc, const char *answer, size_t len);
+typedef void (*xs_reply_cb)(void *data, int rc, const char *reply, size_t len);
 typedef void (*xs_event_cb)(void *data, const char *path);
 
 /* Connects to $XENSTORED_PATH, or else to the daemon's usual socket. on_connection is called when a connection has been
@@ -40,9 +40,9 @@ void xs_client_set_permissions(struct xs_client *c, uint32_t tx, const char *pat
 			       xs_reply_cb cb, void *data);
 
 /* The answer is the id, in decimal digits. */
-void xs_client_begin(struct xs_client *c, xs_reply_cb cb, void *data);
+void xs_client_transaction_start(struct xs_client *c, xs_reply_cb cb, void *data);
 /* -EAGAIN: others have interfered, and nothing was written. */
-void xs_client_end(struct xs_client *c, uint32_t tx, bool commit, xs_reply_cb cb, void *data);
+void xs_client_transaction_end(struct xs_client *c, uint32_t tx, bool commit, xs_reply_cb cb, void *data);
 
 /* cb is called for each change at or below the path, and once whenever the watch is set: now, and on each new
  * connection. It is never called after xs_client_unwatch(), which frees the watch and accepts NULL. */
@@ -51,7 +51,7 @@ void xs_client_unwatch(struct xs_client *c, struct xs_client_watch *w);
 
 void xs_client_introduce(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data);
 /* Tells those who watch @releaseDomain that the domain has shut down. */
-void xs_client_shutdown(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data);
+void xs_client_notify_shutdown(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data);
 void xs_client_release(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data);
 /* Has gantry-xenstored connect to this unix socket, and treat it as the domain. */
-void xs_client_attach(struct xs_client *c, uint32_t domid, const char *socket, xs_reply_cb cb, void *data);
+void xs_client_attach_domain(struct xs_client *c, uint32_t domid, const char *socket, xs_reply_cb cb, void *data);

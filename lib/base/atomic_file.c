@@ -13,7 +13,7 @@
 #include "lib/base/write_all.h"
 
 /* Returns the directory of a path ("." if it has none). Owner: caller. */
-static char *atomic_folder(const char *path)
+static char *parent_directory(const char *path)
 {
 	const char *slash = strrchr(path, '/');
 
@@ -23,7 +23,7 @@ static char *atomic_folder(const char *path)
 }
 
 /* Writes and syncs the new contents under a temporary name. */
-static int atomic_fill(int fd, const void *data, size_t len, mode_t mode)
+static int write_temp_file(int fd, const void *data, size_t len, mode_t mode)
 {
 	int rc = write_all(fd, data, len);
 
@@ -37,22 +37,22 @@ static int atomic_fill(int fd, const void *data, size_t len, mode_t mode)
 
 int atomic_file_write(const char *path, const void *data, size_t len, mode_t mode, struct err *err)
 {
-	_cleanup_free_ char *folder = atomic_folder(path);
+	_cleanup_free_ char *directory = parent_directory(path);
 	const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
 	/* The temporary name is hidden, so that programs that read all files of a directory ignore leftovers of a
 	 * crash. */
-	_cleanup_free_ char *temporary = str_printf("%s/.%s.XXXXXX", folder, name);
-	_cleanup_close_ int folder_fd = -1;
+	_cleanup_free_ char *temporary = str_printf("%s/.%s.XXXXXX", directory, name);
+	_cleanup_close_ int directory_fd = -1;
 	_cleanup_close_ int fd = -1;
 	int rc;
 
-	folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	if (folder_fd < 0)
+	directory_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (directory_fd < 0)
 		return err_set(err, errno, "cannot write %s: %s", path, strerror(errno));
 	fd = mkostemp(temporary, O_CLOEXEC);
 	if (fd < 0)
 		return err_set(err, errno, "cannot write %s: %s", path, strerror(errno));
-	rc = atomic_fill(fd, data, len, mode);
+	rc = write_temp_file(fd, data, len, mode);
 	if (rc == 0 && rename(temporary, path) < 0)
 		rc = -errno;
 	if (rc < 0) {
@@ -60,21 +60,21 @@ int atomic_file_write(const char *path, const void *data, size_t len, mode_t mod
 		return err_set(err, -rc, "cannot write %s: %s", path, strerror(-rc));
 	}
 	/* The new name is durable only after the directory is synced. */
-	if (fsync(folder_fd) < 0)
+	if (fsync(directory_fd) < 0)
 		return err_set(err, errno, "cannot write %s: %s", path, strerror(errno));
 	return 0;
 }
 
 int atomic_file_delete(const char *path, struct err *err)
 {
-	_cleanup_free_ char *folder = atomic_folder(path);
-	_cleanup_close_ int folder_fd = -1;
+	_cleanup_free_ char *directory = parent_directory(path);
+	_cleanup_close_ int directory_fd = -1;
 
 	if (unlink(path) < 0)
 		return errno == ENOENT ? 0 : err_set(err, errno, "cannot delete %s: %s", path, strerror(errno));
-	folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	if (folder_fd < 0 || fsync(folder_fd) < 0)
-		return err_set(err, errno, "cannot sync %s: %s", folder, strerror(errno));
+	directory_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (directory_fd < 0 || fsync(directory_fd) < 0)
+		return err_set(err, errno, "cannot sync %s: %s", directory, strerror(errno));
 	return 0;
 }
 
@@ -107,7 +107,7 @@ int atomic_file_read(const char *path, size_t max, struct buf *ret, struct err *
 	}
 }
 
-bool atomic_file_is(const char *path, const char *text)
+bool atomic_file_has_content(const char *path, const char *text)
 {
 	struct buf is = {0};
 	bool same = atomic_file_read(path, strlen(text) + 1, &is, NULL) == 0 && strcmp(buf_str(&is), text) == 0;

@@ -17,7 +17,7 @@ int atomic_file_delete(const char *path, struct err *err);
  * -EFBIG: it is larger; otherwise the errno of open(2) or read(2). */
 int atomic_file_read(const char *path, size_t max, struct buf *ret, struct err *err);
 /* Returns whether the file has exactly this text. */
-bool atomic_file_is(const char *path, const char *text);
+bool atomic_file_has_content(const char *path, const char *text);
 /* Creates a directory like mkdir -p, parents with mode 0755 and the last one with `mode`. -ENOTDIR: a file has that
  * name; otherwise the errno of mkdir(2) or stat(2). */
 int path_make_dirs(const char *path, mode_t mode, struct err *err);

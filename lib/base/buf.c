@@ -25,13 +25,13 @@ void *mem_realloc(void *p, size_t size)
 	return mem_or_abort(realloc(p, size ? size : 1));
 }
 
-size_t mem_room(size_t n)
+size_t mem_grow_array(size_t n)
 {
-	size_t room = 1;
+	size_t capacity = 1;
 
-	while (room < n)
-		room *= 2;
-	return room;
+	while (capacity < n)
+		capacity *= 2;
+	return capacity;
 }
 
 void *mem_dup(const void *p, size_t size)
@@ -90,7 +90,7 @@ uint32_t str_hash(const char *s)
 	return hash;
 }
 
-bool str_take_number(const char **p, uint64_t *ret)
+bool str_parse_number(const char **p, uint64_t *ret)
 {
 	uint64_t value = 0;
 
@@ -162,7 +162,7 @@ const char *buf_str(struct buf *b)
 	return (const char *)b->data;
 }
 
-bool str_is_one_slip(const char *a, const char *b)
+bool str_is_typo_of(const char *a, const char *b)
 {
 	size_t n_a = strlen(a), n_b = strlen(b), i = 0;
 

@@ -25,7 +25,7 @@ const char *buf_str(struct buf *b);
 void *mem_alloc(size_t size); /* zeroed */
 void *mem_realloc(void *p, size_t size);
 /* Reserves space for an array that grows by one to n elements; usually returns immediately. */
-size_t mem_room(size_t n);
+size_t mem_grow_array(size_t n);
 void *mem_dup(const void *p, size_t size);
 bool mem_is_zero(const void *p, size_t size);
 /* Returns a copy, or NULL for NULL. Owner: caller. */
@@ -35,8 +35,8 @@ void str_set(char **field, const char *text);
 char *str_printf(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /* Parses the digits at *p and moves it behind them. Returns false and leaves *ret unchanged if there are none or too
  * many. */
-bool str_take_number(const char **p, uint64_t *ret);
+bool str_parse_number(const char **p, uint64_t *ret);
 /* Calculates FNV-1a, which is the same on every host, to hash names and places. It is not safe against chosen texts. */
 uint32_t str_hash(const char *s);
 /* Returns whether one word may be a misspelling of the other: one letter added, missing or wrong, or two swapped. */
-bool str_is_one_slip(const char *a, const char *b);
+bool str_is_typo_of(const char *a, const char *b);

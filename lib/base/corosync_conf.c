@@ -20,7 +20,7 @@
 _Static_assert(MEMBERSHIP_MAX_MS + LOG_SYNC_RESERVE_MS < DEADLINE_KILL_MS,
 	       "the survivors of a host failure must have a quorum again before they fence themselves");
 
-static bool is_word(const char *text)
+static bool is_valid_token(const char *text)
 {
 	static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.:-";
 
@@ -30,7 +30,8 @@ static bool is_word(const char *text)
 static bool nodes_are_valid(const struct corosync_conf *c)
 {
 	for (size_t i = 0; i < c->n_nodes; i++)
-		if (!is_word(c->nodes[i].name) || !is_word(c->nodes[i].address) || c->nodes[i].node_id == 0)
+		if (!is_valid_token(c->nodes[i].name) || !is_valid_token(c->nodes[i].address) ||
+		    c->nodes[i].node_id == 0)
 			return false;
 	return c->n_nodes > 0;
 }
@@ -46,7 +47,7 @@ static void add_node(const struct corosync_conf_node *node, struct buf *out)
 		   node->node_id);
 }
 
-static void add_two_node(struct buf *out)
+static void add_two_node_option(struct buf *out)
 {
 	buf_printf(out, "\ttwo_node: 1\n\twait_for_all: 1\n");
 }
@@ -55,7 +56,7 @@ int corosync_conf_render(const struct corosync_conf *c, struct buf *out)
 {
 	uint32_t token_ms = c->token_ms ? c->token_ms : COROSYNC_CONF_TOKEN_DEFAULT_MS;
 
-	if (!nodes_are_valid(c) || !is_word(c->cluster_name) || token_ms < COROSYNC_CONF_TOKEN_MIN_MS ||
+	if (!nodes_are_valid(c) || !is_valid_token(c->cluster_name) || token_ms < COROSYNC_CONF_TOKEN_MIN_MS ||
 	    token_ms > COROSYNC_CONF_TOKEN_MAX_MS)
 		return -EINVAL;
 	buf_printf(out, "# Written by gantry from the cluster's list of hosts; the list (addresses too) and two_node "
@@ -77,7 +78,7 @@ int corosync_conf_render(const struct corosync_conf *c, struct buf *out)
 		add_node(&c->nodes[i], out);
 	buf_printf(out, "}\n\nquorum {\n\tprovider: corosync_votequorum\n");
 	if (c->n_nodes == 2)
-		add_two_node(out);
+		add_two_node_option(out);
 	buf_printf(out, "}\n\nsystem {\n\tsched_rr: yes\n\tmove_to_root_cgroup: no\n}\n\n"
 			"logging {\n\tto_stderr: yes\n\tto_logfile: no\n\tto_syslog: no\n\ttimestamp: hires\n}\n");
 	return 0;
@@ -120,7 +121,7 @@ static void close_section(struct corosync_conf_reader *r)
 }
 
 /* Checks in the same order as corosync, where a brace in a value opens a section as well. */
-bool corosync_conf_next(struct corosync_conf_reader *r)
+bool corosync_conf_next_line(struct corosync_conf_reader *r)
 {
 	const char *brace, *colon, *text;
 
@@ -177,11 +178,11 @@ static bool is_device_key(const struct corosync_conf_reader *r, const char *key)
 	       is_section(r, 1, "device") && strcmp(r->key, key) == 0;
 }
 
-static bool scan(struct update *u, const char *old)
+static bool scan_config(struct update *u, const char *old)
 {
 	struct corosync_conf_reader r = {.at = old};
 
-	while (corosync_conf_next(&r)) {
+	while (corosync_conf_next_line(&r)) {
 		bool opens = r.type == COROSYNC_CONF_OPEN;
 
 		u->has_nodelist = u->has_nodelist || (opens && !r.depth && !strcmp(r.key, "nodelist"));
@@ -221,7 +222,7 @@ static void add_missing_nodes(struct update *u)
 			add_node(&u->conf->nodes[i], u->out);
 }
 
-static void end_node(struct update *u)
+static void end_node_section(struct update *u)
 {
 	for (size_t i = 0; i < u->conf->n_nodes; i++) {
 		const struct corosync_conf_node *want = &u->conf->nodes[i];
@@ -239,7 +240,7 @@ static void end_node(struct update *u)
 }
 
 /* Handles a line within nodelist {}. */
-static void nodelist_line(struct update *u, const struct corosync_conf_reader *r)
+static void update_nodelist_line(struct update *u, const struct corosync_conf_reader *r)
 {
 	bool edge = r->type == COROSYNC_CONF_OPEN || r->type == COROSYNC_CONF_CLOSE;
 
@@ -249,7 +250,7 @@ static void nodelist_line(struct update *u, const struct corosync_conf_reader *r
 	}
 	copy_line(r, &u->node);
 	if (r->type == COROSYNC_CONF_CLOSE && r->depth == 1)
-		end_node(u);
+		end_node_section(u);
 	else if (r->type == COROSYNC_CONF_KEY && !strcmp(r->key, "nodeid"))
 		u->seen.node_id = (uint32_t)strtoul(r->value, NULL, 10);
 	else if (r->type == COROSYNC_CONF_KEY && !strcmp(r->key, "name"))
@@ -266,7 +267,7 @@ static void update_line(struct update *u, const struct corosync_conf_reader *r)
 	bool ours = is_quorum_key(r, "two_node") || is_quorum_key(r, "wait_for_all");
 
 	if (is_section(r, 0, "nodelist")) {
-		nodelist_line(u, r);
+		update_nodelist_line(u, r);
 		return;
 	}
 	/* Without two_node, wait_for_all was set by an administrator. */
@@ -275,7 +276,7 @@ static void update_line(struct update *u, const struct corosync_conf_reader *r)
 	if (ends && !strcmp(r->key, "nodelist"))
 		add_missing_nodes(u);
 	if (ends && !strcmp(r->key, "quorum") && wants_two_node(u))
-		add_two_node(u->out);
+		add_two_node_option(u->out);
 	if (ends_device)
 		add_device_timeouts(u);
 	copy_line(r, u->out);
@@ -286,9 +287,9 @@ int corosync_conf_update(const struct corosync_conf *c, const char *old, struct 
 	struct update u = {.conf = c, .out = out};
 	struct corosync_conf_reader r = {.at = old};
 
-	if (!nodes_are_valid(c) || c->n_nodes > LIMIT_MEMBERS || !scan(&u, old))
+	if (!nodes_are_valid(c) || c->n_nodes > LIMIT_MEMBERS || !scan_config(&u, old))
 		return -EINVAL;
-	while (corosync_conf_next(&r))
+	while (corosync_conf_next_line(&r))
 		update_line(&u, &r);
 	if (!u.has_nodelist) {
 		buf_printf(out, "nodelist {\n");
@@ -298,7 +299,7 @@ int corosync_conf_update(const struct corosync_conf *c, const char *old, struct 
 	if (!u.has_quorum)
 		buf_printf(out, "quorum {\n\tprovider: corosync_votequorum\n");
 	if (!u.has_quorum && wants_two_node(&u))
-		add_two_node(out);
+		add_two_node_option(out);
 	if (!u.has_quorum)
 		buf_printf(out, "}\n");
 	buf_free(&u.node);

@@ -2,8 +2,8 @@
  * list of hosts and two_node when hosts join or leave, and keeps an administrator's other settings. Pure: text only.
  *
  * Every node has one vote in votequorum, but the replicated log counts its own quorum from its voters. It only uses the
- * vote of a quorum device from votequorum (clusterd/core/member/node_tie.c). With two hosts, two_node lets corosync be
- * quorate with one of them; a quorum device replaces it, and the two exclude each other (votequorum(5)). */
+ * vote of a quorum device from votequorum (clusterd/core/member/node_tiebreak.c). With two hosts, two_node lets
+ * corosync be quorate with one of them; a quorum device replaces it, and the two exclude each other (votequorum(5)). */
 #pragma once
 
 #include <stdbool.h>
@@ -65,4 +65,4 @@ struct corosync_conf_reader {
 	bool unmatched; /* a brace without a section */
 };
 /* Reads the next line into r. Returns false at the end of the text. */
-bool corosync_conf_next(struct corosync_conf_reader *r);
+bool corosync_conf_next_line(struct corosync_conf_reader *r);

@@ -12,12 +12,12 @@
 /* The fields after "cpu" in proc(5). The first two already include the time of guests. */
 enum { USER, NICE, SYSTEM, IDLE, IOWAIT, IRQ, SOFTIRQ, STEAL, TIMES };
 
-static void follow(double *average, double load, double passed_ms, double window_ms, double age_ms)
+static void update_moving_average(double *average, double load, double passed_ms, double window_ms, double age_ms)
 {
 	*average += (load - *average) * passed_ms / (age_ms < window_ms ? age_ms : window_ms + passed_ms);
 }
 
-void cpu_load_add(struct cpu_load *l, uint64_t cpu_ns, uint64_t now_ms)
+void cpu_load_add_sample(struct cpu_load *l, uint64_t cpu_ns, uint64_t now_ms)
 {
 	if (!l->at_ms || cpu_ns < l->cpu_ns) {
 		*l = (struct cpu_load){.cpu_ns = cpu_ns, .at_ms = now_ms};
@@ -28,8 +28,8 @@ void cpu_load_add(struct cpu_load *l, uint64_t cpu_ns, uint64_t now_ms)
 	double passed_ms = (double)(now_ms - l->at_ms), load = (double)(cpu_ns - l->cpu_ns) / 1e6 / passed_ms;
 
 	l->age_ms += now_ms - l->at_ms;
-	follow(&l->load_1m, load, passed_ms, 60e3, (double)l->age_ms);
-	follow(&l->load_10m, load, passed_ms, 600e3, (double)l->age_ms);
+	update_moving_average(&l->load_1m, load, passed_ms, 60e3, (double)l->age_ms);
+	update_moving_average(&l->load_10m, load, passed_ms, 600e3, (double)l->age_ms);
 	l->cpu_ns = cpu_ns;
 	l->at_ms = now_ms;
 }

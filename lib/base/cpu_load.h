@@ -11,7 +11,7 @@ struct cpu_load {
 
 /* cpu_ns: total CPU time until now_ms, which is not 0. In the first ten minutes the averages cover the time so far. A
  * decrease means a different process, so the averages start again. */
-void cpu_load_add(struct cpu_load *l, uint64_t cpu_ns, uint64_t now_ms);
+void cpu_load_add_sample(struct cpu_load *l, uint64_t cpu_ns, uint64_t now_ms);
 /* Parses the CPU time of all CPUs of this host from /proc/stat. -EINVAL: the text has another format. */
 int cpu_load_parse(const char *text, uint64_t *ret_cpu_ns);
 /* Reads the file and parses it. -ENOENT: it cannot be read; -EINVAL: it has another format. */

@@ -4,7 +4,7 @@
 #include <string.h>
 
 /* Parses N or N-M at *p and moves it behind. */
-static bool take_range(const char **p, unsigned long *ret_first, unsigned long *ret_last)
+static bool parse_range(const char **p, unsigned long *ret_first, unsigned long *ret_last)
 {
 	char *end;
 
@@ -20,42 +20,43 @@ static bool take_range(const char **p, unsigned long *ret_first, unsigned long *
 	return *ret_first <= *ret_last && *ret_last < 65536;
 }
 
-static void put(struct cpu_mask *m, unsigned long cpu, bool in)
+static void set_cpu_bit(struct cpu_mask *m, unsigned long cpu, bool in)
 {
 	uint8_t bit = (uint8_t)(1u << cpu % 8);
 
 	m->bits[cpu / 8] = (uint8_t)(in ? m->bits[cpu / 8] | bit : m->bits[cpu / 8] & ~bit);
 }
 
-static void put_mask(struct cpu_mask *m, const struct cpu_mask *which, bool in)
+static void apply_mask(struct cpu_mask *m, const struct cpu_mask *which, bool in)
 {
 	for (size_t i = 0; i < sizeof(m->bits); i++)
 		m->bits[i] = (uint8_t)(in ? m->bits[i] | which->bits[i] : m->bits[i] & ~which->bits[i]);
 }
 
-static void put_range(struct cpu_mask *m, unsigned long first, unsigned long last, bool in)
+static void apply_cpu_range(struct cpu_mask *m, unsigned long first, unsigned long last, bool in)
 {
 	if (last >= LIMIT_HOST_CPUS)
 		m->others = m->others || in;
 	for (; first <= last && first < LIMIT_HOST_CPUS; first++)
-		put(m, first, in);
+		set_cpu_bit(m, first, in);
 }
 
-static void put_nodes(struct cpu_mask *m, const struct cpu_host *host, unsigned long first, unsigned long last, bool in)
+static void apply_numa_nodes(struct cpu_mask *m, const struct cpu_host *host, unsigned long first, unsigned long last,
+			     bool in)
 {
 	if (!host || !host->nodes)
 		m->others = m->others || in;
 	else
 		for (; first <= last && first < host->n_nodes; first++)
-			put_mask(m, &host->nodes[first], in);
+			apply_mask(m, &host->nodes[first], in);
 }
 
-void cpu_mask_add(struct cpu_mask *m, const struct cpu_mask *more)
+void cpu_mask_union(struct cpu_mask *m, const struct cpu_mask *more)
 {
-	put_mask(m, more, true);
+	apply_mask(m, more, true);
 }
 
-void cpu_mask_keep(struct cpu_mask *m, const struct cpu_mask *of)
+void cpu_mask_intersect(struct cpu_mask *m, const struct cpu_mask *of)
 {
 	for (size_t i = 0; i < sizeof(m->bits); i++)
 		m->bits[i] &= of->bits[i];
@@ -80,12 +81,12 @@ static const char *read_item(const char **p, const struct cpu_host *host, struct
 		if (not )
 			return "'^all' selects no CPU";
 		*p += 3;
-		put_range(m, 0, LIMIT_HOST_CPUS, true);
-	} else if (take_range(p, &first, &last)) {
+		apply_cpu_range(m, 0, LIMIT_HOST_CPUS, true);
+	} else if (parse_range(p, &first, &last)) {
 		if (nodes)
-			put_nodes(m, host, first, last, !not );
+			apply_numa_nodes(m, host, first, last, !not );
 		else
-			put_range(m, first, last, !not );
+			apply_cpu_range(m, first, last, !not );
 	} else {
 		return form;
 	}
@@ -93,7 +94,7 @@ static const char *read_item(const char **p, const struct cpu_host *host, struct
 	return **p == ',' || **p == '\0' ? NULL : form;
 }
 
-const char *cpu_mask_read(const char *text, const struct cpu_host *host, struct cpu_mask *ret)
+const char *cpu_mask_parse(const char *text, const struct cpu_host *host, struct cpu_mask *ret)
 {
 	struct cpu_mask m = {0};
 
@@ -105,7 +106,7 @@ const char *cpu_mask_read(const char *text, const struct cpu_host *host, struct 
 	if (cpu_mask_is_empty(&m))
 		return "the list selects no CPU; begin it with 'all'";
 	if (host)
-		cpu_mask_keep(&m, &host->online);
+		cpu_mask_intersect(&m, &host->online);
 	if (cpu_mask_is_empty(&m))
 		return "the host has none of these CPUs";
 	if (ret)
@@ -129,7 +130,7 @@ bool cpu_mask_has(const struct cpu_mask *m, unsigned cpu)
 void cpu_mask_set(struct cpu_mask *m, unsigned cpu)
 {
 	if (cpu < LIMIT_HOST_CPUS)
-		put(m, cpu, true);
+		set_cpu_bit(m, cpu, true);
 	else
 		m->others = true;
 }

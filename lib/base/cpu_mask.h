@@ -21,13 +21,13 @@ struct cpu_host {
 
 /* Parses a text. Returns NULL, or a static text with the error: a wrong format, or no CPU left. Without `host` it can
  * be any host, and every node has some CPUs; with it *ret only contains existing CPUs. ret may be NULL. */
-const char *cpu_mask_read(const char *text, const struct cpu_host *host, struct cpu_mask *ret);
+const char *cpu_mask_parse(const char *text, const struct cpu_host *host, struct cpu_mask *ret);
 bool cpu_mask_is_empty(const struct cpu_mask *m);
 bool cpu_mask_has(const struct cpu_mask *m, unsigned cpu);
 void cpu_mask_set(struct cpu_mask *m, unsigned cpu);
 /* Adds the CPUs of `more`; removes those that are not in `of`. */
-void cpu_mask_add(struct cpu_mask *m, const struct cpu_mask *more);
-void cpu_mask_keep(struct cpu_mask *m, const struct cpu_mask *of);
+void cpu_mask_union(struct cpu_mask *m, const struct cpu_mask *more);
+void cpu_mask_intersect(struct cpu_mask *m, const struct cpu_mask *of);
 /* Returns the pins of vCPU number `vcpu` from a specification's list (cpus, cpus_soft): a single text applies to all
  * vCPUs, otherwise text i to vCPU i; "all" without a text. Borrowed. */
 const char *cpu_mask_of_vcpu(char *const *texts, size_t n, unsigned vcpu);

@@ -18,7 +18,7 @@ enum {
 };
 
 /* Removes empty brackets, and a colon with nothing after it. */
-static void err_cut(char *text, const char *empty, const char *instead)
+static void err_trim_empty_parts(char *text, const char *empty, const char *instead)
 {
 	for (char *at = text; (at = strstr(at, empty));) {
 		memcpy(at, instead, strlen(instead));
@@ -27,7 +27,7 @@ static void err_cut(char *text, const char *empty, const char *instead)
 }
 
 /* A truncated text may end in the middle of a UTF-8 character. */
-static void err_end_whole(char *text, size_t size)
+static void err_trim_partial_utf8(char *text, size_t size)
 {
 	size_t len = strlen(text), begin = len;
 
@@ -39,20 +39,20 @@ static void err_end_whole(char *text, size_t size)
 		text[begin - 1] = '\0';
 }
 
-void err_text_close(char *text, size_t size)
+void err_text_tidy(char *text, size_t size)
 {
 	static const char none[] = "no reason was given";
 	size_t len;
 
-	err_end_whole(text, size);
-	err_cut(text, " ()", "");
-	err_cut(text, ": ;", ";");
+	err_trim_partial_utf8(text, size);
+	err_trim_empty_parts(text, " ()", "");
+	err_trim_empty_parts(text, ": ;", ";");
 	len = strlen(text);
 	if (len >= 2 && strcmp(text + len - 2, ": ") == 0 && len + sizeof(none) <= size)
 		memcpy(text + len, none, sizeof(none));
 }
 
-static void err_fill(struct err *err, int status, const char *fmt, va_list args)
+static void err_vformat(struct err *err, int status, const char *fmt, va_list args)
 {
 	/* Uses a copy, because an argument may be the old text itself. */
 	char text[ERR_TEXT_MAX];
@@ -60,7 +60,7 @@ static void err_fill(struct err *err, int status, const char *fmt, va_list args)
 	if (!err)
 		return;
 	vsnprintf(text, sizeof(text), fmt, args);
-	err_text_close(text, sizeof(text));
+	err_text_tidy(text, sizeof(text));
 	memcpy(err->text, text, sizeof(text));
 	err->status = status;
 }
@@ -70,7 +70,7 @@ int err_set(struct err *err, int errnum, const char *fmt, ...)
 	va_list args;
 
 	va_start(args, fmt);
-	err_fill(err, 0, fmt, args);
+	err_vformat(err, 0, fmt, args);
 	va_end(args);
 	return -errnum;
 }
@@ -80,7 +80,7 @@ int err_set_status(struct err *err, int errnum, int status, const char *fmt, ...
 	va_list args;
 
 	va_start(args, fmt);
-	err_fill(err, status, fmt, args);
+	err_vformat(err, status, fmt, args);
 	va_end(args);
 	return -errnum;
 }
@@ -98,12 +98,12 @@ int err_prefix(struct err *err, int rc, const char *fmt, ...)
 	strcat(text, ": ");
 	strcat(text, err->text);
 	text[ERR_TEXT_MAX - 1] = '\0';
-	err_text_close(text, ERR_TEXT_MAX);
+	err_text_tidy(text, ERR_TEXT_MAX);
 	memcpy(err->text, text, ERR_TEXT_MAX);
 	return rc;
 }
 
-int err_status(const struct err *err, int rc)
+int err_exit_status(const struct err *err, int rc)
 {
 	if (err && err->status)
 		return err->status;

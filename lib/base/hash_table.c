@@ -9,7 +9,7 @@
 
 static struct hash_entry *unused_slot(const struct hash_table *t, uint32_t hash)
 {
-	size_t i = hash_table_home(t, hash);
+	size_t i = hash_table_first_slot(t, hash);
 
 	while (t->slots[i].used)
 		i = (i + 1) & (t->n_slots - 1);
@@ -48,7 +48,7 @@ static void remove_at(struct hash_table *t, size_t gap)
 	const size_t mask = t->n_slots - 1;
 
 	for (size_t i = (gap + 1) & mask; t->slots[i].used; i = (i + 1) & mask)
-		if (((i - hash_table_home(t, t->slots[i].hash)) & mask) >= ((i - gap) & mask)) {
+		if (((i - hash_table_first_slot(t, t->slots[i].hash)) & mask) >= ((i - gap) & mask)) {
 			t->slots[gap] = t->slots[i];
 			gap = i;
 		}
@@ -81,16 +81,16 @@ void hash_table_free(struct hash_table *t)
 
 uint32_t hash_string(const char *key)
 {
-	uint64_t hash = 0xcbf29ce484222325u, word;
+	uint64_t hash = 0xcbf29ce484222325u, name;
 	size_t left = strlen(key);
 
-	for (; left; key += word, left -= word) {
+	for (; left; key += name, left -= name) {
 		uint64_t part = 0;
 
-		word = left < sizeof(part) ? left : sizeof(part);
-		if (word == sizeof(part))
+		name = left < sizeof(part) ? left : sizeof(part);
+		if (name == sizeof(part))
 			memcpy(&part, key, sizeof(part));
-		for (size_t i = 0; word < sizeof(part) && i < word; i++)
+		for (size_t i = 0; name < sizeof(part) && i < name; i++)
 			part = part << 8 | (uint8_t)key[i];
 		hash = (hash ^ part) * 0x9e3779b97f4a7c15u;
 		hash ^= hash >> 32;

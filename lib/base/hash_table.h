@@ -42,18 +42,18 @@ void hash_table_free(struct hash_table *t);
 struct hash_entry *hash_table_next(const struct hash_table *t, const struct hash_entry *after);
 
 /* Returns the slot at which the search for a hash begins. The multiplication spreads hashes that are plain numbers. */
-static inline size_t hash_table_home(const struct hash_table *t, uint32_t hash)
+static inline size_t hash_table_first_slot(const struct hash_table *t, uint32_t hash)
 {
 	return (size_t)(hash * UINT64_C(0x9e3779b97f4a7c15) >> 32) & (t->n_slots - 1);
 }
 
 /* As hash_table_next(), among the entries with this hash. */
-static inline struct hash_entry *hash_table_match(const struct hash_table *t, uint32_t hash,
-						  const struct hash_entry *after)
+static inline struct hash_entry *hash_table_next_match(const struct hash_table *t, uint32_t hash,
+						       const struct hash_entry *after)
 {
 	if (!t->n)
 		return NULL;
-	for (size_t i = after ? (size_t)(after - t->slots) + 1 : hash_table_home(t, hash);; i++) {
+	for (size_t i = after ? (size_t)(after - t->slots) + 1 : hash_table_first_slot(t, hash);; i++) {
 		struct hash_entry *e = &t->slots[i & (t->n_slots - 1)];
 
 		if (!e->used)
@@ -66,7 +66,8 @@ static inline struct hash_entry *hash_table_match(const struct hash_table *t, ui
 /* A loop must not continue after its body has changed the table. */
 #define HASH_TABLE_EACH(e, t) for (struct hash_entry *e = hash_table_next(t, NULL); e; e = hash_table_next(t, e))
 #define HASH_TABLE_EACH_MATCH(e, t, key_hash)                                                                          \
-	for (struct hash_entry *e = hash_table_match(t, key_hash, NULL); e; e = hash_table_match(t, e->hash, e))
+	for (struct hash_entry *e = hash_table_next_match(t, key_hash, NULL); e;                                       \
+	     e = hash_table_next_match(t, e->hash, e))
 
 /* Hashes eight bytes at a time. The result differs between machines. */
 uint32_t hash_string(const char *key);

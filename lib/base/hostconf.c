@@ -21,7 +21,7 @@
 #define HOSTCONF_NUMBER(key) CYAML_FIELD_UINT(#key, CYAML_FLAG_OPTIONAL, struct hostconf, key)
 
 static const cyaml_schema_value_t hostconf_prefix = {CYAML_VALUE_STRING(CYAML_FLAG_POINTER, char, 1, 63)};
-static const cyaml_schema_value_t hostconf_folder = {CYAML_VALUE_STRING(CYAML_FLAG_POINTER, char, 1, 255)};
+static const cyaml_schema_value_t hostconf_directory = {CYAML_VALUE_STRING(CYAML_FLAG_POINTER, char, 1, 255)};
 static const cyaml_schema_field_t hostconf_fields[] = {
 	HOSTCONF_TEXT(name, 0, 1),
 	HOSTCONF_TEXT(address, 0, 1),
@@ -36,7 +36,7 @@ static const cyaml_schema_field_t hostconf_fields[] = {
 	HOSTCONF_TEXT(watchdog, CYAML_FLAG_OPTIONAL, 0),
 	HOSTCONF_NUMBER(watchdog_timeout_s),
 	HOSTCONF_TEXT(ksm, CYAML_FLAG_OPTIONAL, 0),
-	HOSTCONF_TEXT(core_folder, CYAML_FLAG_OPTIONAL, 1),
+	HOSTCONF_TEXT(core_directory, CYAML_FLAG_OPTIONAL, 1),
 	HOSTCONF_NUMBER(core_limit_mib),
 	HOSTCONF_TEXT(migration_address, CYAML_FLAG_OPTIONAL, 0),
 	CYAML_FIELD_SEQUENCE("migration_hosts_allow", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct hostconf,
@@ -44,8 +44,8 @@ static const cyaml_schema_field_t hostconf_fields[] = {
 	HOSTCONF_TEXT(io_threads, CYAML_FLAG_OPTIONAL, 1),
 	HOSTCONF_TEXT(io_uring, CYAML_FLAG_OPTIONAL, 1),
 	HOSTCONF_TEXT(vhost_net, CYAML_FLAG_OPTIONAL, 1),
-	CYAML_FIELD_SEQUENCE("share_folders", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct hostconf, share_folders,
-			     &hostconf_folder, 0, LIMIT_SHARE_FOLDERS),
+	CYAML_FIELD_SEQUENCE("share_directories", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct hostconf,
+			     share_directories, &hostconf_directory, 0, LIMIT_SHARE_DIRECTORIES),
 	CYAML_FIELD_END,
 };
 static const cyaml_schema_value_t hostconf_schema = {
@@ -78,7 +78,7 @@ static void hostconf_on_log(cyaml_log_t level, void *data, const char *fmt, va_l
 }
 
 /* Returns the line (from 1) of the last "key:" at the top level, or 0. */
-static unsigned hostconf_line_of(const char *text, const char *key)
+static unsigned hostconf_line_of_key(const char *text, const char *key)
 {
 	size_t len = strlen(key);
 	unsigned found = 0, number = 1;
@@ -95,20 +95,20 @@ static unsigned hostconf_line_of(const char *text, const char *key)
 	return found;
 }
 
-static int hostconf_bad_file(const char *path, const char *text, struct hostconf_complaint *c, struct err *err)
+static int hostconf_fail_parse(const char *path, const char *text, struct hostconf_complaint *c, struct err *err)
 {
 	static const char *const about_keys[] = {"Unexpected key: ", "Mapping field already seen: "};
 
 	/* libcyaml reports these at the previous value; this finds the line of the key itself. */
 	for (size_t i = 0; i < ARRAY_SIZE(about_keys); i++)
 		if (strncmp(c->text, about_keys[i], strlen(about_keys[i])) == 0)
-			c->line = hostconf_line_of(text, c->text + strlen(about_keys[i]));
+			c->line = hostconf_line_of_key(text, c->text + strlen(about_keys[i]));
 	if (strncmp(c->text, "Missing", strlen("Missing")) == 0 || !c->line)
 		return err_set(err, EINVAL, "%s: %s", path, *c->text ? c->text : "this is not valid YAML");
 	return err_set(err, EINVAL, "%s line %u: %s", path, c->line, c->text);
 }
 
-static bool hostconf_name_ok(const char *name)
+static bool hostconf_name_is_valid(const char *name)
 {
 	size_t len = strlen(name);
 
@@ -120,52 +120,52 @@ static bool hostconf_name_ok(const char *name)
 	return true;
 }
 
-static bool hostconf_address_ok(const char *address)
+static bool hostconf_address_is_valid(const char *address)
 {
 	unsigned char ip[sizeof(struct in6_addr)];
 
 	return inet_pton(AF_INET, address, ip) == 1 || inet_pton(AF_INET6, address, ip) == 1;
 }
 
-static bool hostconf_ifname_ok(const char *name)
+static bool hostconf_ifname_is_valid(const char *name)
 {
 	return strlen(name) <= HOSTCONF_IFNAME_MAX && !strpbrk(name, "/ \t\n:");
 }
 
-static const char *hostconf_bad_prefix(const struct hostconf *conf)
+static const char *hostconf_find_bad_prefix(const struct hostconf *conf)
 {
 	for (unsigned i = 0; i < conf->migration_hosts_allow_count; i++)
-		if (!ip_prefix_ok(conf->migration_hosts_allow[i]))
+		if (!ip_prefix_is_valid(conf->migration_hosts_allow[i]))
 			return conf->migration_hosts_allow[i];
 	return NULL;
 }
 
-static int hostconf_bad_value(const char *path, const char *text, const char *key, const char *value,
-			      const char *wanted, struct err *err)
+static int hostconf_fail_value(const char *path, const char *text, const char *key, const char *value,
+			       const char *wanted, struct err *err)
 {
-	return err_set(err, EINVAL, "%s line %u: %s: '%s' is not %s", path, hostconf_line_of(text, key), key, value,
+	return err_set(err, EINVAL, "%s line %u: %s: '%s' is not %s", path, hostconf_line_of_key(text, key), key, value,
 		       wanted);
 }
 
-static bool hostconf_switch_ok(const char *value)
+static bool hostconf_switch_is_valid(const char *value)
 {
 	return strcmp(value, "auto") == 0 || strcmp(value, "off") == 0;
 }
 
 static int hostconf_check_io(const struct hostconf *conf, const char *path, const char *text, struct err *err)
 {
-	if (!hostconf_switch_ok(conf->io_threads))
-		return hostconf_bad_value(path, text, "io_threads", conf->io_threads, "auto or off", err);
-	if (!hostconf_switch_ok(conf->io_uring))
-		return hostconf_bad_value(path, text, "io_uring", conf->io_uring, "auto or off", err);
-	if (!hostconf_switch_ok(conf->vhost_net) && strcmp(conf->vhost_net, "on") != 0)
-		return hostconf_bad_value(path, text, "vhost_net", conf->vhost_net, "auto, on or off", err);
-	for (unsigned i = 0; i < conf->share_folders_count; i++) {
-		const char *folder = conf->share_folders[i];
+	if (!hostconf_switch_is_valid(conf->io_threads))
+		return hostconf_fail_value(path, text, "io_threads", conf->io_threads, "auto or off", err);
+	if (!hostconf_switch_is_valid(conf->io_uring))
+		return hostconf_fail_value(path, text, "io_uring", conf->io_uring, "auto or off", err);
+	if (!hostconf_switch_is_valid(conf->vhost_net) && strcmp(conf->vhost_net, "on") != 0)
+		return hostconf_fail_value(path, text, "vhost_net", conf->vhost_net, "auto, on or off", err);
+	for (unsigned i = 0; i < conf->share_directories_count; i++) {
+		const char *directory = conf->share_directories[i];
 
-		if (*folder != '/' || folder[strspn(folder, "/")] == '\0')
-			return hostconf_bad_value(path, text, "share_folders", folder,
-						  "the absolute path of a folder other than /", err);
+		if (*directory != '/' || directory[strspn(directory, "/")] == '\0')
+			return hostconf_fail_value(path, text, "share_directories", directory,
+						   "the absolute path of a directory other than /", err);
 	}
 	return 0;
 }
@@ -175,18 +175,18 @@ static int hostconf_check(const struct hostconf *conf, const char *path, const c
 	const char *key = NULL, *value = NULL, *wanted = NULL;
 	char number[16];
 
-	if (!hostconf_name_ok(conf->name)) {
+	if (!hostconf_name_is_valid(conf->name)) {
 		key = "name", value = conf->name;
 		wanted = "1 to 63 letters, digits, '-', '.', '_', beginning with a letter or digit";
-	} else if (!hostconf_address_ok(conf->address)) {
+	} else if (!hostconf_address_is_valid(conf->address)) {
 		key = "address", value = conf->address, wanted = "an IP address of this host";
 	} else if (strcmp(conf->accel, "auto") != 0 && strcmp(conf->accel, "kvm") != 0 &&
 		   strcmp(conf->accel, "tcg") != 0) {
 		key = "accel", value = conf->accel, wanted = "auto, kvm or tcg";
-	} else if (!*conf->bridge || !hostconf_ifname_ok(conf->bridge)) {
+	} else if (!*conf->bridge || !hostconf_ifname_is_valid(conf->bridge)) {
 		key = "bridge", value = conf->bridge, wanted = "the name of a bridge, at most 15 characters";
-	} else if (!hostconf_ifname_ok(conf->uplink)) {
-		key = "uplink", value = conf->uplink, wanted = "the name of a network card, or empty";
+	} else if (!hostconf_ifname_is_valid(conf->uplink)) {
+		key = "uplink", value = conf->uplink, wanted = "the name of a NIC, or empty";
 	} else if (conf->qemu_uid_first &&
 		   (conf->qemu_uid_first < HOSTCONF_UID_MIN || conf->qemu_uid_first > UINT32_MAX - LIMIT_QEMU_UIDS)) {
 		snprintf(number, sizeof(number), "%u", conf->qemu_uid_first);
@@ -201,18 +201,18 @@ static int hostconf_check(const struct hostconf *conf, const char *path, const c
 		wanted = "5 to 10 seconds: it is fed every second, and the other hosts rely on the timeout";
 	} else if (*conf->ksm && strcmp(conf->ksm, "on") != 0 && strcmp(conf->ksm, "off") != 0) {
 		key = "ksm", value = conf->ksm, wanted = "on or off, or empty";
-	} else if (*conf->core_folder != '/') {
-		key = "core_folder", value = conf->core_folder, wanted = "the absolute path of a directory";
-	} else if (*conf->migration_address && !hostconf_address_ok(conf->migration_address)) {
+	} else if (*conf->core_directory != '/') {
+		key = "core_directory", value = conf->core_directory, wanted = "the absolute path of a directory";
+	} else if (*conf->migration_address && !hostconf_address_is_valid(conf->migration_address)) {
 		key = "migration_address", value = conf->migration_address,
 		wanted = "an IP address of this host, or empty";
-	} else if (hostconf_bad_prefix(conf)) {
-		key = "migration_hosts_allow", value = hostconf_bad_prefix(conf),
+	} else if (hostconf_find_bad_prefix(conf)) {
+		key = "migration_hosts_allow", value = hostconf_find_bad_prefix(conf),
 		wanted = "an IP address or a prefix such as 10.1.0.0/16";
 	} else {
 		return hostconf_check_io(conf, path, text, err);
 	}
-	return hostconf_bad_value(path, text, key, value, wanted, err);
+	return hostconf_fail_value(path, text, key, value, wanted, err);
 }
 
 static void hostconf_default(char **field, const char *value)
@@ -228,9 +228,9 @@ static void hostconf_set_defaults(struct hostconf *conf, const char *text)
 	hostconf_default(&conf->accel, "auto");
 	hostconf_default(&conf->qemu_binary, "qemu-system-x86_64");
 	/* An explicit 0 stays 0; only missing values get the default. */
-	if (!hostconf_line_of(text, "memory_reserve_mib"))
+	if (!hostconf_line_of_key(text, "memory_reserve_mib"))
 		conf->memory_reserve_mib = HOSTCONF_DEFAULT_RESERVE_MIB;
-	if (!hostconf_line_of(text, "qemu_uid_first"))
+	if (!hostconf_line_of_key(text, "qemu_uid_first"))
 		conf->qemu_uid_first = HOSTCONF_QEMU_UIDS;
 	hostconf_default(&conf->watchdog, "");
 	hostconf_default(&conf->migration_address, "");
@@ -238,10 +238,10 @@ static void hostconf_set_defaults(struct hostconf *conf, const char *text)
 	hostconf_default(&conf->io_threads, "auto");
 	hostconf_default(&conf->io_uring, "auto");
 	hostconf_default(&conf->vhost_net, "auto");
-	hostconf_default(&conf->core_folder, PATH_CORES);
-	if (!hostconf_line_of(text, "core_limit_mib"))
+	hostconf_default(&conf->core_directory, PATH_CORES);
+	if (!hostconf_line_of_key(text, "core_limit_mib"))
 		conf->core_limit_mib = HOSTCONF_DEFAULT_CORES_MIB;
-	if (!hostconf_line_of(text, "watchdog_timeout_s"))
+	if (!hostconf_line_of_key(text, "watchdog_timeout_s"))
 		conf->watchdog_timeout_s = HOSTCONF_WATCHDOG_MAX_S;
 }
 
@@ -262,7 +262,7 @@ int hostconf_read(const char *path, struct hostconf *ret, struct err *err)
 	if (rc < 0)
 		goto out;
 	if (cyaml_load_data(text.data, text.len, &config, &hostconf_schema, (cyaml_data_t **)&conf, NULL) != CYAML_OK) {
-		rc = hostconf_bad_file(path, buf_str(&text), &complaint, err);
+		rc = hostconf_fail_parse(path, buf_str(&text), &complaint, err);
 		goto out;
 	}
 	if (!conf) {
@@ -333,13 +333,13 @@ static void hostconf_write_io(struct buf *out, const struct hostconf *conf)
 			      "io_threads", conf->io_threads);
 	hostconf_write_switch(out, "auto: QEMU uses io_uring for files on local ext4 and XFS. Or off.", "io_uring",
 			      conf->io_uring);
-	hostconf_write_switch(out, "auto: with KVM the kernel copies the frames of virtio cards. Or on, or off.",
+	hostconf_write_switch(out, "auto: with KVM the kernel copies the frames of virtio NICs. Or on, or off.",
 			      "vhost_net", conf->vhost_net);
-	buf_printf(out, "# Domains may share the folders below these (docs/admin/shares.md). Default: none.\n%s",
-		   conf->share_folders_count ? "share_folders:\n" : "#share_folders: [/srv/shares]\n");
-	for (unsigned i = 0; i < conf->share_folders_count; i++) {
+	buf_printf(out, "# Domains may share the directories below these (docs/admin/shares.md). Default: none.\n%s",
+		   conf->share_directories_count ? "share_directories:\n" : "#share_directories: [/srv/shares]\n");
+	for (unsigned i = 0; i < conf->share_directories_count; i++) {
 		buf_printf(out, "  - ");
-		hostconf_write_quoted(out, conf->share_folders[i]);
+		hostconf_write_quoted(out, conf->share_directories[i]);
 	}
 }
 
@@ -357,7 +357,7 @@ int hostconf_write(const char *path, const struct hostconf *conf, struct err *er
 			    "address", conf->address);
 	hostconf_write_text(&out, "The default bridge for domains.", "bridge", conf->bridge ? conf->bridge : "gbr0");
 	hostconf_write_text(&out,
-			    "The network card that gantry-agent adds to that bridge when it starts; it must not have "
+			    "The NIC that gantry-agent adds to that bridge when it starts; it must not have "
 			    "an address of this host. Empty: none.",
 			    "uplink", conf->uplink ? conf->uplink : "");
 	hostconf_write_text(&out, "auto: KVM if it works, otherwise tcg (QEMU's emulator). Or kvm, or tcg.", "accel",
@@ -385,9 +385,9 @@ int hostconf_write(const char *path, const struct hostconf *conf, struct err *er
 			    "ksm", conf->ksm ? conf->ksm : "");
 	hostconf_write_text(&out,
 			    "Directory for the memory of crashed guests (on_crash = 'coredump-restart' and the like).",
-			    "core_folder", conf->core_folder ? conf->core_folder : PATH_CORES);
+			    "core_directory", conf->core_directory ? conf->core_directory : PATH_CORES);
 	hostconf_write_number(&out, "Maximum size in MiB of all these files; 0: none are written.", "core_limit_mib",
-			      conf->core_folder ? conf->core_limit_mib : HOSTCONF_DEFAULT_CORES_MIB);
+			      conf->core_directory ? conf->core_limit_mib : HOSTCONF_DEFAULT_CORES_MIB);
 	hostconf_write_allowed(&out, conf);
 	hostconf_write_io(&out, conf);
 	rc = atomic_file_write(path, out.data, out.len, 0644, err);
@@ -409,11 +409,11 @@ void hostconf_free(struct hostconf *conf)
 	free(conf->io_threads);
 	free(conf->io_uring);
 	free(conf->vhost_net);
-	for (unsigned i = 0; i < conf->share_folders_count; i++)
-		free(conf->share_folders[i]);
-	free(conf->share_folders);
+	for (unsigned i = 0; i < conf->share_directories_count; i++)
+		free(conf->share_directories[i]);
+	free(conf->share_directories);
 	free(conf->watchdog);
-	free(conf->core_folder);
+	free(conf->core_directory);
 	free(conf->migration_address);
 	for (unsigned i = 0; i < conf->migration_hosts_allow_count; i++)
 		free(conf->migration_hosts_allow[i]);

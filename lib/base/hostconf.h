@@ -14,7 +14,7 @@ struct hostconf {
 	char *name;		     /* required; the cluster's name of this host */
 	char *address;		     /* required; IP for corosync, API and migrations */
 	char *bridge;		     /* default bridge for domains; default gbr0 */
-	char *uplink;		     /* network card to add to the bridge; empty: none */
+	char *uplink;		     /* NIC to add to the bridge; empty: none */
 	char *accel;		     /* auto (default), kvm, tcg */
 	uint32_t memory_reserve_mib; /* reserved for the host itself; default 512 */
 	uint32_t memory_mib;	     /* for domains; 0 (default): the host's RAM minus the reserve */
@@ -26,7 +26,7 @@ struct hostconf {
 	uint32_t watchdog_timeout_s; /* 5 to 10 (default): timeout of the watchdog */
 	char *ksm; /* on, off: the agent enables or disables the kernel's samepage merging; empty (default): unchanged
 		    */
-	char *core_folder;	      /* directory for core files of guests; default PATH_CORES */
+	char *core_directory;	      /* directory for core files of guests; default PATH_CORES */
 	uint32_t core_limit_mib;      /* maximum total size of these files; default 16384 */
 	char *migration_address;      /* IP on a separate migration network; empty (default): address */
 	char **migration_hosts_allow; /* addresses and prefixes that may connect to the agent; none (default): the
@@ -34,8 +34,8 @@ struct hostconf {
 	unsigned migration_hosts_allow_count;
 	char *io_threads, *io_uring; /* auto (default), off */
 	char *vhost_net;	     /* auto (default): with KVM; on: also without; off */
-	char **share_folders;	     /* domains may share what is below these; none (default): nothing */
-	unsigned share_folders_count;
+	char **share_directories;    /* domains may share what is below these; none (default): nothing */
+	unsigned share_directories_count;
 };
 /* Reads the file and fills in the defaults. -EINVAL: it is empty, or has an unknown key or an invalid value. Also fails
  * like atomic_file_read(). */

@@ -12,7 +12,7 @@ struct prefix {
 	unsigned bits;
 };
 
-static bool parse(const char *text, struct prefix *ret)
+static bool parse_ip_prefix(const char *text, struct prefix *ret)
 {
 	const char *slash = strchr(text, '/');
 	size_t len = slash ? (size_t)(slash - text) : strlen(text);
@@ -36,19 +36,19 @@ static bool parse(const char *text, struct prefix *ret)
 	return true;
 }
 
-bool ip_prefix_ok(const char *text)
+bool ip_prefix_is_valid(const char *text)
 {
 	struct prefix p;
 
-	return parse(text, &p);
+	return parse_ip_prefix(text, &p);
 }
 
-bool ip_prefix_has(const char *prefix, const char *address)
+bool ip_prefix_contains(const char *prefix, const char *address)
 {
 	struct prefix p, a;
 	unsigned whole, rest;
 
-	if (!parse(prefix, &p) || !parse(address, &a) || p.family != a.family)
+	if (!parse_ip_prefix(prefix, &p) || !parse_ip_prefix(address, &a) || p.family != a.family)
 		return false;
 	whole = p.bits / 8;
 	rest = p.bits % 8;
@@ -57,12 +57,12 @@ bool ip_prefix_has(const char *prefix, const char *address)
 	return !rest || !((p.bytes[whole] ^ a.bytes[whole]) >> (8 - rest));
 }
 
-bool ip_prefix_site(const char *address, char ret[IP_SITE_CHARS])
+bool ip_prefix_of_client(const char *address, char ret[IP_SITE_CHARS])
 {
 	static const unsigned char mapped[12] = {[10] = 0xff, [11] = 0xff};
 	struct prefix p;
 
-	if (strchr(address, '/') || !parse(address, &p))
+	if (strchr(address, '/') || !parse_ip_prefix(address, &p))
 		return false;
 	if (p.family == AF_INET6 && memcmp(p.bytes, mapped, sizeof(mapped)) == 0) {
 		p.family = AF_INET;

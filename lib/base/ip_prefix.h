@@ -6,9 +6,9 @@
 #define IP_SITE_CHARS 64
 
 /* Parses an IP address with or without a prefix length. */
-bool ip_prefix_ok(const char *text);
+bool ip_prefix_is_valid(const char *text);
 /* Returns whether the address is in the network, or equal to it if it has no prefix length, regardless of notation. */
-bool ip_prefix_has(const char *prefix, const char *address);
+bool ip_prefix_contains(const char *prefix, const char *address);
 /* Returns the part of an address that identifies a client: the address itself, or the /64 of an IPv6 address, because
  * clients usually have a whole /64. False: not an address. */
-bool ip_prefix_site(const char *address, char ret[IP_SITE_CHARS]);
+bool ip_prefix_of_client(const char *address, char ret[IP_SITE_CHARS]);

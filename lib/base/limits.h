@@ -9,8 +9,8 @@
 #define LIMIT_RPC_LOCAL_CLIENTS 1536 /* the same for a unix socket; each HTTPS event stream has its own connection */
 #define LIMIT_RPC_HANDSHAKE_MS 10000 /* a listener's time for a TLS handshake; no client's timeout is longer */
 #define LIMIT_RPC_HANDSHAKES 128     /* concurrent TLS handshakes per listener; further peers wait in the backlog */
-#define LIMIT_RPC_HANDSHAKES_MUTE 64 /* silent peers of one address; then the oldest makes room for the next */
-#define LIMIT_RPC_HANDSHAKE_GRACE_MS 2000 /* otherwise a peer that has been silent for longer makes room */
+#define LIMIT_RPC_HANDSHAKES_MUTE 64 /* silent peers of one address; then the oldest makes space for the next */
+#define LIMIT_RPC_HANDSHAKE_GRACE_MS 2000 /* otherwise a peer that has been silent for longer makes space */
 #define LIMIT_RPC_ANONYMOUS 16		  /* concurrent peers without a certificate (join) per listener */
 #define LIMIT_RPC_ANONYMOUS_MS 60000	  /* their maximum time */
 #define LIMIT_RPC_ANONYMOUS_FRAME_BYTES (64u << 10)
@@ -57,8 +57,8 @@
 #define LIMIT_FIREWALL_BYTES (512u << 10) /* of all sets, packed: each reader of the cluster's settings gets them */
 #define LIMIT_FIREWALL_SHOWN_FLOWS 1000	  /* in the log of refusals, and in the answer to a dry run */
 #define LIMIT_FIREWALL_SHOWN_DOMAINS 4096 /* names in one status, of all sets together */
-#define LIMIT_FIREWALL_QUESTIONS 16	  /* that one clusterd asks the hosts about at the same time */
-#define LIMIT_FIREWALL_USER_QUESTIONS 4	  /* the same of one user */
+#define LIMIT_FIREWALL_QUERIES 16	  /* that one clusterd asks the hosts about at the same time */
+#define LIMIT_FIREWALL_USER_QUERIES 4	  /* the same of one user */
 #define LIMIT_DEVICE_NAMES 48		  /* devices with a name in the cluster */
 #define LIMIT_SRIOV_NETWORKS 16
 #define LIMIT_HOST_DEVICES 1024 /* that one host reports */
@@ -73,7 +73,7 @@
 #define LIMIT_NAME_CHARS 200	 /* name of a domain, pool or volume */
 #define LIMIT_SPEC_BYTES (128u << 10)	/* packed specification of a domain */
 #define LIMIT_PATH_CHARS 1024		/* file or device of a host, in a specification */
-#define LIMIT_WORD_CHARS 64		/* machine type, key map, or model of a network card */
+#define LIMIT_KEYWORD_CHARS 64		/* machine type, key map, or model of a NIC */
 #define LIMIT_CPU_MODEL_CHARS 1024	/* including its features */
 #define LIMIT_KERNEL_CMDLINE_CHARS 2047 /* maximum of Linux on x86 */
 #define LIMIT_NIC_ADDRESSES_CHARS 512
@@ -106,7 +106,7 @@
 #define LIMIT_NIC_QUEUES 8
 #define LIMIT_DOMAIN_SHARES 7		 /* the free functions of one PCI slot */
 #define LIMIT_SHARE_TAG_CHARS 35	 /* virtio-fs has 36 bytes for it */
-#define LIMIT_SHARE_FOLDERS 64		 /* entries of share_folders in host.yaml */
+#define LIMIT_SHARE_DIRECTORIES 64	 /* entries of share_directories in host.yaml */
 #define LIMIT_DISK_RATE 1000000000000ull /* of a limit or a burst, in bytes or operations a second */
 #define LIMIT_DISK_BURST_S 1000		 /* times the rate, it is the most that QEMU takes */
 #define LIMIT_DATA_BYTES (16u << 10)	 /* keys and values of a domain's XenStore that the cluster keeps */
@@ -134,13 +134,13 @@
 #define LIMIT_IMAGE_RECORD_BYTES (1u << 20) /* guest memory, or the header, in one record of a saved image */
 #define LIMIT_IMAGE_SILENT_MS 30000 /* a save or restore fails if a pool or QEMU makes no progress for this long */
 #define LIMIT_IMAGE_READS 4	    /* images that one agent inspects at the same time */
-#define LIMIT_SCRATCH_FREE_BYTES (1ull << 30) /* a backup that would leave less on its host's own disk fails */
-#define LIMIT_IMAGES 4096		      /* saved images in the model */
-#define LIMIT_SNAPSHOTS 4096		      /* of all domains together */
-#define LIMIT_NBD_NAME_CHARS 1023	      /* of an export or a dirty bitmap; QEMU's maximum for bitmaps */
-#define LIMIT_BACKUP_FOLDER_BYTES (4u << 20)  /* list of the files in a folder of a backup */
-#define LIMIT_BACKUP_DAMAGE 100		      /* damaged chunks of a backup that are listed; the rest is only counted */
-#define LIMIT_REPLICA_MAP_BYTES (3u << 20)    /* a bit for each MiB of a volume that is kept on two hosts */
+#define LIMIT_SCRATCH_FREE_BYTES (1ull << 30)	/* a backup that would leave less on its host's own disk fails */
+#define LIMIT_IMAGES 4096			/* saved images in the model */
+#define LIMIT_SNAPSHOTS 4096			/* of all domains together */
+#define LIMIT_NBD_NAME_CHARS 1023		/* of an export or a dirty bitmap; QEMU's maximum for bitmaps */
+#define LIMIT_BACKUP_DIRECTORY_BYTES (4u << 20) /* list of the files in a directory of a backup */
+#define LIMIT_BACKUP_DAMAGE 100		   /* damaged chunks of a backup that are listed; the rest is only counted */
+#define LIMIT_REPLICA_MAP_BYTES (3u << 20) /* a bit for each MiB of a volume that is kept on two hosts */
 #define LIMIT_CONSOLE_HISTORY_BYTES (64u << 10)
 #define LIMIT_GUEST_COMMAND_PART_BYTES (1u << 20) /* part of a screenshot or core in one message */
 #define LIMIT_FENCE_DEVICES 16			  /* per host */
@@ -150,27 +150,27 @@
 #define LIMIT_START_TRIES 2	   /* hosts that are tried for one start */
 #define LIMIT_STORE_MERGE 256	   /* log batches in one disk transaction */
 #define LIMIT_STORE_MERGE_BYTES (8u << 20)
-#define LIMIT_STORE_SNAPSHOT_EVERY 5000	  /* applied entries between two snapshots of the model */
-#define LIMIT_CHECKSUM_EVERY 1000	  /* applied entries between two comparisons of the hosts' states */
-#define LIMIT_CPG_DISPATCH 64		  /* corosync messages per turn of the loop */
-#define LIMIT_CPG_HELD_BYTES (32u << 20)  /* messages that wait for the ring ID of a new membership */
-#define LIMIT_CPG_QUEUE_BYTES (32u << 20) /* messages that corosync does not accept yet; then the link closes */
-#define LIMIT_NODE_WAITING 1024		  /* clients' commands that wait for a sync or an answer */
-#define LIMIT_PAM_CHECK_MS 20000	  /* timeout of PAM */
-#define LIMIT_PAM_CHECK_BYTES 4096	  /* user name and password */
-#define LIMIT_API_PAGE_BYTES (1u << 20)	  /* part of the model in one answer, plus at most one item */
-#define LIMIT_API_ITEM_BYTES (2u << 20)	  /* larger items are shortened, because a page has to fit into a frame */
-#define LIMIT_API_NAMES 256		  /* domains named in one such query */
-#define LIMIT_API_FORWARDS 16		  /* questions of a worker's clients that wait for a member */
-#define LIMIT_API_WATCHES 32		  /* watches per client */
-#define LIMIT_JOIN_TOKENS 64		  /* valid join tokens */
-#define LIMIT_POOL_CHECK_MS 180000	  /* enough to log in to a SAN and create a volume group */
-#define LIMIT_POOL_DEVICES 16		  /* devices of a new volume group */
-#define LIMIT_POOL_FACTS_NAMES 16384	  /* volumes that a host lists for `pool check` in one message */
-#define LIMIT_POOL_FOLDER_ENTRIES 65536	  /* files in one directory of a pool; more are an error */
-#define LIMIT_POOL_QUEUE 1024		  /* waiting operations per pool; with more the pool counts as not answering */
-#define LIMIT_LEASE_RECORDS 256		  /* records per volume; more mean that somebody retries endlessly */
-#define LIMIT_LEASE_HOST_CHARS 64	  /* host name in a lease record */
+#define LIMIT_STORE_SNAPSHOT_EVERY 5000	   /* applied entries between two snapshots of the model */
+#define LIMIT_CHECKSUM_EVERY 1000	   /* applied entries between two comparisons of the hosts' states */
+#define LIMIT_CPG_DISPATCH 64		   /* corosync messages per turn of the loop */
+#define LIMIT_CPG_HELD_BYTES (32u << 20)   /* messages that wait for the ring ID of a new membership */
+#define LIMIT_CPG_QUEUE_BYTES (32u << 20)  /* messages that corosync does not accept yet; then the link closes */
+#define LIMIT_NODE_WAITING 1024		   /* clients' commands that wait for a sync or an answer */
+#define LIMIT_PAM_CHECK_MS 20000	   /* timeout of PAM */
+#define LIMIT_PAM_CHECK_BYTES 4096	   /* user name and password */
+#define LIMIT_API_PAGE_BYTES (1u << 20)	   /* part of the model in one answer, plus at most one item */
+#define LIMIT_API_ITEM_BYTES (2u << 20)	   /* larger items are shortened, because a page has to fit into a frame */
+#define LIMIT_API_NAMES 256		   /* domains named in one such query */
+#define LIMIT_API_FORWARDS 16		   /* questions of a worker's clients that wait for a member */
+#define LIMIT_API_WATCHES 32		   /* watches per client */
+#define LIMIT_JOIN_TOKENS 64		   /* valid join tokens */
+#define LIMIT_POOL_CHECK_MS 180000	   /* enough to log in to a SAN and create a volume group */
+#define LIMIT_POOL_DEVICES 16		   /* devices of a new volume group */
+#define LIMIT_POOL_FACTS_NAMES 16384	   /* volumes that a host lists for `pool check` in one message */
+#define LIMIT_POOL_DIRECTORY_ENTRIES 65536 /* files in one directory of a pool; more are an error */
+#define LIMIT_POOL_QUEUE 1024		   /* waiting operations per pool; with more the pool counts as not answering */
+#define LIMIT_LEASE_RECORDS 256		   /* records per volume; more mean that somebody retries endlessly */
+#define LIMIT_LEASE_HOST_CHARS 64	   /* host name in a lease record */
 #define LIMIT_MANAGER_ACTIONS 512 /* actions per step of the leader's manager; the others follow in the next step */
 #define LIMIT_AGENT_CHECKS 16	  /* concurrent migration checks per agent */
 #define LIMIT_API_CHECKS 16	  /* the same per clusterd */
@@ -182,7 +182,7 @@
 					    */
 #define LIMIT_CPG_WINDOW 128		   /* own messages that corosync has not delivered back yet */
 #define LIMIT_CPG_BUNDLE_BYTES (64u << 10) /* messages of one turn of the loop are combined up to this size */
-#define LIMIT_RFB_UPDATE_BYTES (64u << 20) /* one screen update; 5120x2160 uncompressed pixels have 44 MB */
+#define LIMIT_RFB_UPDATE_BYTES (64u << 20) /* one display update; 5120x2160 uncompressed pixels have 44 MB */
 #define LIMIT_RFB_TEXT_BYTES (1u << 20)	   /* clipboard contents for or from a VNC viewer; the same limit as in QEMU */
 
 /* Uploads and exports on one host. */
@@ -195,7 +195,7 @@
 /* The audit log. */
 #define LIMIT_AUDIT_LOG_DAYS 366		/* older entries are deleted */
 #define LIMIT_AUDIT_LOG_BYTES (4ull << 30)	/* its file */
-#define LIMIT_AUDIT_LOG_FREE_BYTES (256u << 20) /* room that it leaves on the disk, for the replicated log */
+#define LIMIT_AUDIT_LOG_FREE_BYTES (256u << 20) /* space that it leaves on the disk, for the replicated log */
 #define LIMIT_AUDIT_LOG_TEXT_CHARS 2048		/* details of an entry; the rest is cut off */
 #define LIMIT_AUDIT_LOG_QUEUE 32768		/* entries that wait for the disk; further ones are only counted */
 #define LIMIT_AUDIT_LOG_REFUSALS 100		/* refusals of one kind in a row; further ones are only counted */
@@ -204,15 +204,15 @@
 #define LIMIT_AUDIT_LOG_SCAN 100000		/* entries that are examined for one page */
 #define LIMIT_AUDIT_LOG_FAULTS 50		/* that one host lists */
 #define LIMIT_AUDIT_LOG_WORKERS 32		/* workers from which a member fetches at the same time */
-#define LIMIT_AUDIT_LOG_QUESTIONS 64		/* unanswered queries per clusterd */
+#define LIMIT_AUDIT_LOG_QUERIES 64		/* unanswered queries per clusterd */
 
 /* The usage history. */
-#define LIMIT_USAGE_FREE_BYTES (256u << 20) /* nothing is added while its disk has less room, which the log needs */
+#define LIMIT_USAGE_FREE_BYTES (256u << 20) /* nothing is added while its disk has less space, which the log needs */
 #define LIMIT_USAGE_HELD 16384		    /* samples that an agent keeps for its clusterd; then it drops the oldest */
 #define LIMIT_USAGE_MESSAGE 2048	    /* samples in a message to other members; a pull completes the last step */
 #define LIMIT_USAGE_STEP (LIMIT_DOMAINS + LIMIT_HOSTS) /* samples of one step that a pull copies */
-#define LIMIT_USAGE_WRITES 256	 /* messages that wait for the disk; later ones are pulled again */
-#define LIMIT_USAGE_QUESTIONS 32 /* questions that wait for the disk */
+#define LIMIT_USAGE_WRITES 256 /* messages that wait for the disk; later ones are pulled again */
+#define LIMIT_USAGE_QUERIES 32 /* questions that wait for the disk */
 
 /* Repositories of backups. */
 #define LIMIT_REPO_MARK_BYTES 4096
@@ -235,15 +235,15 @@
 #define LIMIT_KEY_BYTES 1023	      /* the ID of a security key, and its public key */
 #define LIMIT_KEY_CHALLENGE_MS 300000 /* time to answer a challenge */
 #define LIMIT_ORIGIN_CHARS 280	      /* https://NAME:PORT */
-#define LIMIT_OIDC_WORD_CHARS 255     /* a subject, group, claim, label or client ID */
+#define LIMIT_OIDC_NAME_CHARS 255     /* a subject, group, claim, label or client ID */
 #define LIMIT_OIDC_CA_BYTES (32u << 10)
-#define LIMIT_OIDC_ANSWER_BYTES (256u << 10) /* one answer of the provider */
-#define LIMIT_OIDC_REQUEST_MS 10000	     /* one request to the provider */
-#define LIMIT_OIDC_RUN_MS 25000		     /* all requests of one step of a login */
-#define LIMIT_OIDC_RUNS 16		     /* such steps at the same time */
-#define LIMIT_OIDC_STARTS 128		     /* steps that begin within LIMIT_OIDC_STARTS_MS */
-#define LIMIT_OIDC_ORIGIN_STARTS 30	     /* those of one address */
-#define LIMIT_OIDC_ORIGIN_RUNS 4	     /* steps of one address at the same time */
+#define LIMIT_OIDC_REPLY_BYTES (256u << 10) /* one answer of the provider */
+#define LIMIT_OIDC_REQUEST_MS 10000	    /* one request to the provider */
+#define LIMIT_OIDC_RUN_MS 25000		    /* all requests of one step of a login */
+#define LIMIT_OIDC_RUNS 16		    /* such steps at the same time */
+#define LIMIT_OIDC_STARTS 128		    /* steps that begin within LIMIT_OIDC_STARTS_MS */
+#define LIMIT_OIDC_ORIGIN_STARTS 30	    /* those of one address */
+#define LIMIT_OIDC_ORIGIN_RUNS 4	    /* steps of one address at the same time */
 #define LIMIT_OIDC_STARTS_MS 10000
 
 /* Notifications. */
@@ -254,8 +254,8 @@
 #define LIMIT_NOTIFY_OUTBOX 100 /* notices that wait for a server; then the oldest is dropped */
 #define LIMIT_NOTIFY_TITLE_CHARS 200
 #define LIMIT_NOTIFY_TEXT_BYTES (16u << 10)
-#define LIMIT_NOTIFY_OF_KIND 20 /* findings of one kind that are told one by one; the others are counted */
-#define LIMIT_NOTIFY_TOLD 4096	/* findings of all kinds */
+#define LIMIT_NOTIFY_OF_KIND 20	   /* findings of one kind that are told one by one; the others are counted */
+#define LIMIT_NOTIFY_REPORTED 4096 /* findings of all kinds */
 #define LIMIT_NOTIFY_VERIFY_BYTES (16u << 20) /* output of `cluster verify` */
 #define LIMIT_NOTIFY_VERIFY_MS 120000
 #define LIMIT_NOTIFY_SEND_MS 60000 /* of one attempt */
@@ -273,7 +273,7 @@
 #define LIMIT_API_HTTPD 1152			     /* connections of gantry-httpd to clusterd */
 #define LIMIT_API_USERS 192			     /* connections of all other users except root */
 #define LIMIT_API_USER 48			     /* connections per user */
-#define LIMIT_API_STRANGER_MS 30000		     /* time to send a valid token */
+#define LIMIT_API_UNAUTHENTICATED_MS 30000	     /* time to send a valid token */
 #define LIMIT_API_LOGINS 2	    /* passwords that are checked at the same time, because this needs much CPU time */
 #define LIMIT_API_LOGINS_WAITING 64 /* unanswered logins */
 #define LIMIT_LOGIN_FAILURES 5	    /* wrong passwords per address, or per user of the host; then logins have to wait */
@@ -283,6 +283,6 @@
 #define LIMIT_HTTPD_LOGIN_BYTES 4096 /* body of a login request */
 #define LIMIT_HTTPD_BODIES_BYTES (64u << 20) /* bodies of all incomplete requests */
 #define LIMIT_HTTPD_BODY_MS 30000	     /* time to receive a body */
-#define LIMIT_HTTPD_STRANGERS 256      /* connections; a new one replaces the oldest of the address with the most */
-#define LIMIT_HTTPD_SITE_STRANGERS 128 /* connections per address or /64 */
-#define LIMIT_HTTPD_STRANGERS_BYTES (4u << 20) /* their request bodies */
+#define LIMIT_HTTPD_UNAUTHENTICATED 256 /* connections; a new one replaces the oldest of the address with the most */
+#define LIMIT_HTTPD_SITE_UNAUTHENTICATED 128	     /* connections per address or /64 */
+#define LIMIT_HTTPD_UNAUTHENTICATED_BYTES (4u << 20) /* their request bodies */

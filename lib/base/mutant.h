@@ -14,7 +14,7 @@
 	X(shortest_log_wins, "the least advanced log wins the sync")                                                   \
 	X(tail_not_cut, "entries that conflict with the winner's log are not removed")                                 \
 	X(accepted_epoch_not_raised, "the new epoch is not accepted, so it can be assigned twice")                     \
-	X(forgetful_speaks, "a host that has lost its log takes part in the sync")                                     \
+	X(incomplete_log_votes, "a host that has lost its log takes part in the sync")                                 \
 	X(mark_outlives_adoption, "a host that has copied the log keeps the mark of a lost log on its disk")           \
 	X(alone_without_confirmation,                                                                                  \
 	  "half of the voters continue alone without confirmation that the others are dead")                           \
@@ -26,7 +26,7 @@
 	X(restart_before_fencing, "a lost host's domains start elsewhere before it is confirmed dead")                 \
 	X(failed_fence_counts, "a failed fence run counts as a confirmation")                                          \
 	X(fence_storm, "a side without a quorum fences all other hosts")                                               \
-	X(fence_without_looking, "a host that has returned is fenced anyway")                                          \
+	X(fence_without_checking, "a host that has returned is fenced anyway")                                         \
 	X(failover_forgets_domain, "one of a dead host's domains keeps its dead owner")                                \
 	X(abort_after_commit, "ABORT is accepted after COMMIT")                                                        \
 	X(generation_not_checked, "the agent accepts a QEMU of any generation, and restarts one that has ended")       \
@@ -50,25 +50,25 @@
 	  "clusterd moves a lost host's domains without a fence confirmation, and the leases allow it")                \
 	X(starts_without_leases, "a domain is started before its leases are taken")                                    \
 	X(end_not_awaited, "the leases of a QEMU are released while its process is still ending")                      \
-	X(found_not_asked, "a new agent does not query the state of the QEMUs that it finds")                          \
+	X(adopted_not_queried, "a new agent does not query the state of the QEMUs that it finds")                      \
 	X(offer_forgotten, "a source that has offered its leases continues when QEMU resumes it")                      \
 	X(resumes_before_its_leases, "after ABORT the source runs before it has its leases again")                     \
 	X(destination_runs_unleased, "after COMMIT the destination runs without leases")                               \
-	X(shutdown_asked_once, "a guest that missed the shutdown request does not get another one")                    \
+	X(shutdown_requested_once, "a guest that missed the shutdown request does not get another one")                \
 	X(start_not_retried, "a start that failed for a temporary reason is not repeated")                             \
 	X(crash_not_noticed, "a QEMU that has ended counts as running")                                                \
 	X(new_agent_lets_run, "an agent without goals never ends domains, however long the quorum is missing")         \
 	X(level_without_the_absent, "the feature level is raised although a host that is off does not support it")     \
-	X(change_not_told, "a changed goal of a domain is not sent to its agent")                                      \
+	X(change_not_reported, "a changed goal of a domain is not sent to its agent")                                  \
 	X(sleeps_full, "a host with domains is switched off to save power")                                            \
 	X(sleeps_below_quorum, "hosts are switched off although the others could not lose one more")                   \
 	X(balance_without_rest, "balancing ignores that it has just moved a domain, or failed to")                     \
 	X(drain_forgets_failures, "a drain repeats failed migrations to the same host")                                \
-	X(rules_not_asked, "the planner ignores the placement rules")                                                  \
+	X(rules_ignored, "the planner ignores the placement rules")                                                    \
 	X(roll_forgotten, "a new leader does not continue the rolling maintenance")                                    \
-	X(given_up_speaks, "a host that was given up continues with its old log when it returns")                      \
+	X(expelled_host_votes, "a host that was given up continues with its old log when it returns")                  \
 	X(lease_endless, "a worker's lease never ends")                                                                \
-	X(lease_from_answer, "a worker's lease begins when the answer arrives, not when its ping was sent")            \
+	X(lease_from_reply, "a worker's lease begins when the answer arrives, not when its ping was sent")             \
 	X(lease_unechoed, "a member grants leases without having heard from the others")                               \
 	X(lost_worker_obeys, "a worker that is lost or being fenced gives its agent goals")                            \
 	X(worker_stays, "a worker keeps waiting for a member that is silent or has no quorum")                         \
@@ -84,7 +84,7 @@
 	X(new_replica_current, "a new replica of a written volume is current before it has the content")               \
 	X(replica_ack_one, "a write is acknowledged when one of the two replicas has it")                              \
 	X(replica_alone_unasked, "a host writes its replica alone before the log calls the other one old")             \
-	X(replica_alone_by_old_word, "a host writes its replica alone because the other one was old before")           \
+	X(replica_alone_by_stale_state, "a host writes its replica alone because the other one was old before")        \
 	X(replica_equal_too_early, "a replica is called equal while it still lacks writes")
 
 /* The same for tests/unit/storage/backup/test_repo_model.c. */
@@ -121,7 +121,7 @@
 	X(taken_is_aborted, "a migration that fails after its commit is reported as aborted")                          \
 	X(waiting_is_arrived, "the source deletes the domain before the destination has committed")
 
-#define MUTANT_ENUM(name, words) MUTANT_##name,
+#define MUTANT_ENUM(name, description) MUTANT_##name,
 #define ALL_MUTANTS(X) MUTANT_LIST(X) REPO_MUTANT_LIST(X) REPLICA_MUTANT_LIST(X) PEER_MUTANT_LIST(X)
 enum mutant { ALL_MUTANTS(MUTANT_ENUM) MUTANT_COUNT };
 #undef MUTANT_ENUM

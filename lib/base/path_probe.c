@@ -85,7 +85,7 @@ static void on_closed(uv_handle_t *handle)
 	free(p);
 }
 
-static void end(struct path_probe *p)
+static void finish_probe(struct path_probe *p)
 {
 	uv_close((uv_handle_t *)&p->timer, on_closed);
 	for (size_t i = 0; i < PATH_PROBE_TCP; i++)
@@ -101,25 +101,25 @@ static void on_connect(uv_connect_t *connect, int status)
 	p->result.tcp_open[connect - p->connects] = status == 0;
 }
 
-static void take(struct path_probe *p, const uint8_t *packet, size_t n)
+static void handle_datagram(struct path_probe *p, const uint8_t *packet, size_t n)
 {
 	/* A raw socket for IPv4 also returns the IP header, one for IPv6 does not. */
 	size_t head = p->peer.any.sa_family == AF_INET ? (packet[0] & 15u) * 4u : 0;
-	struct datagram said;
+	struct datagram received;
 	struct udphdr udp;
 
-	if (n < head + sizeof(udp) + sizeof(said))
+	if (n < head + sizeof(udp) + sizeof(received))
 		return;
 	memcpy(&udp, packet + head, sizeof(udp));
-	memcpy(&said, packet + head + sizeof(udp), sizeof(said));
-	if (ntohs(udp.uh_dport) != p->options.udp_port || said.secret != p->options.secret)
+	memcpy(&received, packet + head + sizeof(udp), sizeof(received));
+	if (ntohs(udp.uh_dport) != p->options.udp_port || received.secret != p->options.secret)
 		return;
 	p->result.heard = true;
-	p->result.heard_full |= said.full;
+	p->result.heard_full |= received.full;
 }
 
 /* Ignores ICMP errors, which arrive for each packet if the port is closed or a firewall rejects it. */
-static void listen_on(struct path_probe *p)
+static void receive_datagrams(struct path_probe *p)
 {
 	uint8_t packet[IP_HEAD_MAX + sizeof(struct udphdr) + sizeof(struct datagram)];
 
@@ -128,11 +128,11 @@ static void listen_on(struct path_probe *p)
 		if (n < 0 && errno == EAGAIN)
 			break;
 		if (n > 0)
-			take(p, packet, (size_t)n);
+			handle_datagram(p, packet, (size_t)n);
 	}
 }
 
-static void send_one(struct path_probe *p, bool full)
+static void send_probe(struct path_probe *p, bool full)
 {
 	size_t len = full ? p->full_bytes : sizeof(struct datagram);
 	struct datagram *d = mem_alloc(len);
@@ -151,17 +151,17 @@ static void on_timer(uv_timer_t *timer)
 	uint64_t passed = uv_now(timer->loop) - p->began_ms;
 	bool all;
 
-	listen_on(p);
+	receive_datagrams(p);
 	all = r->heard && r->heard_full;
 	for (size_t i = 0; i < PATH_PROBE_TCP; i++)
 		all &= r->tcp_open[i];
 	if (passed >= p->options.timeout_ms || (all && passed >= AT_LEAST_MS)) {
-		end(p);
+		finish_probe(p);
 		return;
 	}
-	send_one(p, false);
+	send_probe(p, false);
 	if (p->full_bytes)
-		send_one(p, true);
+		send_probe(p, true);
 }
 
 /* ---- the beginning */

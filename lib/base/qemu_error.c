@@ -8,7 +8,7 @@
 
 /* test_qmp.c provokes each of them in the installed QEMU. */
 static const struct {
-	const char *words;
+	const char *text;
 	int errnum;
 } meanings[] = {
 	{"Failed to find node with node-name='", ENOENT}, /* blockdev-del */
@@ -24,7 +24,7 @@ static const struct {
 int qemu_errno(const char *text)
 {
 	for (size_t i = 0; text && i < ARRAY_SIZE(meanings); i++)
-		if (strstr(text, meanings[i].words))
+		if (strstr(text, meanings[i].text))
 			return meanings[i].errnum;
 	return EREMOTEIO;
 }

@@ -51,7 +51,7 @@ struct subprocess {
 	bool stdin_stays;
 	bool paused; /* its output is not read */
 	subprocess_cb cb;
-	subprocess_said said;
+	subprocess_output_cb on_output;
 	void *data;
 	char discard[4096]; /* Reads and drops output beyond the limit, so that the program does not hang. */
 };
@@ -95,7 +95,7 @@ static void subprocess_kill(struct subprocess *sp, int sig)
 }
 
 /* The only call of the callback. */
-static void subprocess_report(struct subprocess *sp)
+static void subprocess_report_result(struct subprocess *sp)
 {
 	struct subprocess_result result = {
 		.rc = sp->rc,
@@ -122,7 +122,7 @@ static void subprocess_report(struct subprocess *sp)
 static void subprocess_report_if_done(struct subprocess *sp)
 {
 	if (sp->exited && !sp->out.open && !sp->err_out.open)
-		subprocess_report(sp);
+		subprocess_report_result(sp);
 }
 
 static void subprocess_on_exit(uv_poll_t *process, int error, int events)
@@ -171,10 +171,10 @@ static void subprocess_on_timer(uv_timer_t *timer)
 		 * a daemon intentionally. */
 		if (sp->rc < 0)
 			subprocess_kill(sp, SIGKILL);
-		subprocess_report(sp);
+		subprocess_report_result(sp);
 		break;
 	case SP_KILLED:
-		subprocess_report(sp);
+		subprocess_report_result(sp);
 		break;
 	case SP_REPORTED:
 		break;
@@ -197,16 +197,16 @@ static void subprocess_on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_
 {
 	struct subprocess *sp = stream->data;
 	struct subprocess_pipe *p = subprocess_pipe_of(sp, stream);
-	size_t room = sp->output_bytes - p->text.len;
+	size_t available = sp->output_bytes - p->text.len;
 
 	if (nread < 0) {
 		subprocess_close_pipe(p);
 		subprocess_report_if_done(sp);
 	} else {
-		buf_append(&p->text, buf->base, (size_t)nread < room ? (size_t)nread : room);
+		buf_append(&p->text, buf->base, (size_t)nread < available ? (size_t)nread : available);
 		buf->base[nread] = '\0';
-		if (sp->said && p == &sp->out)
-			sp->said(sp->data, buf->base, (size_t)nread);
+		if (sp->on_output && p == &sp->out)
+			sp->on_output(sp->data, buf->base, (size_t)nread);
 	}
 }
 
@@ -302,7 +302,7 @@ int subprocess_run(uv_loop_t *loop, const struct subprocess_options *options, su
 	sp->pidfd = -1;
 	sp->cb = cb;
 	sp->data = data;
-	sp->said = options->said;
+	sp->on_output = options->on_output;
 	sp->timeout_ms = options->timeout_ms;
 	sp->output_bytes = options->output_bytes ? options->output_bytes : LIMIT_SUBPROCESS_OUTPUT_BYTES;
 	sp->handles_open = 1;
@@ -326,7 +326,7 @@ int subprocess_run(uv_loop_t *loop, const struct subprocess_options *options, su
 	return 0;
 }
 
-void subprocess_pause(struct subprocess *sp, bool pause)
+void subprocess_pause_output(struct subprocess *sp, bool pause)
 {
 	sp->paused = pause;
 	if (sp->out.open && pause)
@@ -347,7 +347,7 @@ void subprocess_cancel(struct subprocess *sp)
 	uv_timer_start(&sp->timer, subprocess_on_timer, SUBPROCESS_STUCK_MS, 0);
 }
 
-void subprocess_tell(struct subprocess *sp, uint8_t byte)
+void subprocess_send_byte(struct subprocess *sp, uint8_t byte)
 {
 	uv_buf_t one = uv_buf_init((char *)&byte, 1);
 
@@ -355,17 +355,17 @@ void subprocess_tell(struct subprocess *sp, uint8_t byte)
 		(void)uv_try_write((uv_stream_t *)&sp->in.pipe, &one, 1);
 }
 
-void subprocess_end(struct subprocess *sp)
+void subprocess_stop_gracefully(struct subprocess *sp)
 {
 	if (sp->stage != SP_RUNNING || sp->rc < 0)
 		return;
 	sp->rc = -ECANCELED;
-	subprocess_pause(sp, false);
+	subprocess_pause_output(sp, false);
 	subprocess_close_pipe(&sp->in);
 	uv_timer_start(&sp->timer, subprocess_on_timer, SUBPROCESS_END_MS, 0);
 }
 
-const char *subprocess_end_text(const struct subprocess_result *result, char *buf, size_t size)
+const char *subprocess_describe_exit(const struct subprocess_result *result, char *buf, size_t size)
 {
 	int sig = result->exit_status - 128;
 	const char *name = sig > 0 ? sigdescr_np(sig) : NULL;
@@ -383,17 +383,18 @@ const char *subprocess_end_text(const struct subprocess_result *result, char *bu
 	return buf;
 }
 
-int subprocess_check(const struct subprocess_result *result, const char *program, struct err *err)
+int subprocess_check_exit(const struct subprocess_result *result, const char *program, struct err *err)
 {
-	const char *said = result->err_out ? result->err_out + strspn(result->err_out, " \t\r\n") : "";
+	const char *output = result->err_out ? result->err_out + strspn(result->err_out, " \t\r\n") : "";
 	char text[128];
 
 	if (result->rc == 0 && result->exit_status == 0)
 		return 0;
 	if (result->rc < 0)
-		return err_set(err, -result->rc, "%s %s", program, subprocess_end_text(result, text, sizeof(text)));
-	if (*said && result->exit_status <= 128)
-		return err_set(err, EIO, "%.*s", (int)strcspn(said, "\r\n"), said);
-	return err_set(err, EIO, "%s %s%s%.*s", program, subprocess_end_text(result, text, sizeof(text)),
-		       *said ? ": " : " and does not say why", (int)strcspn(said, "\r\n"), said);
+		return err_set(err, -result->rc, "%s %s", program,
+			       subprocess_describe_exit(result, text, sizeof(text)));
+	if (*output && result->exit_status <= 128)
+		return err_set(err, EIO, "%.*s", (int)strcspn(output, "\r\n"), output);
+	return err_set(err, EIO, "%s %s%s%.*s", program, subprocess_describe_exit(result, text, sizeof(text)),
+		       *output ? ": " : " and does not say why", (int)strcspn(output, "\r\n"), output);
 }

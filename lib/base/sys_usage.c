@@ -26,13 +26,13 @@ static const char *read_text(char *path, char text[TEXT_BYTES])
 	return text;
 }
 
-/* Returns the name of the folder's next entry that is hardware, or NULL. */
-static const char *next_device(DIR *folder)
+/* Returns the name of the directory's next entry that is hardware, or NULL. */
+static const char *next_device(DIR *directory)
 {
-	for (const struct dirent *entry; folder && (entry = readdir(folder));) {
+	for (const struct dirent *entry; directory && (entry = readdir(directory));) {
 		_cleanup_free_ char *link = str_printf("%s/device", entry->d_name);
 
-		if (entry->d_name[0] != '.' && faccessat(dirfd(folder), link, F_OK, 0) == 0)
+		if (entry->d_name[0] != '.' && faccessat(dirfd(directory), link, F_OK, 0) == 0)
 			return entry->d_name;
 	}
 	return NULL;
@@ -46,7 +46,7 @@ static void add_disk(const char *text, struct sys_disks *total)
 
 	for (size_t i = 0; i < FIELDS; i++) {
 		text += strspn(text, " ");
-		if (!str_take_number(&text, &field[i]))
+		if (!str_parse_number(&text, &field[i]))
 			return;
 	}
 	total->reads += field[READS];
@@ -61,17 +61,17 @@ struct sys_disks sys_usage_disks(const char *sys)
 {
 	_cleanup_free_ char *path = str_printf("%s/block", sys);
 	struct sys_disks total = {0};
-	DIR *folder = opendir(path);
+	DIR *directory = opendir(path);
 	char text[TEXT_BYTES];
 
-	for (const char *name; (name = next_device(folder));)
+	for (const char *name; (name = next_device(directory));)
 		add_disk(read_text(str_printf("%s/%s/stat", path, name), text), &total);
-	if (folder)
-		closedir(folder);
+	if (directory)
+		closedir(directory);
 	return total;
 }
 
-static uint64_t interface_count(const char *sys, const char *name, const char *file)
+static uint64_t read_interface_counter(const char *sys, const char *name, const char *file)
 {
 	char text[TEXT_BYTES];
 
@@ -80,28 +80,28 @@ static uint64_t interface_count(const char *sys, const char *name, const char *f
 
 void sys_usage_interface(const char *sys, const char *name, struct sys_traffic *total)
 {
-	total->received_bytes += interface_count(sys, name, "rx_bytes");
-	total->sent_bytes += interface_count(sys, name, "tx_bytes");
+	total->received_bytes += read_interface_counter(sys, name, "rx_bytes");
+	total->sent_bytes += read_interface_counter(sys, name, "tx_bytes");
 }
 
-struct sys_traffic sys_usage_cards(const char *sys, const char *also)
+struct sys_traffic sys_usage_nics(const char *sys, const char *also)
 {
 	_cleanup_free_ char *path = str_printf("%s/class/net", sys);
 	struct sys_traffic total = {0};
-	DIR *folder = opendir(path);
+	DIR *directory = opendir(path);
 	bool found = false;
 
-	for (const char *name; (name = next_device(folder)); found = true)
+	for (const char *name; (name = next_device(directory)); found = true)
 		sys_usage_interface(sys, name, &total);
-	if (folder)
-		closedir(folder);
+	if (directory)
+		closedir(directory);
 	if (!found && also)
 		sys_usage_interface(sys, also, &total);
 	return total;
 }
 
 /* Returns the bytes of a line such as "MemTotal:  16384 kB". */
-static uint64_t line_bytes(const char *text, const char *key)
+static uint64_t parse_meminfo_bytes(const char *text, const char *key)
 {
 	const char *line = strstr(text, key);
 
@@ -113,8 +113,8 @@ void sys_usage_memory(uint64_t *ret_bytes, uint64_t *ret_used_bytes)
 	char text[TEXT_BYTES];
 
 	read_text(str_dup("/proc/meminfo"), text);
-	*ret_bytes = line_bytes(text, "MemTotal:");
-	*ret_used_bytes = *ret_bytes - line_bytes(text, "MemAvailable:");
+	*ret_bytes = parse_meminfo_bytes(text, "MemTotal:");
+	*ret_used_bytes = *ret_bytes - parse_meminfo_bytes(text, "MemAvailable:");
 }
 
 uint64_t sys_usage_process_bytes(pid_t pid)
@@ -122,5 +122,5 @@ uint64_t sys_usage_process_bytes(pid_t pid)
 	char text[TEXT_BYTES];
 
 	read_text(str_printf("/proc/%d/status", (int)pid), text);
-	return line_bytes(text, "\nVmRSS:") + line_bytes(text, "\nHugetlbPages:");
+	return parse_meminfo_bytes(text, "\nVmRSS:") + parse_meminfo_bytes(text, "\nHugetlbPages:");
 }

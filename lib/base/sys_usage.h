@@ -1,4 +1,4 @@
-/* Reads what the kernel has counted of memory, disks and network cards. What cannot be read counts as 0. None of these
+/* Reads what the kernel has counted of memory, disks and NICs. What cannot be read counts as 0. None of these
  * files blocks. */
 #pragma once
 
@@ -15,8 +15,8 @@ struct sys_traffic {
 
 /* Adds up the disks that are hardware, so that a request counts once, whatever it passes through. sys: PATH_SYS. */
 struct sys_disks sys_usage_disks(const char *sys);
-/* Adds up the network cards that are hardware, and the interface `also` (may be NULL) if there is none. */
-struct sys_traffic sys_usage_cards(const char *sys, const char *also);
+/* Adds up the NICs that are hardware, and the interface `also` (may be NULL) if there is none. */
+struct sys_traffic sys_usage_nics(const char *sys, const char *also);
 /* Adds one network interface to *total. */
 void sys_usage_interface(const char *sys, const char *name, struct sys_traffic *total);
 /* Reads the host's memory, and how much of it the kernel cannot make available. */

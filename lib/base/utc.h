@@ -7,7 +7,7 @@
 #include "lib/base/buf.h"
 
 /* Returns "2026-12-22T02:00:05Z" for milliseconds since 1970. Owner: caller. */
-static inline char *utc_text(uint64_t ms)
+static inline char *utc_to_string(uint64_t ms)
 {
 	time_t s = (time_t)(ms / 1000);
 	char text[32];

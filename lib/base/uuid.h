@@ -8,7 +8,7 @@
 
 #define UUID_CHARS 36
 
-static inline bool uuid_is(const char *text)
+static inline bool uuid_is_valid(const char *text)
 {
 	for (int i = 0; i < 36; i++) {
 		bool dash = i == 8 || i == 13 || i == 18 || i == 23;

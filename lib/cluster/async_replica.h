@@ -11,7 +11,7 @@
 
 /* Returns how much of the domain's work its replica lacks at this time of the wall clock. The replica must be complete.
  */
-static inline uint64_t async_replica_lacks_ms(const Gantry__Domain *d, uint64_t now_ms)
+static inline uint64_t async_replica_lag_ms(const Gantry__Domain *d, uint64_t now_ms)
 {
 	uint64_t until = *d->host && !d->disks_only ? now_ms : d->replica->ended_ms;
 
@@ -19,8 +19,8 @@ static inline uint64_t async_replica_lacks_ms(const Gantry__Domain *d, uint64_t 
 }
 
 /* Returns whether a failover may use the replica at this time, without an administrator. */
-static inline bool async_replica_is_allowed(const Gantry__Domain *d, uint64_t now_ms)
+static inline bool async_replica_can_fail_over(const Gantry__Domain *d, uint64_t now_ms)
 {
 	return d->replica->time_ms && d->replica->rpo_s &&
-	       async_replica_lacks_ms(d, now_ms) <= d->replica->rpo_s * 1000ull;
+	       async_replica_lag_ms(d, now_ms) <= d->replica->rpo_s * 1000ull;
 }

@@ -23,20 +23,20 @@ static const char *const weekdays[WEEK_DAYS] = {"sun", "mon", "tue", "wed", "thu
 
 /* ---- which domains ------------------------------------------------------------ */
 
-bool backup_plan_has(const Gantry__BackupPlan *plan, const Gantry__Domain *d)
+bool backup_plan_covers_domain(const Gantry__BackupPlan *plan, const Gantry__Domain *d)
 {
 	if (*d->restore_test_of)
 		return false;
 	for (size_t i = 0; i < plan->n_who; i++)
 		if (strcmp(plan->who[i], "@all") == 0)
 			return true;
-	return derived_is_named((const char *const *)plan->who, plan->n_who, d->spec->name,
-				(const char *const *)d->labels, d->n_labels);
+	return derived_selects_domain((const char *const *)plan->who, plan->n_who, d->spec->name,
+				      (const char *const *)d->labels, d->n_labels);
 }
 
 /* ---- when ------------------------------------------------------------------------ */
 
-static bool is_on(const Gantry__BackupPlan *plan, int64_t day)
+static bool runs_on_day(const Gantry__BackupPlan *plan, int64_t day)
 {
 	uint32_t weekday = (uint32_t)((day + THURSDAY) % WEEK_DAYS);
 
@@ -46,12 +46,12 @@ static bool is_on(const Gantry__BackupPlan *plan, int64_t day)
 	return !plan->n_weekdays;
 }
 
-uint64_t backup_plan_moment(const Gantry__BackupPlan *plan, uint64_t now_ms, int32_t zone_s)
+uint64_t backup_plan_last_due_ms(const Gantry__BackupPlan *plan, uint64_t now_ms, int32_t zone_s)
 {
 	int64_t local_s = (int64_t)(now_ms / 1000) + zone_s, today = local_s / DAY_S;
 
 	for (int64_t day = today; day >= 0 && day >= today - WEEK_DAYS; day--) {
-		if (!is_on(plan, day))
+		if (!runs_on_day(plan, day))
 			continue;
 		for (size_t i = plan->n_at_minutes; i-- > 0;) {
 			int64_t at_s = day * DAY_S + (int64_t)plan->at_minutes[i] * 60;
@@ -63,17 +63,17 @@ uint64_t backup_plan_moment(const Gantry__BackupPlan *plan, uint64_t now_ms, int
 	return 0;
 }
 
-uint64_t backup_plans_gap_ms(Gantry__BackupPlan *const *plans, size_t n, const Gantry__Domain *d)
+uint64_t backup_plans_max_interval_ms(Gantry__BackupPlan *const *plans, size_t n, const Gantry__Domain *d)
 {
 	uint8_t runs[WEEK_DAYS * DAY_MINUTES] = {0};
 	const uint8_t *end = runs + sizeof(runs), *first, *last, *next;
 	ptrdiff_t gap;
 
 	for (size_t i = 0; i < n; i++) {
-		if (!backup_plan_has(plans[i], d))
+		if (!backup_plan_covers_domain(plans[i], d))
 			continue;
 		for (size_t day = 0; day < WEEK_DAYS; day++)
-			for (size_t k = 0; is_on(plans[i], (int64_t)day) && k < plans[i]->n_at_minutes; k++)
+			for (size_t k = 0; runs_on_day(plans[i], (int64_t)day) && k < plans[i]->n_at_minutes; k++)
 				runs[day * DAY_MINUTES + plans[i]->at_minutes[k] % DAY_MINUTES] = 1;
 	}
 	first = last = memchr(runs, 1, sizeof(runs));
@@ -88,7 +88,7 @@ uint64_t backup_plans_gap_ms(Gantry__BackupPlan *const *plans, size_t n, const G
 }
 
 /* Each number is below `end` and higher than the one before it. */
-static bool is_rising(const uint32_t *numbers, size_t n, uint32_t end)
+static bool is_ascending(const uint32_t *numbers, size_t n, uint32_t end)
 {
 	for (size_t i = 0; i < n; i++)
 		if (numbers[i] >= end || (i && numbers[i] <= numbers[i - 1]))
@@ -113,11 +113,11 @@ int backup_plan_check(const Gantry__BackupPlan *plan, struct err *err)
 					      "label",
 					      plan->who[i]);
 	if (!plan->n_at_minutes || plan->n_at_minutes > LIMIT_BACKUP_TIMES ||
-	    !is_rising(plan->at_minutes, plan->n_at_minutes, DAY_MINUTES))
+	    !is_ascending(plan->at_minutes, plan->n_at_minutes, DAY_MINUTES))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "its times must be 1 to %d different times of a day, in order",
 				      LIMIT_BACKUP_TIMES);
-	if (!is_rising(plan->weekdays, plan->n_weekdays, WEEK_DAYS))
+	if (!is_ascending(plan->weekdays, plan->n_weekdays, WEEK_DAYS))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "its days must be different days of a week, in "
 				      "order");
@@ -153,7 +153,7 @@ static uint64_t month_of(uint64_t day, bool year_only)
 
 enum period { LAST, HOUR, DAY, WEEK, MONTH, YEAR, PERIODS };
 
-static uint64_t period_of(enum period p, uint64_t time_ms, int32_t zone_s)
+static uint64_t retention_period_of(enum period p, uint64_t time_ms, int32_t zone_s)
 {
 	int64_t local = (int64_t)(time_ms / 1000) + zone_s;
 	uint64_t local_s = local > 0 ? (uint64_t)local : 0;
@@ -173,7 +173,8 @@ static uint64_t period_of(enum period p, uint64_t time_ms, int32_t zone_s)
 	}
 }
 
-void backup_plan_keeps(const Gantry__BackupKeep *keep, const uint64_t *times_ms, size_t n, int32_t zone_s, bool *ret)
+void backup_plan_mark_retained(const Gantry__BackupKeep *keep, const uint64_t *times_ms, size_t n, int32_t zone_s,
+			       bool *ret)
 {
 	const uint32_t most[PERIODS] = {
 		keep ? keep->last : 0,	 keep ? keep->hourly : 0,  keep ? keep->daily : 0,
@@ -187,7 +188,7 @@ void backup_plan_keeps(const Gantry__BackupKeep *keep, const uint64_t *times_ms,
 		uint32_t found = 0;
 
 		for (size_t i = 0; i < n && found < most[p]; i++) {
-			uint64_t period = period_of(p, times_ms[i], zone_s);
+			uint64_t period = retention_period_of(p, times_ms[i], zone_s);
 
 			if (period == before)
 				continue;
@@ -206,10 +207,10 @@ bool backup_plan_deletes_within(const Gantry__BackupPlan *plan, uint32_t days)
 	_cleanup_free_ bool *keeps = NULL;
 	size_t n = 0;
 
-	for (uint64_t t = now_ms; (t = backup_plan_moment(plan, t, 0)) > since_ms; t--)
+	for (uint64_t t = now_ms; (t = backup_plan_last_due_ms(plan, t, 0)) > since_ms; t--)
 		times[n++] = t;
 	keeps = mem_alloc(n + 1);
-	backup_plan_keeps(plan->keep, times, n, 0, keeps);
+	backup_plan_mark_retained(plan->keep, times, n, 0, keeps);
 	for (size_t i = 0; i < n; i++)
 		if (!keeps[i])
 			return true;
@@ -227,7 +228,7 @@ static const struct {
 	size_t at;
 } keeps[] = {KEEP(last), KEEP(hourly), KEEP(daily), KEEP(weekly), KEEP(monthly), KEEP(yearly)};
 
-static uint32_t *keep_field(Gantry__BackupKeep *k, const char *name, size_t len)
+static uint32_t *retention_field(Gantry__BackupKeep *k, const char *name, size_t len)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(keeps); i++)
 		if (strlen(keeps[i].name) == len && strncmp(keeps[i].name, name, len) == 0)
@@ -235,25 +236,25 @@ static uint32_t *keep_field(Gantry__BackupKeep *k, const char *name, size_t len)
 	return NULL;
 }
 
-int backup_keep_parse(const char *text, Gantry__BackupKeep **ret, struct err *err)
+int backup_retention_parse(const char *text, Gantry__BackupKeep **ret, struct err *err)
 {
 	Gantry__BackupKeep *k = PB_NEW(Gantry__BackupKeep, gantry__backup_keep__init);
 	_cleanup_free_ char *copy = str_dup(text);
-	char *rest = copy, *word;
+	char *rest = copy, *item;
 	int rc = 0;
 
-	while (rc == 0 && (word = strsep(&rest, ","))) {
-		size_t len = strcspn(word, "=");
-		uint32_t *field = keep_field(k, word, len);
+	while (rc == 0 && (item = strsep(&rest, ","))) {
+		size_t len = strcspn(item, "=");
+		uint32_t *field = retention_field(k, item, len);
 		uint64_t number = 0;
 
-		if (!field || !word[len])
+		if (!field || !item[len])
 			rc = err_set_status(err, EINVAL, STATUS(USAGE),
 					    "'%.60s' does not say what is kept: use last=N, hourly=N, daily=N, "
 					    "weekly=N, monthly=N, yearly=N, separated by commas",
-					    word);
+					    item);
 		else
-			rc = units_parse_number("keep", word + len + 1, 1, KEEP_MAX, &number, err);
+			rc = units_parse_number("keep", item + len + 1, 1, KEEP_MAX, &number, err);
 		if (rc == 0)
 			*field = (uint32_t)number;
 	}
@@ -264,7 +265,7 @@ int backup_keep_parse(const char *text, Gantry__BackupKeep **ret, struct err *er
 	return rc;
 }
 
-char *backup_keep_text(const Gantry__BackupKeep *keep)
+char *backup_retention_to_string(const Gantry__BackupKeep *keep)
 {
 	struct buf out = {0};
 	char *text;
@@ -280,7 +281,7 @@ char *backup_keep_text(const Gantry__BackupKeep *keep)
 	return text;
 }
 
-static int by_number(const void *a, const void *b)
+static int compare_by_number(const void *a, const void *b)
 {
 	uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
 
@@ -288,53 +289,53 @@ static int by_number(const void *a, const void *b)
 }
 
 /* Reads a list of words, at most `most`, with one(). */
-static int parse_list(const char *text, size_t most, int (*one)(const char *word, uint32_t *ret, struct err *err),
+static int parse_list(const char *text, size_t most, int (*one)(const char *item, uint32_t *ret, struct err *err),
 		      uint32_t **ret, size_t *ret_n, struct err *err)
 {
 	_cleanup_free_ char *copy = str_dup(text);
 	uint32_t *numbers = mem_alloc(most * sizeof(*numbers));
-	char *rest = copy, *word;
+	char *rest = copy, *item;
 	size_t n = 0;
 	int rc = 0;
 
-	while (rc == 0 && (word = strsep(&rest, ","))) {
+	while (rc == 0 && (item = strsep(&rest, ","))) {
 		if (n == most)
 			rc = err_set_status(err, EINVAL, STATUS(USAGE), "'%.60s': at most %zu are possible", text,
 					    most);
 		else
-			rc = one(word, &numbers[n++], err);
+			rc = one(item, &numbers[n++], err);
 	}
 	if (rc < 0) {
 		free(numbers);
 		return rc;
 	}
-	qsort(numbers, n, sizeof(*numbers), by_number);
+	qsort(numbers, n, sizeof(*numbers), compare_by_number);
 	*ret = numbers;
 	*ret_n = n;
 	return 0;
 }
 
-static int parse_time(const char *word, uint32_t *ret, struct err *err)
+static int parse_time(const char *item, uint32_t *ret, struct err *err)
 {
 	unsigned hour, minute;
 	int end = 0;
 
-	if (sscanf(word, "%2u:%2u%n", &hour, &minute, &end) != 2 || word[end] || hour > 23 || minute > 59)
-		return err_set_status(err, EINVAL, STATUS(USAGE), "'%.60s' is no time of a day such as 02:00", word);
+	if (sscanf(item, "%2u:%2u%n", &hour, &minute, &end) != 2 || item[end] || hour > 23 || minute > 59)
+		return err_set_status(err, EINVAL, STATUS(USAGE), "'%.60s' is no time of a day such as 02:00", item);
 	*ret = hour * 60 + minute;
 	return 0;
 }
 
-static int parse_weekday(const char *word, uint32_t *ret, struct err *err)
+static int parse_weekday(const char *item, uint32_t *ret, struct err *err)
 {
 	for (uint32_t i = 0; i < WEEK_DAYS; i++) {
-		if (strcmp(word, weekdays[i]) != 0)
+		if (strcmp(item, weekdays[i]) != 0)
 			continue;
 		*ret = i;
 		return 0;
 	}
 	return err_set_status(err, EINVAL, STATUS(USAGE), "'%.60s' is no day: use mon, tue, wed, thu, fri, sat, sun",
-			      word);
+			      item);
 }
 
 int backup_times_parse(const char *text, uint32_t **ret, size_t *ret_n, struct err *err)
@@ -347,7 +348,7 @@ int backup_weekdays_parse(const char *text, uint32_t **ret, size_t *ret_n, struc
 	return parse_list(text, WEEK_DAYS, parse_weekday, ret, ret_n, err);
 }
 
-char *backup_times_text(const Gantry__BackupPlan *plan)
+char *backup_times_to_string(const Gantry__BackupPlan *plan)
 {
 	struct buf out = {0};
 	char *text;
@@ -359,7 +360,7 @@ char *backup_times_text(const Gantry__BackupPlan *plan)
 	return text;
 }
 
-char *backup_weekdays_text(const Gantry__BackupPlan *plan)
+char *backup_weekdays_to_string(const Gantry__BackupPlan *plan)
 {
 	struct buf out = {0};
 	char *text;
@@ -371,9 +372,9 @@ char *backup_weekdays_text(const Gantry__BackupPlan *plan)
 	return text;
 }
 
-char *backup_plan_when(const Gantry__BackupPlan *plan)
+char *backup_schedule_to_string(const Gantry__BackupPlan *plan)
 {
-	_cleanup_free_ char *times = backup_times_text(plan), *days = backup_weekdays_text(plan);
+	_cleanup_free_ char *times = backup_times_to_string(plan), *days = backup_weekdays_to_string(plan);
 
 	return str_printf("%s%s%s", times, *days ? " on " : "", days);
 }

@@ -15,15 +15,15 @@ struct ceph_location {
 
 /* False if the text is invalid. Monitors are IP addresses: the storage must not depend on DNS. */
 bool ceph_location_parse(const char *text, struct ceph_location *ret);
-bool ceph_location_ok(const char *text);
+bool ceph_location_is_valid(const char *text);
 /* Whether this is a user's name, without "client.", and its key as Ceph prints it. They are written into files for
  * librados. */
-bool ceph_account_ok(const char *user, const char *key);
+bool ceph_account_is_valid(const char *user, const char *key);
 /* Whether both texts mean the same pool: it has the same name, and they have a monitor in common. */
 bool ceph_location_same_pool(const char *a, const char *b);
 
 /* The address of an image, as qemu-img reads it: "rbd:POOL/IMAGE:id=USER:conf=PATH". Owner: caller. */
-char *ceph_address_text(const char *pool, const char *image, const char *user, const char *conf);
+char *ceph_address_to_string(const char *pool, const char *image, const char *user, const char *conf);
 /* Returns where the key of that user is: beside `conf`, in a line that begins with CEPH_KEY_IS. Owner: caller. */
 char *ceph_keyring_path(const char *conf);
 #define CEPH_KEY_IS "\tkey = "

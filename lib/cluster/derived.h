@@ -10,22 +10,22 @@
 #include "proto/ctl.pb-c.h"
 
 /* Whether the domain writes to this disk, so that nobody else may. */
-static inline bool derived_is_written(const Gantry__Disk *disk)
+static inline bool derived_is_disk_writable(const Gantry__Disk *disk)
 {
 	return !disk->readonly && !disk->cdrom && !disk->empty;
 }
 
 /* Returns the first disk that the domain can write to, or NULL. */
-static inline const Gantry__Disk *derived_written_disk(const Gantry__DomainSpec *spec)
+static inline const Gantry__Disk *derived_first_writable_disk(const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
-		if (derived_is_written(spec->disks[i]))
+		if (derived_is_disk_writable(spec->disks[i]))
 			return spec->disks[i];
 	return NULL;
 }
 
 /* Returns the disk that is this volume, or NULL. */
-static inline const Gantry__Disk *derived_disk_of(const Gantry__DomainSpec *spec, const Gantry__Volume *v)
+static inline const Gantry__Disk *derived_disk_of_volume(const Gantry__DomainSpec *spec, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (strcmp(spec->disks[i]->pool, v->pool) == 0 && strcmp(spec->disks[i]->volume, v->name) == 0)
@@ -45,8 +45,8 @@ static inline bool derived_has_label(const char *const *labels, size_t n, const 
 }
 
 /* Whether a list of names and "@LABEL" has a domain. */
-static inline bool derived_is_named(const char *const *who, size_t n_who, const char *name, const char *const *labels,
-				    size_t n_labels)
+static inline bool derived_selects_domain(const char *const *who, size_t n_who, const char *name,
+					  const char *const *labels, size_t n_labels)
 {
 	for (size_t i = 0; i < n_who; i++)
 		if (who[i][0] == '@' ? derived_has_label(labels, n_labels, who[i] + 1) : !strcmp(name, who[i]))
@@ -56,7 +56,7 @@ static inline bool derived_is_named(const char *const *who, size_t n_who, const 
 
 /* Whether the guest should run but stands still, mostly because its storage is full or does not answer (see its
  * reason). */
-static inline bool derived_stands_still(const Gantry__Domain *d)
+static inline bool derived_is_guest_stalled(const Gantry__Domain *d)
 {
 	if (d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_RUNNING)
 		return d->still;
@@ -81,28 +81,28 @@ static inline bool derived_is_member(const Gantry__Host *h)
 	return !h->worker && !h->given_up;
 }
 
-static inline uint64_t derived__soft_id(const void *list, size_t at)
+static inline uint64_t derived__report_node_id(const void *list, size_t at)
 {
 	return ((Gantry__HostSoft *const *)list)[at]->node_id;
 }
 
 /* Returns where the host's report is in m->soft, or belongs. The list is sorted by node id. */
-static inline size_t derived_soft_position(const Gantry__CtlModel *m, uint32_t node_id)
+static inline size_t derived_host_report_index(const Gantry__CtlModel *m, uint32_t node_id)
 {
-	return sorted_position(m->soft, m->n_soft, derived__soft_id, node_id);
+	return sorted_position(m->soft, m->n_soft, derived__report_node_id, node_id);
 }
 
 /* Returns what a drain tries first with a domain of this specification: never HOST_STOP_DEFAULT. */
-static inline Gantry__HostStop derived_host_stop(const Gantry__ClusterModel *m, const Gantry__DomainSpec *spec)
+static inline Gantry__HostStop derived_drain_action(const Gantry__ClusterModel *m, const Gantry__DomainSpec *spec)
 {
-	/* With shared folders it can be neither migrated nor saved. */
+	/* With shared directories it can be neither migrated nor saved. */
 	if (spec->n_shares)
 		return GANTRY__HOST_STOP__HOST_STOP_SHUTDOWN;
 	return spec->on_host_stop ?: (Gantry__HostStop)SETTING(m, ON_HOST_STOP);
 }
 
 /* Returns how many hosts, from hosts[at] on, are in maintenance in this step of a roll. 0: the roll has ended. */
-static inline size_t derived_in_hand(const Gantry__Roll *roll)
+static inline size_t derived_roll_batch_size(const Gantry__Roll *roll)
 {
 	size_t left = roll->at < roll->n_hosts ? roll->n_hosts - roll->at : 0, n = roll->in_hand ? roll->in_hand : 1;
 

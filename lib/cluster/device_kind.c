@@ -15,27 +15,27 @@
 #define MATCH_CHARS 300
 #define USB_NUMBER_MAX 255
 
-static const char *const kind_words[] = {[DEVICE(PCI)] = "pci", [DEVICE(USB)] = "usb", [DEVICE(MDEV)] = "mdev"};
+static const char *const kind_names[] = {[DEVICE(PCI)] = "pci", [DEVICE(USB)] = "usb", [DEVICE(MDEV)] = "mdev"};
 
-const char *device_kind_word(Gantry__DeviceKind kind)
+const char *device_kind_to_string(Gantry__DeviceKind kind)
 {
-	return (size_t)kind < ARRAY_SIZE(kind_words) ? kind_words[kind] : "unknown";
+	return (size_t)kind < ARRAY_SIZE(kind_names) ? kind_names[kind] : "unknown";
 }
 
 /* ---- words ---- */
 
-static bool is_word(const char *text)
+static bool is_valid_token(const char *text)
 {
 	return *text && *text != '.' && strlen(text) < DEVICE_TEXT_BYTES && !text[strspn(text, LETTERS DIGITS "._-")];
 }
 
 bool device_is_name(const char *text)
 {
-	return is_word(text) && strchr(LETTERS, *text);
+	return is_valid_token(text) && strchr(LETTERS, *text);
 }
 
 /* Reads one to `digits` hexadecimal digits. */
-static bool take_hex(const char **at, size_t digits, unsigned *ret)
+static bool parse_hex(const char **at, size_t digits, unsigned *ret)
 {
 	size_t len = strspn(*at, HEX);
 	char text[9] = "";
@@ -49,11 +49,11 @@ static bool take_hex(const char **at, size_t digits, unsigned *ret)
 }
 
 /* "10de:2204". */
-static bool parse_id(const char *text, char ret[DEVICE_TEXT_BYTES])
+static bool parse_vendor_product_id(const char *text, char ret[DEVICE_TEXT_BYTES])
 {
 	unsigned vendor, product;
 
-	if (!take_hex(&text, 4, &vendor) || *text++ != ':' || !take_hex(&text, 4, &product) || *text)
+	if (!parse_hex(&text, 4, &vendor) || *text++ != ':' || !parse_hex(&text, 4, &product) || *text)
 		return false;
 	snprintf(ret, DEVICE_TEXT_BYTES, "%04x:%04x", vendor, product);
 	return true;
@@ -64,9 +64,9 @@ static bool parse_pci_address(const char *text, char ret[DEVICE_TEXT_BYTES])
 {
 	unsigned domain = 0, bus, device;
 
-	if (strchr(text, ':') != strrchr(text, ':') && (!take_hex(&text, 8, &domain) || *text++ != ':'))
+	if (strchr(text, ':') != strrchr(text, ':') && (!parse_hex(&text, 8, &domain) || *text++ != ':'))
 		return false;
-	if (!take_hex(&text, 2, &bus) || *text++ != ':' || !take_hex(&text, 2, &device) || device > 0x1f)
+	if (!parse_hex(&text, 2, &bus) || *text++ != ':' || !parse_hex(&text, 2, &device) || device > 0x1f)
 		return false;
 	if (*text && (text[0] != '.' || !text[1] || !strchr("01234567*", text[1]) || text[2]))
 		return false;
@@ -74,13 +74,13 @@ static bool parse_pci_address(const char *text, char ret[DEVICE_TEXT_BYTES])
 	return true;
 }
 
-static bool copy_if(bool ok, const char *text, char ret[DEVICE_TEXT_BYTES])
+static bool copy_if_valid(bool ok, const char *text, char ret[DEVICE_TEXT_BYTES])
 {
 	return ok && *text && snprintf(ret, DEVICE_TEXT_BYTES, "%s", text) < DEVICE_TEXT_BYTES;
 }
 
 /* Returns the value of "key=value", or NULL. */
-static const char *value_of(const char *part, const char *key)
+static const char *value_for_key(const char *part, const char *key)
 {
 	return !strncmp(part, key, strlen(key)) && part[strlen(key)] == '=' ? part + strlen(key) + 1 : NULL;
 }
@@ -98,13 +98,13 @@ static bool parse_condition(const char *part, struct device_match *m)
 {
 	const char *value;
 
-	if ((value = value_of(part, "host")))
-		return copy_if(is_word(value), value, m->host);
-	if ((value = value_of(part, "serial")))
-		return copy_if(m->kind == DEVICE(USB) && is_printable(value), value, m->serial);
-	if (!(value = value_of(part, "address")))
+	if ((value = value_for_key(part, "host")))
+		return copy_if_valid(is_valid_token(value), value, m->host);
+	if ((value = value_for_key(part, "serial")))
+		return copy_if_valid(m->kind == DEVICE(USB) && is_printable(value), value, m->serial);
+	if (!(value = value_for_key(part, "address")))
 		return false;
-	return m->kind == DEVICE(USB) ? copy_if(!value[strspn(value, DIGITS "-.")], value, m->address)
+	return m->kind == DEVICE(USB) ? copy_if_valid(!value[strspn(value, DIGITS "-.")], value, m->address)
 				      : parse_pci_address(value, m->address);
 }
 
@@ -115,10 +115,11 @@ int device_match_parse(const char *text, struct device_match *ret, struct err *e
 	struct device_match m = {0};
 	bool ok;
 
-	while ((size_t)m.kind < ARRAY_SIZE(kind_words) && strcmp(kind_words[m.kind], kind))
+	while ((size_t)m.kind < ARRAY_SIZE(kind_names) && strcmp(kind_names[m.kind], kind))
 		m.kind++;
-	ok = part && (size_t)m.kind < ARRAY_SIZE(kind_words) && strlen(text) <= MATCH_CHARS &&
-	     (m.kind == DEVICE(MDEV) ? copy_if(is_word(part), part, m.mdev_type) : parse_id(part, m.id));
+	ok = part && (size_t)m.kind < ARRAY_SIZE(kind_names) && strlen(text) <= MATCH_CHARS &&
+	     (m.kind == DEVICE(MDEV) ? copy_if_valid(is_valid_token(part), part, m.mdev_type)
+				     : parse_vendor_product_id(part, m.id));
 	while (ok && (part = strsep(&rest, ",")))
 		ok = parse_condition(part, &m);
 	if (!ok)
@@ -131,7 +132,7 @@ int device_match_parse(const char *text, struct device_match *ret, struct err *e
 	return 0;
 }
 
-static bool is_or_any(const char *wanted, const char *text)
+static bool equals_or_is_wildcard(const char *wanted, const char *text)
 {
 	return !*wanted || !strcmp(wanted, text);
 }
@@ -140,13 +141,15 @@ bool device_matches(const struct device_match *m, const char *host, const Gantry
 {
 	size_t len = strcspn(m->address, "*");
 
-	return d->kind == m->kind && is_or_any(m->id, d->id) && is_or_any(m->mdev_type, d->mdev_type) &&
-	       is_or_any(m->serial, d->serial) && is_or_any(m->host, host) && is_or_any(m->card, d->card) &&
-	       (m->address[len] ? !strncmp(m->address, d->address, len) : is_or_any(m->address, d->address)) &&
+	return d->kind == m->kind && equals_or_is_wildcard(m->id, d->id) &&
+	       equals_or_is_wildcard(m->mdev_type, d->mdev_type) && equals_or_is_wildcard(m->serial, d->serial) &&
+	       equals_or_is_wildcard(m->host, host) && equals_or_is_wildcard(m->nic, d->nic) &&
+	       (m->address[len] ? !strncmp(m->address, d->address, len)
+				: equals_or_is_wildcard(m->address, d->address)) &&
 	       (!m->usb_bus || (m->usb_bus == strtoul(d->address, NULL, 10) && m->usb_number == d->usb_number));
 }
 
-const Gantry__Device *device_named(const Gantry__ClusterModel *s, const char *name)
+const Gantry__Device *device_find_by_name(const Gantry__ClusterModel *s, const char *name)
 {
 	for (size_t i = 0; i < s->n_devices; i++)
 		if (!strcmp(s->devices[i]->name, name))
@@ -168,7 +171,7 @@ static bool parse_usb_number(const char *text, unsigned *ret)
 /* Reads one of the parts between commas. Returns false if it is invalid; *ret_used: whether it has an effect. */
 static bool parse_part(Gantry__DeviceKind kind, char *part, struct device_match *m, bool *ret_used)
 {
-	const char *value = value_of(part, kind == DEVICE(PCI) ? "bdf" : "id");
+	const char *value = value_for_key(part, kind == DEVICE(PCI) ? "bdf" : "id");
 	char *guest_slot = strchr(part, '@');
 
 	*ret_used = !guest_slot;
@@ -178,14 +181,14 @@ static bool parse_part(Gantry__DeviceKind kind, char *part, struct device_match 
 		value = part;
 	if (value)
 		return kind == DEVICE(PCI) ? !*m->address && parse_pci_address(value, m->address)
-					   : !*m->id && parse_id(value, m->id);
-	if (kind == DEVICE(USB) && (value = value_of(part, "hostbus")))
+					   : !*m->id && parse_vendor_product_id(value, m->id);
+	if (kind == DEVICE(USB) && (value = value_for_key(part, "hostbus")))
 		return parse_usb_number(value, &m->usb_bus);
-	if (kind == DEVICE(USB) && (value = value_of(part, "hostaddr")))
+	if (kind == DEVICE(USB) && (value = value_for_key(part, "hostaddr")))
 		return parse_usb_number(value, &m->usb_number);
 	/* These say what happens anyway. Each USB device gets a controller of its own. */
-	*ret_used = !strcmp(part, "seize=1") || !strcmp(part, "type=hostdev") || value_of(part, "controller") ||
-		    value_of(part, "port");
+	*ret_used = !strcmp(part, "seize=1") || !strcmp(part, "type=hostdev") || value_for_key(part, "controller") ||
+		    value_for_key(part, "port");
 	return true;
 }
 
@@ -217,7 +220,7 @@ int device_item_parse(Gantry__DeviceKind kind, const char *text, char ret[DEVICE
 	struct device_match m;
 
 	*ret_ignored = NULL;
-	if (copy_if(device_is_name(text), text, ret))
+	if (copy_if_valid(device_is_name(text), text, ret))
 		return 0;
 	if (!parse_address_item(kind, text, &m, ret_ignored))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
@@ -231,7 +234,7 @@ int device_item_parse(Gantry__DeviceKind kind, const char *text, char ret[DEVICE
 	return 0;
 }
 
-bool device_item_ok(Gantry__DeviceKind kind, const char *item)
+bool device_item_is_valid(Gantry__DeviceKind kind, const char *item)
 {
 	char form[DEVICE_TEXT_BYTES];
 	const char *ignored;
@@ -239,7 +242,7 @@ bool device_item_ok(Gantry__DeviceKind kind, const char *item)
 	return device_item_parse(kind, item, form, &ignored, NULL) == 0 && !strcmp(form, item);
 }
 
-struct device_match device_item_match(Gantry__DeviceKind kind, const char *item)
+struct device_match device_item_to_match(Gantry__DeviceKind kind, const char *item)
 {
 	struct device_match m;
 	const char *ignored;
@@ -263,18 +266,18 @@ bool device_has_addresses(const Gantry__DomainSpec *spec)
 const Gantry__HeldDevice *device_of_nic(const Gantry__DomainSpec *spec, const char *mac)
 {
 	for (size_t i = 0; i < spec->n_held; i++)
-		if (*spec->held[i]->card && !strcmp(spec->held[i]->item, mac))
+		if (*spec->held[i]->nic && !strcmp(spec->held[i]->item, mac))
 			return spec->held[i];
 	return NULL;
 }
 
-void device_drop_held(Gantry__DomainSpec *spec)
+void device_clear_assigned(Gantry__DomainSpec *spec)
 {
 	while (spec->n_held)
 		PB_REMOVE(spec, held, spec->n_held - 1);
 }
 
-void device_mdev_name(const char *uuid, const Gantry__HeldDevice *held, char ret[DEVICE_TEXT_BYTES])
+void device_mdev_uuid(const char *uuid, const Gantry__HeldDevice *held, char ret[DEVICE_TEXT_BYTES])
 {
 	_cleanup_free_ char *all =
 		str_printf("%s %u %s %s", uuid, held->slot, held->mdev_type, held->n_addresses ? *held->addresses : "");
@@ -282,7 +285,8 @@ void device_mdev_name(const char *uuid, const Gantry__HeldDevice *held, char ret
 	snprintf(ret, DEVICE_TEXT_BYTES, "%08x%.28s", str_hash(all), strlen(uuid) > 8 ? uuid + 8 : "");
 }
 
-const Gantry__HostDevice *device_at(const Gantry__HostFacts *facts, Gantry__DeviceKind kind, const char *address)
+const Gantry__HostDevice *device_find_by_address(const Gantry__HostFacts *facts, Gantry__DeviceKind kind,
+						 const char *address)
 {
 	for (size_t i = 0; facts && i < facts->n_devices; i++)
 		if (facts->devices[i]->kind == kind && !strcmp(facts->devices[i]->address, address))
@@ -296,16 +300,16 @@ bool device_is_blocked_by(const Gantry__HostFacts *facts, const Gantry__HostDevi
 
 	if (!held->n_addresses || (d->kind == DEVICE(MDEV) && held->kind == DEVICE(MDEV)))
 		return false;
-	if (pb_string_among(held->addresses, held->n_addresses, d->address))
+	if (pb_strings_contain(held->addresses, held->n_addresses, d->address))
 		return true;
-	first = *d->group ? device_at(facts, DEVICE(PCI), held->addresses[0]) : NULL;
+	first = *d->group ? device_find_by_address(facts, DEVICE(PCI), held->addresses[0]) : NULL;
 	return first && !strcmp(first->group, d->group);
 }
 
-bool device_is_instance(const Gantry__HostDevice *d, const Gantry__HeldDevice *held)
+bool device_is_mdev_instance(const Gantry__HostDevice *d, const Gantry__HeldDevice *held)
 {
 	return d->kind == DEVICE(MDEV) && !strcmp(held->mdev_type, d->mdev_type) &&
-	       pb_string_among(held->addresses, held->n_addresses, d->address);
+	       pb_strings_contain(held->addresses, held->n_addresses, d->address);
 }
 
 const Gantry__DomainSpec *device_holder_spec(const Gantry__Domain *d)

@@ -14,7 +14,7 @@
 #include "proto/model.pb-c.h"
 
 #define DEVICE(x) GANTRY__DEVICE_KIND__DEVICE_KIND_##x
-#define DEVICE_TEXT_BYTES (LIMIT_WORD_CHARS + 1)
+#define DEVICE_TEXT_BYTES (LIMIT_KEYWORD_CHARS + 1)
 #define DEVICE_FUNCTIONS 8 /* in one slot of a guest */
 
 /* HeldDevice.slot: the devices of a start get the PCI Express ports, from 0 on. A device that finds no free port later
@@ -27,18 +27,18 @@ struct device_match {
 	Gantry__DeviceKind kind;
 	char id[DEVICE_TEXT_BYTES], mdev_type[DEVICE_TEXT_BYTES], serial[DEVICE_TEXT_BYTES];
 	char host[DEVICE_TEXT_BYTES], address[DEVICE_TEXT_BYTES]; /* an address may end with '*' */
-	char card[DEVICE_TEXT_BYTES];				  /* only virtual functions of this interface */
+	char nic[DEVICE_TEXT_BYTES];				  /* only virtual functions of this interface */
 	unsigned usb_bus, usb_number;				  /* 0: any */
 };
 
 /* Returns "pci", "usb" or "mdev". */
-const char *device_kind_word(Gantry__DeviceKind kind);
+const char *device_kind_to_string(Gantry__DeviceKind kind);
 /* Reads a match. -EINVAL: the text says what is expected. err may be NULL. */
 int device_match_parse(const char *text, struct device_match *ret, struct err *err);
 /* Returns whether this device of this host is meant. */
 bool device_matches(const struct device_match *match, const char *host, const Gantry__HostDevice *device);
 /* Returns the device of the cluster with this name, or NULL. */
-const Gantry__Device *device_named(const Gantry__ClusterModel *s, const char *name);
+const Gantry__Device *device_find_by_name(const Gantry__ClusterModel *s, const char *name);
 
 /* Returns whether the text can be the name of a device: a letter, then letters, digits and . _ - */
 bool device_is_name(const char *text);
@@ -48,25 +48,26 @@ bool device_is_name(const char *text);
 int device_item_parse(Gantry__DeviceKind kind, const char *text, char ret[DEVICE_TEXT_BYTES], const char **ret_ignored,
 		      struct err *err);
 /* Returns whether the item has that form. */
-bool device_item_ok(Gantry__DeviceKind kind, const char *item);
+bool device_item_is_valid(Gantry__DeviceKind kind, const char *item);
 /* Returns the match of an item that is an address. */
-struct device_match device_item_match(Gantry__DeviceKind kind, const char *item);
+struct device_match device_item_to_match(Gantry__DeviceKind kind, const char *item);
 /* Returns whether any item of the specification is an address. */
 bool device_has_addresses(const Gantry__DomainSpec *spec);
 
-/* Returns the virtual function that stands for the network card with this MAC address, or NULL. */
+/* Returns the virtual function that stands for the NIC with this MAC address, or NULL. */
 const Gantry__HeldDevice *device_of_nic(const Gantry__DomainSpec *spec, const char *mac);
 /* Empties spec->held. */
-void device_drop_held(Gantry__DomainSpec *spec);
+void device_clear_assigned(Gantry__DomainSpec *spec);
 /* Writes the UUID of a domain's mediated device. */
-void device_mdev_name(const char *uuid, const Gantry__HeldDevice *held, char ret[DEVICE_TEXT_BYTES]);
+void device_mdev_uuid(const char *uuid, const Gantry__HeldDevice *held, char ret[DEVICE_TEXT_BYTES]);
 /* Returns the device with this address (MDEV: the first type of this parent) among a host's, or NULL. */
-const Gantry__HostDevice *device_at(const Gantry__HostFacts *facts, Gantry__DeviceKind kind, const char *address);
+const Gantry__HostDevice *device_find_by_address(const Gantry__HostFacts *facts, Gantry__DeviceKind kind,
+						 const char *address);
 /* Returns whether `held` keeps other domains from `device`, both of the host with these facts: it is that device, in
  * its IOMMU group, or the whole of which the other is a part. Instances of mediated devices are counted instead. */
 bool device_is_blocked_by(const Gantry__HostFacts *facts, const Gantry__HostDevice *device,
 			  const Gantry__HeldDevice *held);
 /* Returns whether `held` is an instance of this type of mediated device. */
-bool device_is_instance(const Gantry__HostDevice *device, const Gantry__HeldDevice *held);
+bool device_is_mdev_instance(const Gantry__HostDevice *device, const Gantry__HeldDevice *held);
 /* Returns the devices that a domain keeps from others: during a change those before or after it, whichever are more. */
 const Gantry__DomainSpec *device_holder_spec(const Gantry__Domain *d);

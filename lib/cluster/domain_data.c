@@ -9,26 +9,26 @@
 
 #define KEY_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_@/"
 
-const char *const domain_data_guest_folders[] = {"data", "attr", "drivers", "feature", "error", NULL};
+const char *const domain_data_guest_directories[] = {"data", "attr", "drivers", "feature", "error", NULL};
 
 static const Gantry__DomainData nothing = GANTRY__DOMAIN_DATA__INIT;
 
-bool domain_data_is_guest_folder(const char *key)
+bool domain_data_is_guest_directory(const char *key)
 {
-	for (const char *const *folder = domain_data_guest_folders; *folder; folder++)
-		if (!strcmp(*folder, key))
+	for (const char *const *directory = domain_data_guest_directories; *directory; directory++)
+		if (!strcmp(*directory, key))
 			return true;
 	return false;
 }
 
-static bool is_within(const char *key, const char *folder)
+static bool is_key_under(const char *key, const char *directory)
 {
-	size_t len = strlen(folder);
+	size_t len = strlen(directory);
 
-	return !strncmp(key, folder, len) && (!key[len] || key[len] == '/');
+	return !strncmp(key, directory, len) && (!key[len] || key[len] == '/');
 }
 
-const char *domain_data_key_fault(const char *key)
+const char *domain_data_key_error(const char *key)
 {
 	static const char *const of_host[] = {"name",	"vm",	   "domid", "memory",	 "cpu",	     "control",
 					      "device", "console", "store", "hvmloader", "platform", "image"};
@@ -41,7 +41,7 @@ const char *domain_data_key_fault(const char *key)
 	if (!len || *key == '/' || key[len - 1] == '/' || strstr(key, "//"))
 		return "a part of it is empty";
 	for (size_t i = 0; i < ARRAY_SIZE(of_host); i++)
-		if (is_within(key, of_host[i]))
+		if (is_key_under(key, of_host[i]))
 			return "the host describes the domain there";
 	return NULL;
 }
@@ -68,7 +68,7 @@ ProtobufCBinaryData domain_data_value(const Gantry__DataNode *node)
 }
 
 /* Returns the position of the first node that does not come before the key. */
-static size_t place_of(const Gantry__DomainData *data, const char *key)
+static size_t lower_bound(const Gantry__DomainData *data, const char *key)
 {
 	size_t i = 0;
 
@@ -79,26 +79,26 @@ static size_t place_of(const Gantry__DomainData *data, const char *key)
 
 Gantry__DataNode *domain_data_find(const Gantry__DomainData *data, const char *key)
 {
-	size_t i = data ? place_of(data, key) : 0;
+	size_t i = data ? lower_bound(data, key) : 0;
 
 	return data && i < data->n_nodes && !strcmp(data->nodes[i]->key, key) ? data->nodes[i] : NULL;
 }
 
 void domain_data_put(Gantry__DomainData *data, Gantry__DataNode *node)
 {
-	size_t i = place_of(data, node->key);
+	size_t i = lower_bound(data, node->key);
 
 	if (i < data->n_nodes && !strcmp(data->nodes[i]->key, node->key))
 		PB_REMOVE(data, nodes, i);
 	PB_INSERT(data, nodes, i, node);
 }
 
-size_t domain_data_drop(Gantry__DomainData *data, const char *key)
+size_t domain_data_remove(Gantry__DomainData *data, const char *key)
 {
 	size_t before = data->n_nodes;
 
 	for (size_t i = before; i-- > 0;)
-		if (is_within(data->nodes[i]->key, key))
+		if (is_key_under(data->nodes[i]->key, key))
 			PB_REMOVE(data, nodes, i);
 	return before - data->n_nodes;
 }
@@ -122,7 +122,7 @@ bool domain_data_is_valid(const Gantry__DomainData *data)
 	for (size_t i = 0; i < data->n_nodes; i++) {
 		const Gantry__DataNode *node = data->nodes[i];
 
-		if (domain_data_key_fault(node->key) || (i && strcmp(data->nodes[i - 1]->key, node->key) >= 0) ||
+		if (domain_data_key_error(node->key) || (i && strcmp(data->nodes[i - 1]->key, node->key) >= 0) ||
 		    strlen(node->permissions) > DOMAIN_DATA_PERMISSIONS_CHARS ||
 		    node->permissions[strspn(node->permissions, "nrwb0123456789 ")])
 			return false;
@@ -135,7 +135,7 @@ uint64_t domain_data_last_write(const Gantry__DomainData *data)
 	return !data ? 0 : data->n_writes ? data->writes[data->n_writes - 1]->number : data->written;
 }
 
-static size_t writes_bytes(const Gantry__DomainData *data)
+static size_t recorded_writes_size(const Gantry__DomainData *data)
 {
 	size_t bytes = 0;
 
@@ -154,12 +154,12 @@ void domain_data_note_write(Gantry__DomainData *data, const char *key, bool remo
 	for (size_t i = data->n_writes; i-- > 0;) {
 		const Gantry__DataWrite *old = data->writes[i];
 
-		if (remove ? is_within(old->key, key) : !old->remove && !strcmp(old->key, key))
+		if (remove ? is_key_under(old->key, key) : !old->remove && !strcmp(old->key, key))
 			PB_REMOVE(data, writes, i);
 	}
 	PB_APPEND(data, writes, write);
 	/* So many wait only while no store has the domain, and a new store gets all nodes anyway. */
-	while (data->n_writes > LIMIT_DATA_NODES || writes_bytes(data) > LIMIT_DATA_BYTES)
+	while (data->n_writes > LIMIT_DATA_NODES || recorded_writes_size(data) > LIMIT_DATA_BYTES)
 		PB_REMOVE(data, writes, 0);
 }
 
@@ -179,14 +179,14 @@ Gantry__DomainData *domain_data_merge(const Gantry__DomainData *known, const Gan
 		const Gantry__DataNode *node = domain_data_find(known, data->writes[i]->key);
 
 		if (data->writes[i]->remove)
-			domain_data_drop(data, data->writes[i]->key);
+			domain_data_remove(data, data->writes[i]->key);
 		else if (node)
 			domain_data_put(data, pb_clone(node));
 	}
 	return data;
 }
 
-bool domain_data_is_news(const Gantry__DomainData *known, const Gantry__DomainData *reported)
+bool domain_data_has_changed(const Gantry__DomainData *known, const Gantry__DomainData *reported)
 {
 	Gantry__DomainData *merged = domain_data_merge(known, reported);
 	bool news = (!known || reported->written >= known->written) && !pb_equal(merged, known ? known : &nothing);

@@ -1,5 +1,5 @@
 /* A domain's own part of XenStore: what its guest and its administrator have written below /local/domain/ID, outside
- * the folders that describe its hardware. The cluster keeps it, so that it goes with the domain. Pure.
+ * the directories that describe its hardware. The cluster keeps it, so that it goes with the domain. Pure.
  *
  * The store of the domain's host is the original, and the host reports all of it. An administrator's command changes
  * the cluster's copy and adds a numbered DataWrite. That write overrules reports until one says that the store has got
@@ -13,13 +13,13 @@
 
 #define DOMAIN_DATA_PERMISSIONS_CHARS 128
 
-/* The folders that every guest owns; NULL-terminated. */
-extern const char *const domain_data_guest_folders[];
+/* The directories that every guest owns; NULL-terminated. */
+extern const char *const domain_data_guest_directories[];
 /* Returns whether the key is one of them. */
-bool domain_data_is_guest_folder(const char *key);
+bool domain_data_is_guest_directory(const char *key);
 
 /* Returns why the key, which is relative to /local/domain/ID, cannot be one of the own part; NULL: it can. */
-const char *domain_data_key_fault(const char *key);
+const char *domain_data_key_error(const char *key);
 /* Returns a new node. The value may have any bytes. Owner: caller. */
 Gantry__DataNode *domain_data_node_new(const char *key, const void *value, size_t len);
 /* Returns the node's value, whether it is text or not. */
@@ -29,7 +29,7 @@ Gantry__DataNode *domain_data_find(const Gantry__DomainData *data, const char *k
 /* Adds the node, or replaces the one with its key. Takes ownership. */
 void domain_data_put(Gantry__DomainData *data, Gantry__DataNode *node);
 /* Removes the key and all below it. Returns how many nodes that were. */
-size_t domain_data_drop(Gantry__DomainData *data, const char *key);
+size_t domain_data_remove(Gantry__DomainData *data, const char *key);
 /* Return what counts towards LIMIT_DATA_BYTES. data may be NULL. */
 size_t domain_data_node_bytes(const Gantry__DataNode *node);
 size_t domain_data_bytes(const Gantry__DomainData *data);
@@ -44,4 +44,4 @@ uint64_t domain_data_last_write(const Gantry__DomainData *data);
  * known may be NULL. Owner: caller. */
 Gantry__DomainData *domain_data_merge(const Gantry__DomainData *known, const Gantry__DomainData *reported);
 /* Returns whether that differs from `known`. A report from before the last confirmed write is no news. */
-bool domain_data_is_news(const Gantry__DomainData *known, const Gantry__DomainData *reported);
+bool domain_data_has_changed(const Gantry__DomainData *known, const Gantry__DomainData *reported);

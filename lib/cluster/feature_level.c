@@ -1,11 +1,11 @@
 #include "lib/cluster/feature_level.h"
 
-uint32_t level_supported(void)
+uint32_t feature_level_supported(void)
 {
 	return LEVEL_NEWEST;
 }
 
-const char *level_release(uint32_t level)
+const char *feature_level_first_release(uint32_t level)
 {
 	switch (level) {
 	case LEVEL_0_2:

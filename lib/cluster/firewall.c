@@ -22,7 +22,7 @@ static const uint8_t mapped[MAPPED_BYTES] = {[10] = 0xff, [11] = 0xff};
 
 /* By FirewallProtocol. */
 static const struct protocol {
-	const char *word;
+	const char *token;
 	uint8_t number, number_v6; /* IANA's; 0: it is not one protocol */
 	bool ports;
 } protocols[] = {
@@ -86,12 +86,12 @@ static bool is_ipv4(const uint8_t *ip)
 	return memcmp(ip, mapped, MAPPED_BYTES) == 0;
 }
 
-static bool bit_of(const uint8_t *ip, unsigned bit)
+static bool address_bit(const uint8_t *ip, unsigned bit)
 {
 	return ip[bit / 8] >> (7 - bit % 8) & 1;
 }
 
-static bool subnet_has(const struct firewall_peer *subnet, const uint8_t *ip)
+static bool subnet_contains(const struct firewall_peer *subnet, const uint8_t *ip)
 {
 	unsigned whole = subnet->bits / 8, rest = subnet->bits % 8;
 
@@ -101,7 +101,7 @@ static bool subnet_has(const struct firewall_peer *subnet, const uint8_t *ip)
 
 /* ---- peers --------------------------------------------------------------------- */
 
-static bool has_control(const char *text)
+static bool has_control_chars(const char *text)
 {
 	for (; *text; text++)
 		if ((unsigned char)*text < ' ' || *text == '\x7f')
@@ -110,19 +110,19 @@ static bool has_control(const char *text)
 }
 
 /* ret->ip has the address already. length: the text behind it. */
-static int parse_length(const char *text, const char *length, struct firewall_peer *ret, struct err *err)
+static int parse_prefix_length(const char *text, const char *length, struct firewall_peer *ret, struct err *err)
 {
 	unsigned most = strchr(text, ':') ? 128 : 32;
 	uint64_t bits = most;
 
-	if (*length++ && (!str_take_number(&length, &bits) || *length || bits > most))
+	if (*length++ && (!str_parse_number(&length, &bits) || *length || bits > most))
 		return INVALID(err, "subnet '%.60s': the length must be a number from 0 to %u", text, most);
 	if (most == 128 && is_ipv4(ret->ip))
 		return INVALID(err, "subnet '%.60s' is one of IPv4: write it as such", text);
 	ret->kind = FIREWALL_PEER_SUBNET;
 	ret->bits = (unsigned)bits + 128 - most;
 	for (unsigned bit = ret->bits; bit < 128; bit++)
-		if (bit_of(ret->ip, bit))
+		if (address_bit(ret->ip, bit))
 			return INVALID(err,
 				       "subnet '%.60s' has bits set behind its length: name its first address, or "
 				       "leave out the length to mean this address alone",
@@ -135,7 +135,7 @@ static bool is_label(const char *text)
 	const char *value = strchr(text, '=');
 
 	return *text && strlen(text) <= LIMIT_NAME_CHARS && value != text && (!value || value[1]) &&
-	       !strpbrk(text, " @,") && !has_control(text);
+	       !strpbrk(text, " @,") && !has_control_chars(text);
 }
 
 static bool is_name(const char *text)
@@ -154,44 +154,44 @@ int firewall_peer_parse(const char *text, struct firewall_peer *ret, struct err 
 	if (strcmp(text, "any") == 0)
 		return 0;
 	if (*text != '@' && parse_ip(text, len, ret->ip))
-		return parse_length(text, text + len, ret, err);
+		return parse_prefix_length(text, text + len, ret, err);
 	*ret = (struct firewall_peer){.kind = FIREWALL_PEER_DOMAINS};
 	if (*text == '@' ? is_label(text + 1) : is_name(text))
 		return 0;
 	return INVALID(err,
 		       "invalid peer '%.60s': use any, an address, a subnet (10.0.0.0/8), a domain, @KEY=VALUE, @KEY "
 		       "or @all",
-		       has_control(text) ? "?" : text);
+		       has_control_chars(text) ? "?" : text);
 }
 
-bool firewall_is_domains(const char *word)
+bool firewall_is_domain_selector(const char *token)
 {
 	struct firewall_peer peer;
 
-	return *word && firewall_peer_parse(word, &peer, NULL) == 0 && peer.kind == FIREWALL_PEER_DOMAINS;
+	return *token && firewall_peer_parse(token, &peer, NULL) == 0 && peer.kind == FIREWALL_PEER_DOMAINS;
 }
 
-bool firewall_is_name(const char *word)
+bool firewall_is_domain_name(const char *token)
 {
-	return *word != '@' && firewall_is_domains(word);
+	return *token != '@' && firewall_is_domain_selector(token);
 }
 
-bool firewall_names(const char *word, const Gantry__Domain *d)
+bool firewall_selects_domain(const char *token, const Gantry__Domain *d)
 {
-	return strcmp(word, "@all") == 0 ||
-	       derived_is_named(&word, 1, d->spec->name, (const char *const *)d->labels, d->n_labels);
+	return strcmp(token, "@all") == 0 ||
+	       derived_selects_domain(&token, 1, d->spec->name, (const char *const *)d->labels, d->n_labels);
 }
 
 bool firewall_set_protects(const Gantry__FirewallSet *set, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < set->n_who; i++)
-		if (firewall_names(set->who[i], d))
+		if (firewall_selects_domain(set->who[i], d))
 			return true;
 	return false;
 }
 
-size_t firewall_sets_of(const Gantry__ClusterModel *s, const Gantry__Domain *d,
-			const Gantry__FirewallSet *ret[LIMIT_FIREWALL_SETS])
+size_t firewall_sets_of_domain(const Gantry__ClusterModel *s, const Gantry__Domain *d,
+			       const Gantry__FirewallSet *ret[LIMIT_FIREWALL_SETS])
 {
 	size_t n = 0;
 
@@ -201,7 +201,7 @@ size_t firewall_sets_of(const Gantry__ClusterModel *s, const Gantry__Domain *d,
 	return n;
 }
 
-const Gantry__Nic *firewall_unfiltered_card(const Gantry__ClusterModel *s, const Gantry__Domain *d)
+const Gantry__Nic *firewall_unfiltered_nic(const Gantry__ClusterModel *s, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < s->n_networks; i++)
 		for (size_t k = 0; network_is_sriov(s->networks[i]) && k < d->spec->n_nics; k++)
@@ -210,7 +210,7 @@ const Gantry__Nic *firewall_unfiltered_card(const Gantry__ClusterModel *s, const
 	return NULL;
 }
 
-Gantry__FirewallSet *firewall_set_named(const Gantry__ClusterModel *s, const char *name)
+Gantry__FirewallSet *firewall_find_set(const Gantry__ClusterModel *s, const char *name)
 {
 	for (size_t i = 0; i < s->n_firewall_sets; i++)
 		if (strcmp(s->firewall_sets[i]->name, name) == 0)
@@ -220,21 +220,21 @@ Gantry__FirewallSet *firewall_set_named(const Gantry__ClusterModel *s, const cha
 
 /* ---- rules --------------------------------------------------------------------- */
 
-const char *firewall_direction_word(Gantry__FirewallDirection direction)
+const char *firewall_direction_to_string(Gantry__FirewallDirection direction)
 {
 	return direction == IN ? "in" : "out";
 }
 
-static const char *peer_word(Gantry__FirewallDirection direction)
+static const char *peer_keyword(Gantry__FirewallDirection direction)
 {
 	return direction == IN ? "from" : "to";
 }
 
-static bool take_port(const char **at, uint32_t *ret)
+static bool parse_port(const char **at, uint32_t *ret)
 {
 	uint64_t port;
 
-	if (!str_take_number(at, &port) || port < 1 || port > UINT16_MAX)
+	if (!str_parse_number(at, &port) || port < 1 || port > UINT16_MAX)
 		return false;
 	*ret = (uint32_t)port;
 	return true;
@@ -247,7 +247,7 @@ static int parse_protocol(const char *text, Gantry__FirewallRule *rule, struct e
 	const char *at = text + len;
 	bool ok;
 
-	while (i < ARRAY_SIZE(protocols) && (strncmp(protocols[i].word, text, len) != 0 || protocols[i].word[len]))
+	while (i < ARRAY_SIZE(protocols) && (strncmp(protocols[i].token, text, len) != 0 || protocols[i].token[len]))
 		i++;
 	if (i == ARRAY_SIZE(protocols))
 		return INVALID(err, "invalid protocol '%.40s': use tcp/PORT, udp/PORT, sctp/PORT, icmp, any or none",
@@ -255,11 +255,11 @@ static int parse_protocol(const char *text, Gantry__FirewallRule *rule, struct e
 	rule->protocol = (Gantry__FirewallProtocol)i;
 	if (!*at++)
 		return 0;
-	ok = take_port(&at, &rule->port_first);
+	ok = parse_port(&at, &rule->port_first);
 	rule->port_last = rule->port_first;
 	if (ok && *at == '-') {
 		at++;
-		ok = take_port(&at, &rule->port_last);
+		ok = parse_port(&at, &rule->port_last);
 	}
 	if (ok && !*at)
 		return 0;
@@ -273,10 +273,10 @@ int firewall_rule_check(const Gantry__FirewallRule *rule, struct err *err)
 
 	if ((rule->direction != IN && rule->direction != OUT) || (size_t)rule->protocol >= ARRAY_SIZE(protocols))
 		return INVALID(err, "a rule has an unknown direction or protocol");
-	if (strlen(rule->comment) > LIMIT_FIREWALL_COMMENT_CHARS || has_control(rule->comment))
+	if (strlen(rule->comment) > LIMIT_FIREWALL_COMMENT_CHARS || has_control_chars(rule->comment))
 		return INVALID(err, "a comment must be one line of at most %d bytes", LIMIT_FIREWALL_COMMENT_CHARS);
 	if ((rule->port_first || rule->port_last) && !protocols[rule->protocol].ports)
-		return INVALID(err, "'%s' has no ports: only tcp, udp and sctp have", protocols[rule->protocol].word);
+		return INVALID(err, "'%s' has no ports: only tcp, udp and sctp have", protocols[rule->protocol].token);
 	if (rule->port_first > rule->port_last || rule->port_last > UINT16_MAX || !rule->port_first != !rule->port_last)
 		return INVALID(err, "invalid ports %u-%u: they go from 1 to 65535, and the lower one comes first",
 			       rule->port_first, rule->port_last);
@@ -285,27 +285,27 @@ int firewall_rule_check(const Gantry__FirewallRule *rule, struct err *err)
 	return *rule->peer ? INVALID(err, "a rule with the protocol 'none' allows nothing, so it has no peer") : 0;
 }
 
-static int read_words(const char *const *words, size_t n, Gantry__FirewallRule *rule, struct err *err)
+static int parse_rule_tokens(const char *const *tokens, size_t n, Gantry__FirewallRule *rule, struct err *err)
 {
 	int rc;
 
-	if (n < 2 || (strcmp(words[0], "in") != 0 && strcmp(words[0], "out") != 0))
+	if (n < 2 || (strcmp(tokens[0], "in") != 0 && strcmp(tokens[0], "out") != 0))
 		return INVALID(err, "a rule has the form 'in tcp/443 from PEER' or 'out udp/53 to PEER'");
-	rule->direction = strcmp(words[0], "in") == 0 ? IN : OUT;
-	rc = parse_protocol(words[1], rule, err);
+	rule->direction = strcmp(tokens[0], "in") == 0 ? IN : OUT;
+	rc = parse_protocol(tokens[1], rule, err);
 	if (rc < 0 || (n == 2 && rule->protocol == PROTOCOL(NONE)))
 		return rc;
-	if (n != 4 || strcmp(words[2], peer_word(rule->direction)) != 0)
-		return INVALID(err, "'%s %.40s' must be followed by '%s' and one peer, such as '%s any'", words[0],
-			       words[1], peer_word(rule->direction), peer_word(rule->direction));
-	pb_set_string(&rule->peer, words[3]);
+	if (n != 4 || strcmp(tokens[2], peer_keyword(rule->direction)) != 0)
+		return INVALID(err, "'%s %.40s' must be followed by '%s' and one peer, such as '%s any'", tokens[0],
+			       tokens[1], peer_keyword(rule->direction), peer_keyword(rule->direction));
+	pb_set_string(&rule->peer, tokens[3]);
 	return 0;
 }
 
-int firewall_rule_parse(const char *const *words, size_t n, Gantry__FirewallRule **ret, struct err *err)
+int firewall_rule_parse(const char *const *tokens, size_t n, Gantry__FirewallRule **ret, struct err *err)
 {
 	Gantry__FirewallRule *rule = PB_NEW(Gantry__FirewallRule, gantry__firewall_rule__init);
-	int rc = read_words(words, n, rule, err) ?: firewall_rule_check(rule, err);
+	int rc = parse_rule_tokens(tokens, n, rule, err) ?: firewall_rule_check(rule, err);
 
 	if (rc < 0)
 		gantry__firewall_rule__free_unpacked(rule, NULL);
@@ -314,22 +314,22 @@ int firewall_rule_parse(const char *const *words, size_t n, Gantry__FirewallRule
 	return rc;
 }
 
-char *firewall_rule_text(const Gantry__FirewallRule *rule)
+char *firewall_rule_to_string(const Gantry__FirewallRule *rule)
 {
 	struct buf text = {0};
 
-	buf_printf(&text, "%s %s", firewall_direction_word(rule->direction),
-		   (size_t)rule->protocol < ARRAY_SIZE(protocols) ? protocols[rule->protocol].word : "?");
+	buf_printf(&text, "%s %s", firewall_direction_to_string(rule->direction),
+		   (size_t)rule->protocol < ARRAY_SIZE(protocols) ? protocols[rule->protocol].token : "?");
 	if (rule->port_first)
 		buf_printf(&text, "/%u", rule->port_first);
 	if (rule->port_last != rule->port_first)
 		buf_printf(&text, "-%u", rule->port_last);
 	if (*rule->peer)
-		buf_printf(&text, " %s %s", peer_word(rule->direction), rule->peer);
+		buf_printf(&text, " %s %s", peer_keyword(rule->direction), rule->peer);
 	return (char *)buf_str(&text);
 }
 
-bool firewall_rule_same(const Gantry__FirewallRule *a, const Gantry__FirewallRule *b)
+bool firewall_rule_equal(const Gantry__FirewallRule *a, const Gantry__FirewallRule *b)
 {
 	return a->direction == b->direction && a->protocol == b->protocol && a->port_first == b->port_first &&
 	       a->port_last == b->port_last && strcmp(a->peer, b->peer) == 0;
@@ -350,12 +350,12 @@ int firewall_service_parse(const char *text, struct firewall_packet *packet, str
 	return 0;
 }
 
-char *firewall_service_text(uint8_t ip_protocol, uint16_t port)
+char *firewall_service_to_string(uint8_t ip_protocol, uint16_t port)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(protocols); i++)
 		if (is_protocol(&protocols[i], ip_protocol))
-			return protocols[i].ports ? str_printf("%s/%u", protocols[i].word, port)
-						  : str_dup(protocols[i].word);
+			return protocols[i].ports ? str_printf("%s/%u", protocols[i].token, port)
+						  : str_dup(protocols[i].token);
 	return str_printf("ip/%u", ip_protocol);
 }
 
@@ -369,18 +369,18 @@ bool firewall_rule_covers(const Gantry__FirewallRule *rule, const struct firewal
 	       (!rule->port_first || (rule->port_first <= packet->port && packet->port <= rule->port_last));
 }
 
-static bool has_peer(const Gantry__FirewallRule *rule, const struct firewall_packet *packet)
+static bool rule_matches_peer(const Gantry__FirewallRule *rule, const struct firewall_packet *packet)
 {
 	struct firewall_peer peer;
 
 	if (firewall_peer_parse(rule->peer, &peer, NULL) < 0)
 		return false;
 	if (peer.kind == FIREWALL_PEER_SUBNET)
-		return packet->peer_ip && subnet_has(&peer, packet->peer_ip);
+		return packet->peer_ip && subnet_contains(&peer, packet->peer_ip);
 	return peer.kind == FIREWALL_PEER_ANY || (packet->peer_is && packet->peer_is(packet->data, rule->peer));
 }
 
-bool firewall_closes(const Gantry__FirewallSet *const *sets, size_t n, Gantry__FirewallDirection direction)
+bool firewall_is_default_deny(const Gantry__FirewallSet *const *sets, size_t n, Gantry__FirewallDirection direction)
 {
 	if (direction == IN)
 		return n > 0;
@@ -396,7 +396,8 @@ struct firewall_verdict firewall_decide(const Gantry__FirewallSet *const *sets, 
 {
 	for (size_t i = 0; i < n; i++)
 		for (size_t k = 0; k < sets[i]->n_rules; k++)
-			if (firewall_rule_covers(sets[i]->rules[k], packet) && has_peer(sets[i]->rules[k], packet))
+			if (firewall_rule_covers(sets[i]->rules[k], packet) &&
+			    rule_matches_peer(sets[i]->rules[k], packet))
 				return (struct firewall_verdict){true, sets[i], sets[i]->rules[k]};
-	return (struct firewall_verdict){.allowed = !firewall_closes(sets, n, packet->direction)};
+	return (struct firewall_verdict){.allowed = !firewall_is_default_deny(sets, n, packet->direction)};
 }

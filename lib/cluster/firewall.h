@@ -29,13 +29,13 @@ int firewall_peer_parse(const char *text, struct firewall_peer *ret, struct err 
 
 /* Reads a rule from its words: "in tcp/443 from any", "out udp/5000-5100 to 10.0.0.0/8", "in icmp from @tier=app",
  * "out any to db1", "out none". Returns 0 or -EINVAL. *ret: checked, without id and comment; owner: caller. */
-int firewall_rule_parse(const char *const *words, size_t n, Gantry__FirewallRule **ret, struct err *err);
+int firewall_rule_parse(const char *const *tokens, size_t n, Gantry__FirewallRule **ret, struct err *err);
 /* Returns the words that firewall_rule_parse() reads, separated by blanks. Owner: caller. */
-char *firewall_rule_text(const Gantry__FirewallRule *rule);
+char *firewall_rule_to_string(const Gantry__FirewallRule *rule);
 /* Checks everything except the id. Returns 0 or -EINVAL. */
 int firewall_rule_check(const Gantry__FirewallRule *rule, struct err *err);
 
-/* The first packet of a connection, as the card of one domain sees it. */
+/* The first packet of a connection, as the NIC of one domain sees it. */
 struct firewall_packet {
 	Gantry__FirewallDirection direction;
 	uint8_t ip_protocol;	/* IANA's number */
@@ -57,36 +57,36 @@ struct firewall_verdict {
 struct firewall_verdict firewall_decide(const Gantry__FirewallSet *const *sets, size_t n,
 					const struct firewall_packet *packet);
 /* Returns whether these sets refuse, in this direction, what no rule allows. */
-bool firewall_closes(const Gantry__FirewallSet *const *sets, size_t n, Gantry__FirewallDirection direction);
+bool firewall_is_default_deny(const Gantry__FirewallSet *const *sets, size_t n, Gantry__FirewallDirection direction);
 /* Returns whether the rule has the packet's direction, protocol and port, whatever its peer. */
 bool firewall_rule_covers(const Gantry__FirewallRule *rule, const struct firewall_packet *packet);
 /* Returns whether both rules have the same text. */
-bool firewall_rule_same(const Gantry__FirewallRule *a, const Gantry__FirewallRule *b);
+bool firewall_rule_equal(const Gantry__FirewallRule *a, const Gantry__FirewallRule *b);
 
 /* Reads "5432" (TCP), "udp/53" or "icmp" into the packet's protocol and port. Returns 0 or -EINVAL. */
 int firewall_service_parse(const char *text, struct firewall_packet *packet, struct err *err);
 /* Returns "tcp/443", "icmp" or "ip/47". Owner: caller. */
-char *firewall_service_text(uint8_t ip_protocol, uint16_t port);
+char *firewall_service_to_string(uint8_t ip_protocol, uint16_t port);
 /* Returns "in" or "out". */
-const char *firewall_direction_word(Gantry__FirewallDirection direction);
+const char *firewall_direction_to_string(Gantry__FirewallDirection direction);
 
 /* Returns whether a peer, or an item of FirewallSet.who, is the name of one domain. Some valid names of domains are
  * not, because they mean something else: "any", "@all", "10.0.0.1". */
-bool firewall_is_name(const char *word);
+bool firewall_is_domain_name(const char *token);
 /* Returns whether a peer, or an item of FirewallSet.who, is a name or a label. */
-bool firewall_is_domains(const char *word);
+bool firewall_is_domain_selector(const char *token);
 /* Returns whether such a name or label stands for this domain. */
-bool firewall_names(const char *word, const Gantry__Domain *d);
+bool firewall_selects_domain(const char *token, const Gantry__Domain *d);
 bool firewall_set_protects(const Gantry__FirewallSet *set, const Gantry__Domain *d);
 /* Lists those of the cluster's sets that protect the domain, for firewall_decide(). Returns their number. */
-size_t firewall_sets_of(const Gantry__ClusterModel *s, const Gantry__Domain *d,
-			const Gantry__FirewallSet *ret[LIMIT_FIREWALL_SETS]);
-/* Returns a card of the domain whose frames do not pass the firewall, because it is in an SR-IOV network; or NULL. */
-const Gantry__Nic *firewall_unfiltered_card(const Gantry__ClusterModel *s, const Gantry__Domain *d);
+size_t firewall_sets_of_domain(const Gantry__ClusterModel *s, const Gantry__Domain *d,
+			       const Gantry__FirewallSet *ret[LIMIT_FIREWALL_SETS]);
+/* Returns a NIC of the domain whose frames do not pass the firewall, because it is in an SR-IOV network; or NULL. */
+const Gantry__Nic *firewall_unfiltered_nic(const Gantry__ClusterModel *s, const Gantry__Domain *d);
 /* Returns NULL if there is none. */
-Gantry__FirewallSet *firewall_set_named(const Gantry__ClusterModel *s, const char *name);
+Gantry__FirewallSet *firewall_find_set(const Gantry__ClusterModel *s, const char *name);
 
-/* Reads the next address of a card's ip= from *list, and moves that behind it. False: there are no more. */
+/* Reads the next address of a NIC's ip= from *list, and moves that behind it. False: there are no more. */
 bool firewall_ip_next(const char **list, uint8_t ret[FIREWALL_IP_BYTES]);
 /* Reads "00:16:3e:01:02:03". False: the text is something else. */
 bool firewall_mac_parse(const char *text, uint8_t ret[FIREWALL_MAC_BYTES]);

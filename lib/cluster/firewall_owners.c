@@ -5,7 +5,7 @@
 
 #include "lib/base/buf.h"
 
-static int by_address(const void *a, const void *b)
+static int compare_by_address(const void *a, const void *b)
 {
 	const struct firewall_owner *one = a, *other = b;
 
@@ -13,13 +13,13 @@ static int by_address(const void *a, const void *b)
 		       ?: (one->domain > other->domain) - (one->domain < other->domain);
 }
 
-static void add(struct firewall_owners *owners, struct firewall_owner owner)
+static void add_address_owner(struct firewall_owners *owners, struct firewall_owner owner)
 {
-	owners->list = mem_realloc(owners->list, mem_room(owners->n + 1) * sizeof(*owners->list));
+	owners->list = mem_realloc(owners->list, mem_grow_array(owners->n + 1) * sizeof(*owners->list));
 	owners->list[owners->n++] = owner;
 }
 
-struct firewall_owners firewall_owners_of(const Gantry__ClusterModel *s)
+struct firewall_owners firewall_owners_build(const Gantry__ClusterModel *s)
 {
 	struct firewall_owners owners = {0};
 
@@ -30,13 +30,13 @@ struct firewall_owners firewall_owners_of(const Gantry__ClusterModel *s)
 			struct firewall_owner mac = {{FIREWALL_MAC_BYTES}, d->id}, ip = {{FIREWALL_IP_BYTES}, d->id};
 
 			if (firewall_mac_parse(d->spec->nics[k]->mac, mac.address + 1))
-				add(&owners, mac);
+				add_address_owner(&owners, mac);
 			for (const char *list = d->spec->nics[k]->ip; firewall_ip_next(&list, ip.address + 1);)
-				add(&owners, ip);
+				add_address_owner(&owners, ip);
 		}
 	}
 	if (owners.n)
-		qsort(owners.list, owners.n, sizeof(*owners.list), by_address);
+		qsort(owners.list, owners.n, sizeof(*owners.list), compare_by_address);
 	return owners;
 }
 
@@ -57,7 +57,7 @@ size_t firewall_owners_find(const struct firewall_owners *owners, const char *te
 	while (low < high) {
 		size_t mid = low + (high - low) / 2;
 
-		if (by_address(&owners->list[mid], wanted) < 0)
+		if (compare_by_address(&owners->list[mid], wanted) < 0)
 			low = mid + 1;
 		else
 			high = mid;

@@ -1,4 +1,4 @@
-/* Finds the domains that have a MAC address, or an IP address in the ip= of a card: those for whose frames the firewall
+/* Finds the domains that have a MAC address, or an IP address in the ip= of a NIC: those for whose frames the firewall
  * takes a frame with that address. Pure. */
 #pragma once
 
@@ -15,7 +15,7 @@ struct firewall_owners {
 	size_t n;
 };
 
-struct firewall_owners firewall_owners_of(const Gantry__ClusterModel *s);
+struct firewall_owners firewall_owners_build(const Gantry__ClusterModel *s);
 void firewall_owners_free(struct firewall_owners *owners);
 /* Returns the number of owners of a MAC or IP address, which follow each other from *ret on. 0 also for a text that is
  * no address. */

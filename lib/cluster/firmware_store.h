@@ -31,7 +31,7 @@ static inline const uint8_t *firmware_tpm_stream_key(const Gantry__DomainSpec *s
 }
 
 /* Returns whether a store can have this length. It gets the greater one when a TPM first writes to it. */
-static inline bool firmware_store_is_length(size_t len)
+static inline bool firmware_store_is_valid_size(size_t len)
 {
 	return len == FIRMWARE_VARS_BYTES || len == FIRMWARE_STORE_BYTES;
 }

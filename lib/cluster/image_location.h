@@ -9,37 +9,37 @@
 /* The names that qemu-img uses. */
 #define IMAGE_FILE_FORMATS "qcow2, raw, vmdk, vhdx, vdi, vpc"
 
-static inline bool image_file_format_ok(const char *word)
+static inline bool image_file_format_is_valid(const char *name)
 {
-	static const char *const words[] = {"qcow2", "raw", "vmdk", "vhdx", "vdi", "vpc"};
+	static const char *const formats[] = {"qcow2", "raw", "vmdk", "vhdx", "vdi", "vpc"};
 
-	for (size_t i = 0; i < sizeof(words) / sizeof(*words); i++)
-		if (strcmp(word, words[i]) == 0)
+	for (size_t i = 0; i < sizeof(formats) / sizeof(*formats); i++)
+		if (strcmp(name, formats[i]) == 0)
 			return true;
 	return false;
 }
 
 /* An ISO image is a raw volume whose name ends with this. */
-#define IMAGE_DISC_SUFFIX ".iso"
+#define IMAGE_ISO_SUFFIX ".iso"
 /* The identifier of the first descriptor of ISO 9660 and UDF. */
-#define IMAGE_DISC_MARK_AT 32769
-#define IMAGE_DISC_MARK_BYTES 5
+#define IMAGE_ISO_MAGIC_OFFSET 32769
+#define IMAGE_ISO_MAGIC_BYTES 5
 
-static inline bool image_is_disc_name(const char *name)
+static inline bool image_is_iso_name(const char *name)
 {
-	size_t len = strlen(name), end = strlen(IMAGE_DISC_SUFFIX);
+	size_t len = strlen(name), end = strlen(IMAGE_ISO_SUFFIX);
 
-	return len > end && strcmp(name + len - end, IMAGE_DISC_SUFFIX) == 0;
+	return len > end && strcmp(name + len - end, IMAGE_ISO_SUFFIX) == 0;
 }
 
-static inline bool image_is_disc_mark(const char mark[IMAGE_DISC_MARK_BYTES])
+static inline bool image_is_iso_magic(const char mark[IMAGE_ISO_MAGIC_BYTES])
 {
-	return memcmp(mark, "CD001", IMAGE_DISC_MARK_BYTES) == 0 || memcmp(mark, "BEA01", IMAGE_DISC_MARK_BYTES) == 0;
+	return memcmp(mark, "CD001", IMAGE_ISO_MAGIC_BYTES) == 0 || memcmp(mark, "BEA01", IMAGE_ISO_MAGIC_BYTES) == 0;
 }
 
-/* Whether the path is "/proc/PID/fd/N", or a file in a folder that is open there: a user's program has opened it with
- * its own rights, so agents read and write nothing that the user could not. */
-static inline bool image_file_path_ok(const char *path)
+/* Whether the path is "/proc/PID/fd/N", or a file in a directory that is open there: a user's program has opened it
+ * with its own rights, so agents read and write nothing that the user could not. */
+static inline bool image_file_path_is_valid(const char *path)
 {
 	static const char *const parts[] = {"/proc/", "/fd/"};
 

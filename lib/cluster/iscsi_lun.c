@@ -14,7 +14,7 @@
 /* Maximum length of iSCSI names, RFC 7143. */
 #define TARGET_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.:-_"
 
-static int wrong(const char *what, const char *text, struct err *err)
+static int fail_invalid_address(const char *what, const char *text, struct err *err)
 {
 	return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_USAGE, "'%.200s': %s; use %s", text, what,
 			      ISCSI_SCHEME "PORTAL[,PORTAL]/IQN[/LUN]");
@@ -45,7 +45,7 @@ static bool portal_parse(const char *text, size_t len, struct iscsi_lun *ret)
 	return inet_pton(*text == '[' ? AF_INET6 : AF_INET, address, binary) == 1;
 }
 
-bool iscsi_portal_ok(const char *text, size_t len)
+bool iscsi_portal_is_valid(const char *text, size_t len)
 {
 	struct iscsi_lun one = {0};
 
@@ -60,28 +60,28 @@ int iscsi_lun_parse(const char *text, struct iscsi_lun *ret, struct err *err)
 
 	*ret = (struct iscsi_lun){0};
 	if (strncmp(text, ISCSI_SCHEME, strlen(ISCSI_SCHEME)) != 0)
-		return wrong("not a disk of a SAN", text, err);
+		return fail_invalid_address("not a disk of a SAN", text, err);
 	do {
 		len = strcspn(at, ",/");
 		if (!portal_parse(at, len, ret))
-			return wrong("invalid portals (up to 4 IP addresses)", text, err);
+			return fail_invalid_address("invalid portals (up to 4 IP addresses)", text, err);
 		at += len;
 	} while (*at++ == ',');
 	len = at[-1] == '/' ? strspn(at, TARGET_CHARS) : 0;
 	if (len < 5 || len >= sizeof(ret->target) ||
 	    (strncmp(at, "iqn.", 4) && strncmp(at, "eui.", 4) && strncmp(at, "naa.", 4)))
-		return wrong("missing or invalid name of the iSCSI target", text, err);
+		return fail_invalid_address("missing or invalid name of the iSCSI target", text, err);
 	snprintf(ret->target, sizeof(ret->target), "%.*s", (int)len, at);
 	at += len;
 	if (*at == '\0')
 		return 0;
 	ret->number = (unsigned)strtoul(at + 1, &end, 10);
 	if (*at != '/' || at[1] < '0' || at[1] > '9' || *end || ret->number > LUN_MAX)
-		return wrong("the LUN is not a number", text, err);
+		return fail_invalid_address("the LUN is not a number", text, err);
 	return 0;
 }
 
-bool iscsi_account_ok(const char *user, const char *secret)
+bool iscsi_account_is_valid(const char *user, const char *secret)
 {
 	const char *const texts[] = {user, secret};
 
@@ -93,7 +93,7 @@ bool iscsi_account_ok(const char *user, const char *secret)
 	return !*user == !*secret && strlen(user) <= CHAP_MAX && strlen(secret) <= CHAP_MAX;
 }
 
-bool iscsi_lun_same(const char *a, const char *b)
+bool iscsi_lun_equal(const char *a, const char *b)
 {
 	struct iscsi_lun one, other;
 
@@ -101,7 +101,7 @@ bool iscsi_lun_same(const char *a, const char *b)
 	       strcmp(one.target, other.target) == 0 && one.number == other.number;
 }
 
-char *iscsi_lun_text(const struct iscsi_lun *lun)
+char *iscsi_lun_to_string(const struct iscsi_lun *lun)
 {
 	struct buf text = {0};
 	char *result;

@@ -17,9 +17,9 @@
 #define VLAN_BRIDGE_CHARS (NETWORK_IFNAME_BYTES - 1 - 5)
 
 static const struct network_kind {
-	const char *said;
+	const char *prefix;
 	Gantry__NetworkType type;
-	enum { OF_BRIDGE, OF_VLAN, OF_OVS, OF_CARD, OF_SUBNET, OF_NOTHING } of;
+	enum { OF_BRIDGE, OF_VLAN, OF_OVS, OF_NIC, OF_SUBNET, OF_NOTHING } of;
 } kinds[] = {
 	{"bridge:", TYPE(BRIDGE), OF_BRIDGE},
 	{"vlan:", TYPE(VLAN), OF_VLAN},
@@ -28,25 +28,25 @@ static const struct network_kind {
 	{"isolated:", TYPE(ISOLATED), OF_SUBNET},
 	{"isolated", TYPE(ISOLATED), OF_NOTHING},
 	{"ovs:", TYPE(OVS), OF_OVS},
-	{"sriov:", TYPE(SRIOV), OF_CARD},
+	{"sriov:", TYPE(SRIOV), OF_NIC},
 };
 
-uint32_t vlan_without_tags(const char *vlan)
+uint32_t vlan_parse_untagged(const char *vlan)
 {
 	uint64_t id;
 
-	return str_take_number(&vlan, &id) && id <= VLAN_MAX && strcmp(vlan, "p") == 0 ? (uint32_t)id : 0;
+	return str_parse_number(&vlan, &id) && id <= VLAN_MAX && strcmp(vlan, "p") == 0 ? (uint32_t)id : 0;
 }
 
-bool trunk_next(const char **at, uint32_t *ret_first, uint32_t *ret_last)
+bool vlan_trunk_next_range(const char **at, uint32_t *ret_first, uint32_t *ret_last)
 {
 	const char *p = *at;
 	uint64_t first, last;
 
-	if (!str_take_number(&p, &first))
+	if (!str_parse_number(&p, &first))
 		return false;
 	last = first;
-	if (*p == '-' && (p++, !str_take_number(&p, &last)))
+	if (*p == '-' && (p++, !str_parse_number(&p, &last)))
 		return false;
 	if (first < 1 || first > last || last > VLAN_MAX || (*p && (*p != ':' || !p[1])))
 		return false;
@@ -60,7 +60,7 @@ static bool is_trunk(const char *text)
 {
 	uint32_t first, last;
 
-	while (trunk_next(&text, &first, &last))
+	while (vlan_trunk_next_range(&text, &first, &last))
 		;
 	return !*text;
 }
@@ -72,7 +72,7 @@ uint32_t ipv4_parse(const char *text)
 	return inet_pton(AF_INET, text, &address) == 1 ? be32toh(address.s_addr) : 0;
 }
 
-void ipv4_text(uint32_t address, char ret[16])
+void ipv4_to_string(uint32_t address, char ret[16])
 {
 	snprintf(ret, 16, "%u.%u.%u.%u", address >> 24, address >> 16 & 255, address >> 8 & 255, address & 255);
 }
@@ -106,7 +106,7 @@ static bool is_ifname(const char *name, size_t chars)
 	return *name && strlen(name) <= chars && !strpbrk(name, "/ \t\n:") && strcmp(name, ".") && strcmp(name, "..");
 }
 
-bool network_kind_ok(const Gantry__Network *n)
+bool network_kind_is_valid(const Gantry__Network *n)
 {
 	struct subnet subnet;
 
@@ -131,7 +131,7 @@ bool network_kind_ok(const Gantry__Network *n)
 	}
 }
 
-static int refuse(const char *text, const struct network_kind *kind, struct err *err)
+static int fail_invalid_network(const char *text, const struct network_kind *kind, struct err *err)
 {
 	static const char *const wanted[] = {
 		[OF_BRIDGE] = "behind 'bridge:' stands a bridge that the hosts have, such as br0",
@@ -140,9 +140,8 @@ static int refuse(const char *text, const struct network_kind *kind, struct err 
 		[OF_OVS] = "behind 'ovs:' stands a bridge of Open vSwitch that the hosts have, such as br1, and "
 			   "',vlan=42' "
 			   "for domains in one VLAN or ',trunk=1-10:20' for tags of these",
-		[OF_CARD] =
-			"behind 'sriov:' stands a network card of the hosts that has virtual functions, such as eno2, "
-			"and ',vlan=42' for domains in a VLAN",
+		[OF_NIC] = "behind 'sriov:' stands a NIC of the hosts that has virtual functions, such as eno2, "
+			   "and ',vlan=42' for domains in a VLAN",
 		[OF_SUBNET] = "its subnet is one of IPv4 such as 10.5.0.0/24, from /8 to /29",
 		[OF_NOTHING] = "",
 	};
@@ -152,7 +151,7 @@ static int refuse(const char *text, const struct network_kind *kind, struct err 
 				      wanted[kind->of]);
 	return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_USAGE,
 			      "'%.100s' must be bridge:BRIDGE, vlan:BRIDGE.VLAN, ovs:BRIDGE[,vlan=VLAN|,trunk=VLANS], "
-			      "sriov:CARD[,vlan=VLAN], nat:SUBNET, routed:SUBNET, or isolated[:SUBNET]",
+			      "sriov:NIC[,vlan=VLAN], nat:SUBNET, routed:SUBNET, or isolated[:SUBNET]",
 			      text);
 }
 
@@ -171,7 +170,7 @@ static bool parse_ovs(const char *text, Gantry__Network *network)
 	if (strncmp(comma, ",vlan=", 6) != 0)
 		return !*comma;
 	comma += 6;
-	if (!str_take_number(&comma, &vlan) || *comma || vlan < 1 || vlan > VLAN_MAX)
+	if (!str_parse_number(&comma, &vlan) || *comma || vlan < 1 || vlan > VLAN_MAX)
 		return false;
 	network->vlan = (uint32_t)vlan;
 	return true;
@@ -183,17 +182,17 @@ int network_kind_parse(const char *text, Gantry__Network *network, struct err *e
 	const char *rest, *dot;
 
 	for (size_t i = 0; i < ARRAY_SIZE(kinds) && !kind; i++)
-		if (strncmp(text, kinds[i].said, strlen(kinds[i].said)) == 0 &&
-		    (kinds[i].of != OF_NOTHING || strcmp(text, kinds[i].said) == 0))
+		if (strncmp(text, kinds[i].prefix, strlen(kinds[i].prefix)) == 0 &&
+		    (kinds[i].of != OF_NOTHING || strcmp(text, kinds[i].prefix) == 0))
 			kind = &kinds[i];
 	if (!kind)
-		return refuse(text, NULL, err);
-	rest = text + strlen(kind->said);
+		return fail_invalid_network(text, NULL, err);
+	rest = text + strlen(kind->prefix);
 	dot = strrchr(rest, '.');
 	network->type = kind->type;
-	if (kind->of == OF_OVS || kind->of == OF_CARD) {
+	if (kind->of == OF_OVS || kind->of == OF_NIC) {
 		if (!parse_ovs(rest, network))
-			return refuse(text, kind, err);
+			return fail_invalid_network(text, kind, err);
 	} else if (kind->of == OF_SUBNET) {
 		pb_set_string(&network->subnet, rest);
 	} else if (kind->of == OF_VLAN && dot) {
@@ -206,10 +205,12 @@ int network_kind_parse(const char *text, Gantry__Network *network, struct err *e
 	} else if (kind->of != OF_NOTHING) {
 		pb_set_string(&network->bridge, rest);
 	}
-	return network_kind_ok(network) && (kind->of != OF_SUBNET || *rest) ? 0 : refuse(text, kind, err);
+	return network_kind_is_valid(network) && (kind->of != OF_SUBNET || *rest)
+		       ? 0
+		       : fail_invalid_network(text, kind, err);
 }
 
-char *network_kind_text(const Gantry__Network *n)
+char *network_kind_to_string(const Gantry__Network *n)
 {
 	switch (n->type) {
 	case TYPE(BRIDGE):

@@ -1,5 +1,5 @@
 /* The kinds of networks: how users write a network, how the model stores it, and the names of its interfaces on the
- * hosts. The folder network/ sets them up. Pure. */
+ * hosts. The directory network/ sets them up. Pure. */
 #pragma once
 
 #include <stdbool.h>
@@ -15,7 +15,7 @@
 bool network_is_overlay(const Gantry__Network *network);
 /* Whether its bridges are those of Open vSwitch. */
 bool network_is_ovs(const Gantry__Network *network);
-/* Whether its domains get virtual functions of a network card, and no port of a bridge. */
+/* Whether its domains get virtual functions of a NIC, and no port of a bridge. */
 bool network_is_sriov(const Gantry__Network *network);
 
 /* "bridge:br0", "vlan:br0.42", "ovs:br1", "ovs:br1,vlan=42", "ovs:br1,trunk=1-10:20", "nat:10.5.0.0/24",
@@ -23,18 +23,18 @@ bool network_is_sriov(const Gantry__Network *network);
  * vlan, trunk, subnet (owner: caller). -EINVAL: the text says what is invalid. */
 int network_kind_parse(const char *text, Gantry__Network *network, struct err *err);
 /* Returns that text for a network. Owner: caller. */
-char *network_kind_text(const Gantry__Network *network);
+char *network_kind_to_string(const Gantry__Network *network);
 /* Whether network_kind_parse() can have created its fields. */
-bool network_kind_ok(const Gantry__Network *network);
+bool network_kind_is_valid(const Gantry__Network *network);
 /* Returns the bridge of its domains on each host. */
 void network_bridge_name(const Gantry__Network *network, char ret[NETWORK_IFNAME_BYTES]);
 
 /* Reads the vlan= of a vif: "42p" is VLAN 42 without tags. Returns 0 for other values, which are ignored. */
-uint32_t vlan_without_tags(const char *vlan);
+uint32_t vlan_parse_untagged(const char *vlan);
 
 /* Reads the next range of a trunk such as "1-10:20" from *at, which is the whole text at first. Returns false at the
  * end of the text, or before it if the text is invalid. */
-bool trunk_next(const char **at, uint32_t *ret_first, uint32_t *ret_last);
+bool vlan_trunk_next_range(const char **at, uint32_t *ret_first, uint32_t *ret_last);
 
 /* A network's IPv4 addresses. */
 struct subnet {
@@ -47,4 +47,4 @@ bool subnet_parse(const char *text, struct subnet *ret);
 bool subnet_overlaps(const struct subnet *a, const struct subnet *b);
 /* Returns 0 if the text is not an IPv4 address. */
 uint32_t ipv4_parse(const char *text);
-void ipv4_text(uint32_t address, char ret[16]);
+void ipv4_to_string(uint32_t address, char ret[16]);

@@ -10,7 +10,7 @@ const ProtobufCFieldDescriptor *next_spec_field(const char *name)
 	return protobuf_c_message_descriptor_get_field_by_name(&gantry__domain_spec__descriptor, name);
 }
 
-bool next_spec_same_card(const Gantry__Nic *a, const Gantry__Nic *b)
+bool next_spec_same_nic(const Gantry__Nic *a, const Gantry__Nic *b)
 {
 	Gantry__Nic one = *a;
 
@@ -20,12 +20,12 @@ bool next_spec_same_card(const Gantry__Nic *a, const Gantry__Nic *b)
 	return pb_equal(&one, b);
 }
 
-static bool same_cards(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
+static bool same_nics(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
 {
 	bool same = a->n_nics == b->n_nics;
 
 	for (size_t i = 0; same && i < a->n_nics; i++)
-		same = next_spec_same_card(a->nics[i], b->nics[i]);
+		same = next_spec_same_nic(a->nics[i], b->nics[i]);
 	return same;
 }
 
@@ -46,46 +46,46 @@ static bool same_disks(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
 	return same;
 }
 
-bool next_spec_is_wish(const ProtobufCFieldDescriptor *f, const Gantry__DomainSpec *spec,
-		       const Gantry__DomainSpec *next)
+bool next_spec_is_metadata_change(const ProtobufCFieldDescriptor *f, const Gantry__DomainSpec *spec,
+				  const Gantry__DomainSpec *next)
 {
-	static const char *const wishes[] = {"name",	"autostart", "on_host_stop", "nomigrate",
-					     "tpm_key", "notes",     "protected"};
+	static const char *const metadata_fields[] = {"name",	 "autostart", "on_host_stop", "nomigrate",
+						      "tpm_key", "notes",     "protected"};
 
-	for (size_t i = 0; i < sizeof(wishes) / sizeof(wishes[0]); i++)
-		if (!strcmp(f->name, wishes[i]))
+	for (size_t i = 0; i < sizeof(metadata_fields) / sizeof(metadata_fields[0]); i++)
+		if (!strcmp(f->name, metadata_fields[i]))
 			return true;
 	if (!strcmp(f->name, "disks"))
 		return same_disks(spec, next);
-	return !strcmp(f->name, "nics") && same_cards(spec, next);
+	return !strcmp(f->name, "nics") && same_nics(spec, next);
 }
 
-void next_spec_take_wishes(Gantry__DomainSpec *spec, const Gantry__DomainSpec *of)
+void next_spec_copy_metadata(Gantry__DomainSpec *spec, const Gantry__DomainSpec *of)
 {
 	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
 	Gantry__DomainSpec *other = pb_clone(of);
 
 	for (unsigned i = 0; i < kind->n_fields; i++)
-		if (next_spec_is_wish(&kind->fields[i], spec, other))
+		if (next_spec_is_metadata_change(&kind->fields[i], spec, other))
 			pb_field_swap(spec, other, &kind->fields[i]);
 	gantry__domain_spec__free_unpacked(other, NULL);
 }
 
-void next_spec_drop_choices(const Gantry__Domain *d, Gantry__DomainSpec *spec)
+void next_spec_clear_auto_values(const Gantry__Domain *d, Gantry__DomainSpec *spec)
 {
 	if (d->cpu_by_cluster)
 		pb_set_string(&spec->cpu_model, NULL);
 	spec->spare_vcpu = spec->xenstore_port = false;
 	spec->nic_queues = 0;
 	spec->device_ports = 0;
-	device_drop_held(spec);
+	device_clear_assigned(spec);
 }
 
-Gantry__DomainSpec *next_spec_of(const Gantry__Domain *d)
+Gantry__DomainSpec *next_spec_of_domain(const Gantry__Domain *d)
 {
 	Gantry__DomainSpec *spec = pb_clone(d->spec), *next = d->next_spec ? pb_clone(d->next_spec) : NULL;
 
-	next_spec_drop_choices(d, spec);
+	next_spec_clear_auto_values(d, spec);
 	for (size_t i = 0; next && i < d->n_pending; i++) {
 		const ProtobufCFieldDescriptor *f = next_spec_field(d->pending[i]);
 

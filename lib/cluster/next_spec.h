@@ -8,16 +8,16 @@
 /* Returns a field of DomainSpec by its name, or NULL. */
 const ProtobufCFieldDescriptor *next_spec_field(const char *name);
 /* Whether two NICs are the same for QEMU. Their limits (ip, rate) may differ: the host enforces them. */
-bool next_spec_same_card(const Gantry__Nic *a, const Gantry__Nic *b);
+bool next_spec_same_nic(const Gantry__Nic *a, const Gantry__Nic *b);
 /* Whether two disks are the same but for their limits, which can change while the guest runs. */
 bool next_spec_same_disk(const Gantry__Disk *a, const Gantry__Disk *b);
 /* Whether the two differ in this field only in ways that do not matter to QEMU. Such changes are possible at any time,
  * also while the domain runs or is saved. */
-bool next_spec_is_wish(const ProtobufCFieldDescriptor *f, const Gantry__DomainSpec *spec,
-		       const Gantry__DomainSpec *next);
+bool next_spec_is_metadata_change(const ProtobufCFieldDescriptor *f, const Gantry__DomainSpec *spec,
+				  const Gantry__DomainSpec *next);
 /* Copies these fields from `of` to spec. */
-void next_spec_take_wishes(Gantry__DomainSpec *spec, const Gantry__DomainSpec *of);
+void next_spec_copy_metadata(Gantry__DomainSpec *spec, const Gantry__DomainSpec *of);
 /* Removes from spec, which belongs to d, what the cluster has chosen for this run and no user has set. */
-void next_spec_drop_choices(const Gantry__Domain *d, Gantry__DomainSpec *spec);
+void next_spec_clear_auto_values(const Gantry__Domain *d, Gantry__DomainSpec *spec);
 /* Returns the specification for d's next start, without those choices. Owner: caller. */
-Gantry__DomainSpec *next_spec_of(const Gantry__Domain *d);
+Gantry__DomainSpec *next_spec_of_domain(const Gantry__Domain *d);

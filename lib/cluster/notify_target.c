@@ -9,23 +9,23 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
-#define WORD "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+#define NAME_CHARSET "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 #define PEM_BEGIN "-----BEGIN CERTIFICATE-----"
 #define PORT_MAX 65535
 #define refuse(err, ...) err_set_status(err, EINVAL, STATUS(BAD_DATA), __VA_ARGS__)
 
-static bool begins(const char *text, const char *with)
+static bool has_prefix(const char *text, const char *with)
 {
 	return strncmp(text, with, strlen(with)) == 0;
 }
 
-static bool has_only(const char *text, const char *chars)
+static bool has_only_chars(const char *text, const char *chars)
 {
 	return text[strspn(text, chars)] == '\0';
 }
 
 /* Returns whether the text is one line that is not too long. */
-static bool is_line(const char *text)
+static bool is_single_line(const char *text)
 {
 	for (const char *p = text; *p; p++)
 		if ((unsigned char)*p < ' ' || *p == 0x7f)
@@ -33,35 +33,35 @@ static bool is_line(const char *text)
 	return strlen(text) <= LIMIT_PATH_CHARS;
 }
 
-static bool is_address(const char *text)
+static bool is_mail_address(const char *text)
 {
-	size_t local = strspn(text, WORD "._+-=%'");
+	size_t local = strspn(text, NAME_CHARSET "._+-=%'");
 
-	return local && text[local] == '@' && text[local + 1] && has_only(text + local + 1, WORD ".-") &&
+	return local && text[local] == '@' && text[local + 1] && has_only_chars(text + local + 1, NAME_CHARSET ".-") &&
 	       strlen(text) <= LIMIT_NOTIFY_ADDRESS_CHARS;
 }
 
 /* Returns the length of "SCHEME://HOST[:PORT]" or "SCHEMEs://HOST[:PORT]" at the front of the text, or 0. */
-static size_t server_length(const char *text, const char *scheme)
+static size_t url_origin_length(const char *text, const char *scheme)
 {
 	const char *p;
 	uint64_t port = 1;
 	size_t host;
 
-	if (!begins(text, scheme))
+	if (!has_prefix(text, scheme))
 		return 0;
 	p = text + strlen(scheme);
 	p += *p == 's';
-	if (!begins(p, "://"))
+	if (!has_prefix(p, "://"))
 		return 0;
 	p += strlen("://");
-	host = *p == '[' ? strspn(p + 1, "0123456789abcdefABCDEF:.") : strspn(p, WORD "._-");
+	host = *p == '[' ? strspn(p + 1, "0123456789abcdefABCDEF:.") : strspn(p, NAME_CHARSET "._-");
 	if (!host || host > LIMIT_NOTIFY_ADDRESS_CHARS || (*p == '[' && p[host + 1] != ']'))
 		return 0;
 	p += *p == '[' ? host + 2 : host;
 	if (*p == ':') {
 		p++;
-		if (!str_take_number(&p, &port))
+		if (!str_parse_number(&p, &port))
 			return 0;
 	}
 	return port && port <= PORT_MAX ? (size_t)(p - text) : 0;
@@ -74,51 +74,51 @@ static int check_mail(const Gantry__NotifyTarget *t, struct err *err)
 	if (t->n_to > LIMIT_NOTIFY_RECIPIENTS)
 		return refuse(err, "it can have at most %d recipients: use a mailing list", LIMIT_NOTIFY_RECIPIENTS);
 	for (size_t i = 0; i < t->n_to + (*t->from != '\0'); i++)
-		if (!is_address(i < t->n_to ? t->to[i] : t->from))
+		if (!is_mail_address(i < t->n_to ? t->to[i] : t->from))
 			return refuse(err, "%s is not a mail address such as ops@example.com",
 				      i < t->n_to ? "a recipient" : "the sender");
-	if (!*t->server || !is_line(t->server) || t->server[server_length(t->server, "smtp")])
+	if (!*t->server || !is_single_line(t->server) || t->server[url_origin_length(t->server, "smtp")])
 		return refuse(err, "mail needs a server: smtps://HOST[:PORT] for TLS, or smtp://HOST[:PORT] for "
 				   "STARTTLS");
 	if (!*t->user != !*t->password)
 		return refuse(err, "a user needs a password, and a password a user");
-	if (!is_line(t->user) || !is_line(t->password))
+	if (!is_single_line(t->user) || !is_single_line(t->password))
 		return refuse(err, "the user and the password must be one line of at most %d characters each",
 			      LIMIT_PATH_CHARS);
-	if (t->no_tls && (begins(t->server, "smtps") || *t->user || *t->ca))
+	if (t->no_tls && (has_prefix(t->server, "smtps") || *t->user || *t->ca))
 		return refuse(err, "mail without TLS needs smtp://, and has neither a password nor a CA");
 	return 0;
 }
 
 static bool is_header(const char *text)
 {
-	size_t name = strspn(text, WORD "-");
+	size_t name = strspn(text, NAME_CHARSET "-");
 
-	return name && text[name] == ':' && text[name + 1 + strspn(text + name + 1, " ")] && is_line(text);
+	return name && text[name] == ':' && text[name + 1 + strspn(text + name + 1, " ")] && is_single_line(text);
 }
 
 static int check_webhook(const Gantry__NotifyTarget *t, struct err *err)
 {
-	size_t server = server_length(t->url, "http");
+	size_t server = url_origin_length(t->url, "http");
 	const char *rest = t->url + server;
 
-	if (!server || !is_line(t->url) || (*rest && *rest != '/' && *rest != '?') ||
-	    !has_only(rest, WORD "-._~:/?@!$&'()*+,;=%"))
+	if (!server || !is_single_line(t->url) || (*rest && *rest != '/' && *rest != '?') ||
+	    !has_only_chars(rest, NAME_CHARSET "-._~:/?@!$&'()*+,;=%"))
 		return refuse(err,
 			      "it needs mail addresses, or a URL such as https://HOST[:PORT]/PATH without a user, of "
 			      "at most %d characters",
 			      LIMIT_PATH_CHARS);
-	if ((*t->server && (strlen(t->server) != server || !begins(t->url, t->server))) || *t->from || *t->user ||
+	if ((*t->server && (strlen(t->server) != server || !has_prefix(t->url, t->server))) || *t->from || *t->user ||
 	    *t->password || t->no_tls)
 		return refuse(err, "a server, a sender, a user, a password and no-tls are only for mail");
-	if (!is_line(t->signing_key))
+	if (!is_single_line(t->signing_key))
 		return refuse(err, "the signing key must be one line of at most %d characters", LIMIT_PATH_CHARS);
 	if (*t->header && !is_header(t->header))
 		return refuse(err,
 			      "the header must be one line such as 'Authorization: Bearer TOKEN', of at most %d "
 			      "characters",
 			      LIMIT_PATH_CHARS);
-	if (*t->ca && !begins(t->url, "https"))
+	if (*t->ca && !has_prefix(t->url, "https"))
 		return refuse(err, "a CA needs https://");
 	return 0;
 }
@@ -135,13 +135,13 @@ int notify_target_check(const Gantry__NotifyTarget *t, struct err *err)
 
 void notify_target_complete(Gantry__NotifyTarget *t)
 {
-	_cleanup_free_ char *server = str_printf("%.*s", (int)server_length(t->url, "http"), t->url);
+	_cleanup_free_ char *server = str_printf("%.*s", (int)url_origin_length(t->url, "http"), t->url);
 
 	if (!t->n_to)
 		pb_set_string(&t->server, server);
 }
 
-Gantry__NotifyTarget *notify_target_named(const Gantry__ClusterModel *s, const char *name)
+Gantry__NotifyTarget *notify_target_find(const Gantry__ClusterModel *s, const char *name)
 {
 	for (size_t i = 0; i < s->n_notify_targets; i++)
 		if (strcmp(s->notify_targets[i]->name, name) == 0)
@@ -149,7 +149,7 @@ Gantry__NotifyTarget *notify_target_named(const Gantry__ClusterModel *s, const c
 	return NULL;
 }
 
-char *notify_target_text(const Gantry__NotifyTarget *t)
+char *notify_target_to_string(const Gantry__NotifyTarget *t)
 {
 	struct buf text = {0};
 	char *joined;
@@ -164,25 +164,25 @@ char *notify_target_text(const Gantry__NotifyTarget *t)
 
 char *notify_target_sender(const Gantry__NotifyTarget *t)
 {
-	if (*t->from || is_address(t->user))
+	if (*t->from || is_mail_address(t->user))
 		return str_dup(*t->from ? t->from : t->user);
 	return str_printf("gantry%s", strchr(t->to[0], '@'));
 }
 
-bool notify_target_wants(const Gantry__NotifyTarget *t, const Gantry__Notice *notice)
+bool notify_target_matches(const Gantry__NotifyTarget *t, const Gantry__Notice *notice)
 {
 	return !t->errors_only || notice->severity == GANTRY__EVENT_SEVERITY__EVENT_ERROR;
 }
 
-const Gantry__Notice *notify_target_next(const Gantry__ClusterModel *s, const Gantry__NotifyTarget *t)
+const Gantry__Notice *notify_target_next_pending(const Gantry__ClusterModel *s, const Gantry__NotifyTarget *t)
 {
 	for (size_t i = 0; i < s->notify->n_outbox; i++)
-		if (s->notify->outbox[i]->id > t->progress->done_id && notify_target_wants(t, s->notify->outbox[i]))
+		if (s->notify->outbox[i]->id > t->progress->done_id && notify_target_matches(t, s->notify->outbox[i]))
 			return s->notify->outbox[i];
 	return NULL;
 }
 
-size_t notify_finding_at(Gantry__Finding *const *list, size_t n, const Gantry__Finding *f)
+size_t notify_finding_index(Gantry__Finding *const *list, size_t n, const Gantry__Finding *f)
 {
 	size_t at = 0;
 

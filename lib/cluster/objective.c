@@ -17,7 +17,7 @@
 #define LATE(ms) ((ms) + (ms) / 10)   /* a backup takes some time itself */
 
 /* Domains and times have the same form as those of a plan of backups. The result borrows from p. */
-static Gantry__BackupPlan plan_of(const Gantry__Objective *p)
+static Gantry__BackupPlan objective_as_backup_plan(const Gantry__Objective *p)
 {
 	static uint32_t night = NIGHT_MINUTE;
 	Gantry__BackupPlan plan = GANTRY__BACKUP_PLAN__INIT;
@@ -29,30 +29,30 @@ static Gantry__BackupPlan plan_of(const Gantry__Objective *p)
 	return plan;
 }
 
-bool objective_has(const Gantry__Objective *p, const Gantry__Domain *d)
+bool objective_covers_domain(const Gantry__Objective *p, const Gantry__Domain *d)
 {
-	const Gantry__BackupPlan plan = plan_of(p);
+	const Gantry__BackupPlan plan = objective_as_backup_plan(p);
 
-	return backup_plan_has(&plan, d);
+	return backup_plan_covers_domain(&plan, d);
 }
 
-uint64_t objective_moment(const Gantry__Objective *p, uint64_t now_ms, int32_t zone_s)
+uint64_t objective_last_test_due_ms(const Gantry__Objective *p, uint64_t now_ms, int32_t zone_s)
 {
-	const Gantry__BackupPlan plan = plan_of(p);
+	const Gantry__BackupPlan plan = objective_as_backup_plan(p);
 
-	return backup_plan_moment(&plan, now_ms, zone_s);
+	return backup_plan_last_due_ms(&plan, now_ms, zone_s);
 }
 
-char *objective_times_text(const Gantry__Objective *p)
+char *objective_times_to_string(const Gantry__Objective *p)
 {
-	const Gantry__BackupPlan plan = plan_of(p);
+	const Gantry__BackupPlan plan = objective_as_backup_plan(p);
 
-	return backup_times_text(&plan);
+	return backup_times_to_string(&plan);
 }
 
 int objective_check(const Gantry__Objective *p, struct err *err)
 {
-	const Gantry__BackupPlan plan = plan_of(p);
+	const Gantry__BackupPlan plan = objective_as_backup_plan(p);
 
 	if (p->rpo_s < OBJECTIVE_S_MIN || p->rpo_s > OBJECTIVE_S_MAX || p->rto_s < OBJECTIVE_S_MIN ||
 	    p->rto_s > OBJECTIVE_S_MAX)
@@ -61,24 +61,24 @@ int objective_check(const Gantry__Objective *p, struct err *err)
 	return backup_plan_check(&plan, err);
 }
 
-static uint64_t least(uint64_t a, uint64_t b)
+static uint64_t min_u64(uint64_t a, uint64_t b)
 {
 	return a < b ? a : b;
 }
 
-bool objective_terms(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct objective_terms *ret)
+bool objective_effective_limits(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct objective_terms *ret)
 {
 	*ret = (struct objective_terms){UINT64_MAX, UINT64_MAX, UINT64_MAX};
-	if (d->is_template || !derived_written_disk(d->spec))
+	if (d->is_template || !derived_first_writable_disk(d->spec))
 		return false;
 	for (size_t i = 0; i < s->n_objectives; i++) {
 		const Gantry__Objective *p = s->objectives[i];
 
-		if (!objective_has(p, d))
+		if (!objective_covers_domain(p, d))
 			continue;
-		ret->rpo_ms = least(ret->rpo_ms, p->rpo_s * 1000);
-		ret->rto_ms = least(ret->rto_ms, p->rto_s * 1000);
-		ret->since_ms = least(ret->since_ms, p->created_ms);
+		ret->rpo_ms = min_u64(ret->rpo_ms, p->rpo_s * 1000);
+		ret->rto_ms = min_u64(ret->rto_ms, p->rto_s * 1000);
+		ret->since_ms = min_u64(ret->since_ms, p->created_ms);
 	}
 	return ret->rpo_ms != UINT64_MAX;
 }
@@ -101,7 +101,7 @@ struct breaches {
 	const char *name; /* of the domain */
 };
 
-static void add(struct breaches *b, Gantry__EventSeverity severity, const char *kind, char *text, char *remedy)
+static void add_breach(struct breaches *b, Gantry__EventSeverity severity, const char *kind, char *text, char *remedy)
 {
 	b->list[b->n++] = (struct objective_breach){severity, kind, text, remedy};
 }
@@ -111,16 +111,18 @@ static void check_backup(struct breaches *b, const Gantry__Domain *d, const stru
 			 uint64_t now_ms)
 {
 	const Gantry__BackupRecord *r = objective_newest_backup(d);
-	uint64_t until = *d->host ? now_ms : least(now_ms, d->state_since_ms), from = r ? r->good_ms : d->created_ms;
+	uint64_t until = *d->host ? now_ms : min_u64(now_ms, d->state_since_ms), from = r ? r->good_ms : d->created_ms;
 
 	if (until < from || until - from <= LATE(terms->rpo_ms))
 		return;
 	_cleanup_free_ char *lost = units_format_ms(until - from), *most = units_format_ms(terms->rpo_ms);
-	add(b, ERROR, "objective-rpo-exceeded",
-	    str_printf("a loss would cost the work of %s, and its RPO is %s: %s", lost, most,
-		       r ? "its last good backup is too old" : "it has no backup"),
-	    str_printf("run 'clusterctl backup create %s', and see why its last run failed ('clusterctl backup list')",
-		       b->name));
+	add_breach(
+		b, ERROR, "objective-rpo-exceeded",
+		str_printf("a loss would cost the work of %s, and its RPO is %s: %s", lost, most,
+			   r ? "its last good backup is too old" : "it has no backup"),
+		str_printf(
+			"run 'clusterctl backup create %s', and see why its last run failed ('clusterctl backup list')",
+			b->name));
 }
 
 static void check_restore_test(struct breaches *b, const Gantry__Domain *d, const struct objective_terms *terms,
@@ -130,9 +132,9 @@ static void check_restore_test(struct breaches *b, const Gantry__Domain *d, cons
 	uint64_t since = d->created_ms > terms->since_ms ? d->created_ms : terms->since_ms;
 
 	if (p && *p->reason) {
-		add(b, ERROR, "objective-test-failed",
-		    str_printf("its last backup could not be restored in a restore test: %s", p->reason),
-		    str_printf("try it yourself: 'clusterctl restore --backup %s@last --as NAME'", b->name));
+		add_breach(b, ERROR, "objective-test-failed",
+			   str_printf("its last backup could not be restored in a restore test: %s", p->reason),
+			   str_printf("try it yourself: 'clusterctl restore --backup %s@last --as NAME'", b->name));
 		return;
 	}
 	if (p && p->good_ms > since)
@@ -140,31 +142,32 @@ static void check_restore_test(struct breaches *b, const Gantry__Domain *d, cons
 	if (now_ms > since && now_ms - since > UNTESTED_MS) {
 		_cleanup_free_ char *age = units_format_ms(now_ms - since);
 
-		add(b, WARNING, "objective-untested", str_printf("no restore of it has succeeded for %s", age),
-		    str_printf("see 'clusterctl events %s': it needs a backup, and a host with enough room at night",
-			       b->name));
+		add_breach(b, WARNING, "objective-untested", str_printf("no restore of it has succeeded for %s", age),
+			   str_printf("see 'clusterctl events %s': it needs a backup, and a host with enough capacity "
+				      "at night",
+				      b->name));
 	}
 	if (p && p->took_ms > terms->rto_ms) {
 		_cleanup_free_ char *took = units_format_ms(p->took_ms), *most = units_format_ms(terms->rto_ms);
 
-		add(b, ERROR, "objective-rto-exceeded",
-		    str_printf("its restore took %s, and its RTO is %s", took, most),
-		    str_dup("use a faster repository, pool or network, or raise the RTO"));
+		add_breach(b, ERROR, "objective-rto-exceeded",
+			   str_printf("its restore took %s, and its RTO is %s", took, most),
+			   str_dup("use a faster repository, pool or network, or raise the RTO"));
 	}
 }
 
 static void check_plans(struct breaches *b, const Gantry__ClusterModel *s, const Gantry__Domain *d,
 			const struct objective_terms *terms)
 {
-	uint64_t gap = backup_plans_gap_ms(s->plans, s->n_plans, d);
+	uint64_t gap = backup_plans_max_interval_ms(s->plans, s->n_plans, d);
 
 	if (gap && gap <= terms->rpo_ms)
 		return;
 	_cleanup_free_ char *between = units_format_ms(gap), *most = units_format_ms(terms->rpo_ms);
-	add(b, WARNING, "objective-no-plan",
-	    gap ? str_printf("up to %s pass between its backups, and its RPO is %s", between, most)
-		: str_dup("no plan backs it up"),
-	    str_dup("let a plan run more often ('clusterctl backup-plan set')"));
+	add_breach(b, WARNING, "objective-no-plan",
+		   gap ? str_printf("up to %s pass between its backups, and its RPO is %s", between, most)
+		       : str_dup("no plan backs it up"),
+		   str_dup("let a plan run more often ('clusterctl backup-plan set')"));
 }
 
 size_t objective_breaches(const Gantry__ClusterModel *s, const Gantry__Domain *d, uint64_t now_ms,
@@ -173,7 +176,7 @@ size_t objective_breaches(const Gantry__ClusterModel *s, const Gantry__Domain *d
 	struct breaches b = {.list = ret, .name = d->spec->name};
 	struct objective_terms terms;
 
-	if (!objective_terms(s, d, &terms))
+	if (!objective_effective_limits(s, d, &terms))
 		return 0;
 	check_backup(&b, d, &terms, now_ms);
 	check_restore_test(&b, d, &terms, now_ms);

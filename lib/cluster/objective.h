@@ -30,13 +30,13 @@ struct objective_breach {
 #define OBJECTIVE_BREACHES 4
 
 /* Returns whether the recovery objective is for this domain: by name, label or "@all". */
-bool objective_has(const Gantry__Objective *p, const Gantry__Domain *d);
+bool objective_covers_domain(const Gantry__Objective *p, const Gantry__Domain *d);
 /* Returns false if the domain has no objective, or if it writes to no disk. */
-bool objective_terms(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct objective_terms *ret);
+bool objective_effective_limits(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct objective_terms *ret);
 /* Returns the last moment at or before now_ms at which its restores begin. */
-uint64_t objective_moment(const Gantry__Objective *p, uint64_t now_ms, int32_t zone_s);
+uint64_t objective_last_test_due_ms(const Gantry__Objective *p, uint64_t now_ms, int32_t zone_s);
 /* Returns these moments: "03:00,15:00". Owner: caller. */
-char *objective_times_text(const Gantry__Objective *p);
+char *objective_times_to_string(const Gantry__Objective *p);
 /* Checks a recovery objective. -EINVAL: its RPO or RTO is not between a minute and a year, or backup_plan_check()
  * refuses its plan. */
 int objective_check(const Gantry__Objective *p, struct err *err);

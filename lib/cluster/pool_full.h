@@ -7,7 +7,7 @@
 
 /* was: the pool counted as nearly full so far. It then needs a little more free space to be normal again, so that the
  * warning does not repeat. */
-static inline bool pool_nearly_full(const Gantry__PoolReport *said, bool was)
+static inline bool pool_is_nearly_full(const Gantry__PoolReport *report, bool was)
 {
-	return said->ok && said->free_bytes < said->capacity_bytes / 10 + (was ? said->capacity_bytes / 50 : 0);
+	return report->ok && report->free_bytes < report->capacity_bytes / 10 + (was ? report->capacity_bytes / 50 : 0);
 }

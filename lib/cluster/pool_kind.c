@@ -17,43 +17,44 @@
 #define MOUNT_CHARS GROUP_CHARS "/:[]@=%~"
 #define GROUP_IS "?vg="
 
-static bool any_ok(const char *rest)
+static bool accept_any_target(const char *rest)
 {
 	return true;
 }
 
-static bool export_ok(const char *rest)
+static bool is_valid_nfs_export(const char *rest)
 {
 	return strchr(rest, '/') > rest;
 }
 
-/* The rest becomes the name of a folder on each host, and a line in the list of mounts. */
-static bool mount_ok(const char *rest)
+/* The rest becomes the name of a directory on each host, and a line in the list of mounts. */
+static bool is_valid_mount(const char *rest)
 {
-	return export_ok(rest) && rest[strspn(rest, MOUNT_CHARS)] == '\0' && !strstr(rest, "/.") &&
+	return is_valid_nfs_export(rest) && rest[strspn(rest, MOUNT_CHARS)] == '\0' && !strstr(rest, "/.") &&
 	       !strstr(rest, "//") && *rest != '.' && *rest != '-';
 }
 
-static bool group_ok(const char *rest)
+static bool is_valid_volume_group(const char *rest)
 {
 	return *rest && *rest != '-' && *rest != '.' && rest[strspn(rest, GROUP_CHARS)] == '\0';
 }
 
 static const struct pool_kind kinds[] = {
-	{TYPE(DIR), "dir:/", "/", "dir:/PATH", any_ok, POOL_MAY_BE_SHARED, POOL_OF_FILES, LEVEL_0_2},
-	{TYPE(NFS), "nfs://", "nfs://", "nfs://ADDRESS/EXPORT[/PATH]", export_ok, POOL_IS_SHARED, POOL_OF_FILES,
+	{TYPE(DIR), "dir:/", "/", "dir:/PATH", accept_any_target, POOL_MAY_BE_SHARED, POOL_OF_FILES, LEVEL_0_2},
+	{TYPE(NFS), "nfs://", "nfs://", "nfs://ADDRESS/EXPORT[/PATH]", is_valid_nfs_export, POOL_IS_SHARED,
+	 POOL_OF_FILES, LEVEL_0_2},
+	{TYPE(NFS4), "nfs4://", POOL_NFS4_MOUNTS, "nfs4://ADDRESS/PATH", is_valid_mount, POOL_IS_SHARED, POOL_OF_FILES,
 	 LEVEL_0_2},
-	{TYPE(NFS4), "nfs4://", POOL_NFS4_MOUNTS, "nfs4://ADDRESS/PATH", mount_ok, POOL_IS_SHARED, POOL_OF_FILES,
-	 LEVEL_0_2},
-	{TYPE(LVM), "lvm:", "/dev/", "lvm:VG", group_ok, POOL_OF_ONE_HOST, POOL_OF_DEVICES, LEVEL_0_2},
-	{TYPE(LVM_SHARED), "lvm-shared:", "/dev/", "lvm-shared:VG", group_ok, POOL_IS_SHARED, POOL_OF_DEVICES_OR_SAN,
-	 LEVEL_0_2},
-	{TYPE(CEPH), CEPH_SCHEME, CEPH_SCHEME, CEPH_SCHEME "POOL@MONITOR[,MONITOR]", ceph_location_ok, POOL_IS_SHARED,
-	 POOL_OF_FILES, LEVEL_0_2, true},
+	{TYPE(LVM), "lvm:", "/dev/", "lvm:VG", is_valid_volume_group, POOL_OF_ONE_HOST, POOL_OF_DEVICES, LEVEL_0_2},
+	{TYPE(LVM_SHARED), "lvm-shared:", "/dev/", "lvm-shared:VG", is_valid_volume_group, POOL_IS_SHARED,
+	 POOL_OF_DEVICES_OR_SAN, LEVEL_0_2},
+	{TYPE(CEPH), CEPH_SCHEME, CEPH_SCHEME, CEPH_SCHEME "POOL@MONITOR[,MONITOR]", ceph_location_is_valid,
+	 POOL_IS_SHARED, POOL_OF_FILES, LEVEL_0_2, true},
 };
 
 const char pool_kind_help[] =
-	"TARGET is dir:/PATH, a folder of each host; nfs://ADDRESS/EXPORT[/PATH]; nfs4://ADDRESS/PATH, which each host "
+	"TARGET is dir:/PATH, a directory of each host; nfs://ADDRESS/EXPORT[/PATH]; nfs4://ADDRESS/PATH, which each "
+	"host "
 	"mounts; lvm:VG, a volume group of each host's own disks; lvm-shared:VG, one that every host sees, with "
 	"lvmlockd; iscsi://PORTAL[,PORTAL]/IQN, such a group on a disk of a SAN that each host logs in to; or "
 	"rbd:POOL@MONITOR[,MONITOR], a pool of a Ceph cluster. The host that is asked tries it first.";
@@ -66,7 +67,7 @@ const struct pool_kind *pool_kind(Gantry__PoolType type)
 	return NULL;
 }
 
-bool pool_kind_has_devices(const Gantry__Pool *pool)
+bool pool_kind_is_block(const Gantry__Pool *pool)
 {
 	const struct pool_kind *kind = pool_kind(pool->type);
 
@@ -80,7 +81,7 @@ static bool has_native_clones(const Gantry__Pool *pool)
 	return kind && kind->has_native_clones;
 }
 
-Gantry__DiskFormat pool_kind_format(const Gantry__Pool *pool, Gantry__DiskFormat wanted)
+Gantry__DiskFormat pool_kind_volume_format(const Gantry__Pool *pool, Gantry__DiskFormat wanted)
 {
 	return has_native_clones(pool) ? GANTRY__DISK_FORMAT__DISK_FORMAT_RAW : wanted;
 }
@@ -105,13 +106,13 @@ bool pool_kind_needs_corosync(const Gantry__Pool *pool)
 	return pool->type == TYPE(LVM_SHARED) && !pool->sanlock;
 }
 
-bool pool_kind_account_ok(const Gantry__Pool *pool)
+bool pool_kind_account_is_valid(const Gantry__Pool *pool)
 {
-	return pool->type == TYPE(CEPH) ? ceph_account_ok(pool->ceph_user, pool->ceph_key)
+	return pool->type == TYPE(CEPH) ? ceph_account_is_valid(pool->ceph_user, pool->ceph_key)
 					: !*pool->ceph_user && !*pool->ceph_key;
 }
 
-void pool_kind_keep_found(Gantry__Pool *pool, const Gantry__Pool *was)
+void pool_kind_copy_discovered(Gantry__Pool *pool, const Gantry__Pool *was)
 {
 	if (strcmp(was->lun, pool->lun) == 0) {
 		pb_set_string(&pool->wwid, was->wwid);
@@ -152,14 +153,14 @@ int pool_kind_parse_replicas(const char *text, Gantry__Pool *pool, struct err *e
 	return pool_kind_check_replicas(pool, err);
 }
 
-bool pool_kind_target_ok(const struct pool_kind *kind, const char *target)
+bool pool_kind_target_is_valid(const struct pool_kind *kind, const char *target)
 {
 	size_t len = strlen(kind->stored);
 
 	return strncmp(target, kind->stored, len) == 0 && kind->rest_ok(target + len);
 }
 
-static int unknown(const char *text, struct err *err)
+static int fail_unknown_pool_type(const char *text, struct err *err)
 {
 	struct buf forms = {0};
 	int rc;
@@ -188,7 +189,7 @@ static int parse_lun(const char *text, Gantry__Pool *pool, struct err *err)
 				      group);
 	pool->type = kind->type;
 	pool->target = str_printf("%s%s", kind->stored, group);
-	pool->lun = iscsi_lun_text(&lun);
+	pool->lun = iscsi_lun_to_string(&lun);
 	pool->shared = true;
 	return 0;
 }
@@ -213,10 +214,10 @@ int pool_kind_parse(const char *text, bool shared, Gantry__Pool *pool, struct er
 		pool->shared = kind->sharing == POOL_IS_SHARED || shared;
 		return 0;
 	}
-	return unknown(text, err);
+	return fail_unknown_pool_type(text, err);
 }
 
-char *pool_kind_text(const Gantry__Pool *pool)
+char *pool_kind_to_string(const Gantry__Pool *pool)
 {
 	const struct pool_kind *kind = pool_kind(pool->type);
 

@@ -9,7 +9,7 @@
 #include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 
-/* Hosts mount nfs4://SERVER/PATH below this folder, at SERVER/PATH. */
+/* Hosts mount nfs4://SERVER/PATH below this directory, at SERVER/PATH. */
 #define POOL_NFS4_MOUNTS "/run/gantry/nfs4/"
 
 #define POOL_REPLICAS_MAX 2
@@ -36,13 +36,13 @@ const struct pool_kind *pool_kind(Gantry__PoolType type);
  * see the same content. -EINVAL: the text lists what is valid. */
 int pool_kind_parse(const char *text, bool shared, Gantry__Pool *pool, struct err *err);
 /* Returns that text for a pool. Owner: caller. */
-char *pool_kind_text(const Gantry__Pool *pool);
+char *pool_kind_to_string(const Gantry__Pool *pool);
 /* For `clusterctl help pool create`. */
 extern const char pool_kind_help[];
 /* Whether the volumes of the pool are devices, and not files. */
-bool pool_kind_has_devices(const Gantry__Pool *pool);
+bool pool_kind_is_block(const Gantry__Pool *pool);
 /* Returns the format of a volume in the pool that should have the format `wanted`. */
-Gantry__DiskFormat pool_kind_format(const Gantry__Pool *pool, Gantry__DiskFormat wanted);
+Gantry__DiskFormat pool_kind_volume_format(const Gantry__Pool *pool, Gantry__DiskFormat wanted);
 /* Whether a volume of this format can have snapshots there. */
 bool pool_kind_has_snapshots(const Gantry__Pool *pool, Gantry__DiskFormat format);
 /* Whether type and target of the pool can be changed. Not on a disk of a SAN or in a Ceph cluster: these have a secret
@@ -54,10 +54,10 @@ bool pool_kind_size_varies(const Gantry__Pool *pool);
 /* Whether the locks of the pool are those of dlm, as far as the cluster knows. Workers cannot use such a pool. */
 bool pool_kind_needs_corosync(const Gantry__Pool *pool);
 /* Whether the pool has the user and key that its kind needs, and no others. */
-bool pool_kind_account_ok(const Gantry__Pool *pool);
+bool pool_kind_account_is_valid(const Gantry__Pool *pool);
 /* Copies to `pool`, which was just read from what a user wrote, what users do not write: what hosts have found for the
  * old version `was`, and the account. Skips what belongs to another target. */
-void pool_kind_keep_found(Gantry__Pool *pool, const Gantry__Pool *was);
+void pool_kind_copy_discovered(Gantry__Pool *pool, const Gantry__Pool *was);
 /* Whether each volume of the pool is on two hosts. NULL: no. */
 static inline bool pool_is_replicated(const Gantry__Pool *pool)
 {
@@ -70,4 +70,4 @@ int pool_kind_parse_replicas(const char *text, Gantry__Pool *pool, struct err *e
  * many. */
 int pool_kind_check_replicas(const Gantry__Pool *pool, struct err *err);
 /* Whether the target is valid for this kind. */
-bool pool_kind_target_ok(const struct pool_kind *kind, const char *target);
+bool pool_kind_target_is_valid(const struct pool_kind *kind, const char *target);

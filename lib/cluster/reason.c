@@ -12,7 +12,7 @@
 /* $1 to $9 stand for the arguments, $+ for a plural's "s" unless the last argument was 1. */
 static const struct row {
 	unsigned n_args;
-	const char *words;
+	const char *text;
 } rows[] = {
 	[CODE(TEXT)] = {1, "$1"},
 
@@ -61,8 +61,8 @@ static const struct row {
 	[CODE(HOST_BUSY)] = {2, "queued: $2 migration$+ running on $1"},
 	[CODE(HOST_BUSY_BEHIND)] = {3, "queued behind $3 other$+: $2 migration$+ running on $1"},
 	[CODE(VOLUMES_BEING_MADE)] = {1, "waiting for $1 to create its volumes"},
-	[CODE(PEER_ASKED)] = {1, "waiting for cluster $1 to prepare for it"},
-	[CODE(PEER_SAID)] = {2, "cluster $1: $2"},
+	[CODE(PEER_REQUESTED)] = {1, "waiting for cluster $1 to prepare for it"},
+	[CODE(PEER_REPLY)] = {2, "cluster $1: $2"},
 	[CODE(PEER_REMOVED)] = {1, "the peer $1 was deleted"},
 	[CODE(IN_DOUBT)] = {3, "in doubt: $1 does not run here until cluster $2 says whether it has taken it ($3); if "
 			       "$2 is lost for good, see 'clusterctl peer resolve --help'"},
@@ -77,8 +77,8 @@ static const struct row {
 	[CODE(FILE_ATTACHED)] = {3, "$1 has disk $2 ($3)"},
 	[CODE(DISK_LIMITED)] = {3, "$1 has these limits on disk $2: $3"},
 	[CODE(DISK_DETACHED)] = {2, "$1 no longer has disk $2"},
-	[CODE(DISC_INSERTED)] = {2, "$1 has another ISO image in drive $2"},
-	[CODE(DISC_EJECTED)] = {2, "$1 has no ISO image in drive $2"},
+	[CODE(CDROM_INSERTED)] = {2, "$1 has another ISO image in drive $2"},
+	[CODE(CDROM_EJECTED)] = {2, "$1 has no ISO image in drive $2"},
 	[CODE(NIC_ATTACHED)] = {3, "$1 has NIC $2 ($3)"},
 	[CODE(NIC_DETACHED)] = {3, "$1 no longer has NIC $2 ($3)"},
 	[CODE(DEVICE_ATTACHED)] = {2, "$1 has the device $2"},
@@ -131,7 +131,7 @@ static const struct row {
 
 	/* A host. */
 	[CODE(HOST_NOT_SEEN)] = {0, "it has not joined yet"},
-	[CODE(FENCE_ASKED)] = {0, "requested by an administrator"},
+	[CODE(FENCE_REQUESTED)] = {0, "requested by an administrator"},
 	[CODE(HOST_SLEEPS_ON)] = {1, "powered off to save energy, and does not wake up: $1"},
 };
 
@@ -147,11 +147,11 @@ void reason_add(Gantry__Reason *why, Gantry__ReasonCode code, const char *const 
 	assert(n == rows[code].n_args);
 }
 
-static void write_words(struct buf *out, const char *words, char *const *args, size_t n)
+static void expand_template(struct buf *out, const char *text, char *const *args, size_t n)
 {
 	const char *last = "";
 
-	for (const char *at = words; *at; at++) {
+	for (const char *at = text; *at; at++) {
 		size_t arg = *at == '$' ? (size_t)(at[1] - '1') : 0;
 
 		if (*at != '$') {
@@ -164,7 +164,7 @@ static void write_words(struct buf *out, const char *words, char *const *args, s
 	}
 }
 
-char *reason_words(const Gantry__Reason *why)
+char *reason_to_string(const Gantry__Reason *why)
 {
 	struct buf out = {0};
 	size_t at = 0;
@@ -173,14 +173,14 @@ char *reason_words(const Gantry__Reason *why)
 		const struct row *row = &rows[(size_t)why->codes[i] < ARRAY_SIZE(rows) ? why->codes[i] : CODE(TEXT)];
 
 		buf_printf(&out, "%s", i ? "; " : "");
-		write_words(&out, row->words, why->args + at, at < why->n_args ? why->n_args - at : 0);
+		expand_template(&out, row->text, why->args + at, at < why->n_args ? why->n_args - at : 0);
 		at += row->n_args;
 	}
 	buf_str(&out);
 	return (char *)out.data;
 }
 
-void reason_show(void *object)
+void reason_fill_text(void *object)
 {
 	const ProtobufCMessageDescriptor *kind = ((const ProtobufCMessage *)object)->descriptor;
 	const ProtobufCFieldDescriptor *why = protobuf_c_message_descriptor_get_field_by_name(kind, "why"),
@@ -189,12 +189,12 @@ void reason_show(void *object)
 	const Gantry__Reason *reason = why ? *(Gantry__Reason **)((char *)object + why->offset) : NULL;
 	const Gantry__Task *task = kind == &gantry__task__descriptor ? object : NULL;
 	const Gantry__Domain *domain = kind == &gantry__domain__descriptor ? object : NULL;
-	_cleanup_free_ char *words = reason ? reason_words(reason) : NULL;
+	_cleanup_free_ char *tokens = reason ? reason_to_string(reason) : NULL;
 
-	if (words)
-		pb_set_string((char **)((char *)object + text->offset), words);
+	if (tokens)
+		pb_set_string((char **)((char *)object + text->offset), tokens);
 	for (size_t i = 0; task && i < task->n_clones; i++)
-		reason_show(task->clones[i]);
+		reason_fill_text(task->clones[i]);
 	for (size_t i = 0; domain && i < domain->n_backups; i++)
-		reason_show(domain->backups[i]);
+		reason_fill_text(domain->backups[i]);
 }

@@ -17,13 +17,13 @@
 #define BUCKET_MAX 63
 #define SECRET_CHARS_MAX 256
 
-static bool has_only(const char *text, const char *chars)
+static bool has_only_chars(const char *text, const char *chars)
 {
 	return text[strspn(text, chars)] == '\0';
 }
 
 /* Returns whether the text begins with a host's name or address and a '/', and sets *ret_path to the rest. */
-static bool host_ok(const char *text, const char **ret_path)
+static bool is_valid_host(const char *text, const char **ret_path)
 {
 	size_t len = strspn(text, HOST_CHARS);
 
@@ -31,17 +31,18 @@ static bool host_ok(const char *text, const char **ret_path)
 	return len > 0 && len <= LIMIT_NAME_CHARS && text[len] == '/' && *text != '-' && *text != '.';
 }
 
-static bool path_ok(const char *path)
+static bool is_valid_path(const char *path)
 {
-	return has_only(path, PATH_CHARS) && !strstr(path, "//") && !strstr(path, "/.") && *path != '.' && *path != '/';
+	return has_only_chars(path, PATH_CHARS) && !strstr(path, "//") && !strstr(path, "/.") && *path != '.' &&
+	       *path != '/';
 }
 
-static bool bucket_ok(const char *path)
+static bool is_valid_bucket(const char *path)
 {
 	size_t len = strcspn(path, "/");
 
-	return path_ok(path) && len >= BUCKET_MIN && len <= BUCKET_MAX && strspn(path, LOWER DIGITS ".-") == len &&
-	       *path != '-';
+	return is_valid_path(path) && len >= BUCKET_MIN && len <= BUCKET_MAX &&
+	       strspn(path, LOWER DIGITS ".-") == len && *path != '-';
 }
 
 enum repository_kind repository_kind(const char *url)
@@ -51,16 +52,16 @@ enum repository_kind repository_kind(const char *url)
 		enum repository_kind kind;
 		bool has_host;
 		bool (*rest_ok)(const char *rest);
-	} forms[] = {{"dir:/", REPOSITORY_DIR, false, path_ok},
-		     {"nfs://", REPOSITORY_NFS, true, path_ok},
-		     {"s3://", REPOSITORY_S3, true, bucket_ok}};
+	} forms[] = {{"dir:/", REPOSITORY_DIR, false, is_valid_path},
+		     {"nfs://", REPOSITORY_NFS, true, is_valid_path},
+		     {"s3://", REPOSITORY_S3, true, is_valid_bucket}};
 
 	for (size_t i = 0; i < ARRAY_SIZE(forms) && strlen(url) <= LIMIT_PATH_CHARS; i++) {
 		size_t len = strlen(forms[i].begins);
 		const char *rest = url + len;
 
-		if (strncmp(url, forms[i].begins, len) == 0 && (!forms[i].has_host || host_ok(rest, &rest)) && *rest &&
-		    forms[i].rest_ok(rest))
+		if (strncmp(url, forms[i].begins, len) == 0 && (!forms[i].has_host || is_valid_host(rest, &rest)) &&
+		    *rest && forms[i].rest_ok(rest))
 			return forms[i].kind;
 	}
 	return REPOSITORY_NONE;
@@ -75,27 +76,27 @@ static int check_account(const Gantry__Repository *r, struct err *err)
 
 	for (size_t i = 0; i < ARRAY_SIZE(secrets); i++)
 		if (!*secrets[i].text || strlen(secrets[i].text) > SECRET_CHARS_MAX ||
-		    !has_only(secrets[i].text, LETTERS DIGITS "/+=._-~!@#$%^&*:"))
+		    !has_only_chars(secrets[i].text, LETTERS DIGITS "/+=._-~!@#$%^&*:"))
 			return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 					      "the %s is missing, has blanks or other invalid characters, or is longer "
 					      "than %d",
 					      secrets[i].what, SECRET_CHARS_MAX);
-	if (strlen(r->region) > LIMIT_WORD_CHARS || !has_only(r->region, LETTERS DIGITS "-"))
+	if (strlen(r->region) > LIMIT_KEYWORD_CHARS || !has_only_chars(r->region, LETTERS DIGITS "-"))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "invalid region '%.64s'", r->region);
 	return 0;
 }
 
-/* Returns the first folder of the path if systemd shows clusterd an empty one in its place (ProtectHome in
+/* Returns the first directory of the path if systemd shows clusterd an empty one in its place (ProtectHome in
  * clusterd.service), otherwise NULL. */
 static const char *hidden_from_clusterd(const char *path)
 {
-	static const char *const folders[] = {"/home", "/root", "/run/user"};
+	static const char *const directories[] = {"/home", "/root", "/run/user"};
 
-	for (size_t i = 0; i < ARRAY_SIZE(folders); i++) {
-		size_t len = strlen(folders[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(directories); i++) {
+		size_t len = strlen(directories[i]);
 
-		if (strncmp(path, folders[i], len) == 0 && (path[len] == '/' || path[len] == '\0'))
-			return folders[i];
+		if (strncmp(path, directories[i], len) == 0 && (path[len] == '/' || path[len] == '\0'))
+			return directories[i];
 	}
 	return NULL;
 }
@@ -114,12 +115,12 @@ int repository_check(const Gantry__Repository *r, struct err *err)
 		return err_set_status(
 			err, EINVAL, STATUS(BAD_DATA),
 			"invalid repository '%.100s': the service clusterd has no access to %s; use another "
-			"folder, such as dir:/srv/backup",
+			"directory, such as dir:/srv/backup",
 			r->url, hidden);
 	if (r->key.len != REPOSITORY_KEY_BYTES)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "the key has %zu bytes instead of %d", r->key.len,
 				      REPOSITORY_KEY_BYTES);
-	if (*r->id && !uuid_is(r->id))
+	if (*r->id && !uuid_is_valid(r->id))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "'%.60s' is no id of a repository", r->id);
 	if (r->lock_days > LIMIT_LOCK_DAYS)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "backups can be locked for %d days at most",

@@ -15,7 +15,7 @@
 
 #define KEY(x) GANTRY__SETTING_KEY__SETTING_##x
 
-enum kind { NUMBER, SECONDS, RATE, WORD, NAMES, HOURS }; /* the last two are lists */
+enum kind { NUMBER, SECONDS, RATE, CHOICE, NAMES, HOURS }; /* the last two are lists */
 
 static const struct row {
 	const char *name;
@@ -23,19 +23,19 @@ static const struct row {
 	uint64_t min, max; /* of the number, or of a list's length */
 	uint64_t unset;	   /* the default */
 	enum level since;  /* clusters with an older host refuse the setting */
-	const char *words; /* WORD: all of them, numbered from min on. Others: what 0 is called, if it is below min */
+	const char *names; /* WORD: all of them, numbered from min on. Others: what 0 is called, if it is below min */
 	const char *help;
 } rows[] = {
 	[KEY(FENCE_SHARE)] = {"fence-share", NUMBER, 1, 100, 50, LEVEL_0_2, NULL,
 			      "percentage of the other hosts; if more of them are lost at once, no host is fenced"},
-	[KEY(ON_HOST_STOP)] = {"on-host-stop", WORD, 1, 3, 1, LEVEL_0_2, "migrate|save|shutdown",
+	[KEY(ON_HOST_STOP)] = {"on-host-stop", CHOICE, 1, 3, 1, LEVEL_0_2, "migrate|save|shutdown",
 			       "what 'host drain' does with domains that do not set it themselves"},
-	[KEY(MIGRATION_PLANE)] = {"migration-plane", WORD, 1, 2, 1, LEVEL_0_2, "secure|direct",
+	[KEY(MIGRATION_PLANE)] = {"migration-plane", CHOICE, 1, 2, 1, LEVEL_0_2, "secure|direct",
 				  "how migrations send the memory of guests: encrypted, or faster and unencrypted"},
-	[KEY(MIGRATION_COMPRESSION)] = {"migration-compression", WORD, 1, 3, 1, LEVEL_0_2, "off|zstd|auto",
+	[KEY(MIGRATION_COMPRESSION)] = {"migration-compression", CHOICE, 1, 3, 1, LEVEL_0_2, "off|zstd|auto",
 					"compression of migrations that do not choose one"},
 	[KEY(MIGRATION_TRUSTED)] =
-		{"migration-trusted", WORD, 0, 1, 0, LEVEL_0_2, "no|yes",
+		{"migration-trusted", CHOICE, 0, 1, 0, LEVEL_0_2, "no|yes",
 		 "whether only hosts have access to the migration network: migration-plane=direct needs it"},
 	[KEY(MIGRATION_CONCURRENT)] = {"migration-concurrent", NUMBER, 1, 32, 0, LEVEL_0_2, "auto",
 				       "maximum of concurrent migrations per host; auto: 2, and more while a host is "
@@ -45,15 +45,16 @@ static const struct row {
 	[KEY(HOST_RETURN)] = {"host-return", SECONDS, HA_HOST_BOOT_S, 604800, 600, LEVEL_0_2, NULL,
 			      "how long HA domains that were stopped with their host wait for it, before they start "
 			      "on another one"},
-	[KEY(RESERVE_HOSTS)] = {"reserve-hosts", NUMBER, 0, HA_RESERVE_HOSTS_MAX, 1, LEVEL_0_2, NULL,
-				"number of hosts that can fail while there is room for all HA domains on the others; "
-				"with fewer than three hosts the default is 0"},
-	[KEY(BALANCE)] = {"balance", WORD, 1, 4, 1, LEVEL_0_2, "rules|even|pack|off",
+	[KEY(RESERVE_HOSTS)] =
+		{"reserve-hosts", NUMBER, 0, HA_RESERVE_HOSTS_MAX, 1, LEVEL_0_2, NULL,
+		 "number of hosts that can fail while there is capacity for all HA domains on the others; "
+		 "with fewer than three hosts the default is 0"},
+	[KEY(BALANCE)] = {"balance", CHOICE, 1, 4, 1, LEVEL_0_2, "rules|even|pack|off",
 			  "why the cluster migrates domains by itself: to repair broken rules; also to balance the "
 			  "load; also to use as few hosts as possible"},
-	[KEY(BALANCE_MODE)] = {"balance-mode", WORD, 0, 1, 0, LEVEL_0_2, "auto|advise",
+	[KEY(BALANCE_MODE)] = {"balance-mode", CHOICE, 0, 1, 0, LEVEL_0_2, "auto|advise",
 			       "whether these migrations are done, or only proposed in an event"},
-	[KEY(BALANCE_POWER)] = {"balance-power", WORD, 0, 1, 0, LEVEL_0_2, "off|on",
+	[KEY(BALANCE_POWER)] = {"balance-power", CHOICE, 0, 1, 0, LEVEL_0_2, "off|on",
 				"whether balance=pack switches off hosts that are not needed"},
 	[KEY(BALANCE_AT_ONCE)] = {"balance-at-once", NUMBER, 1, 16, 2, LEVEL_0_2, NULL,
 				  "maximum of concurrent migrations for balancing"},
@@ -81,19 +82,19 @@ static const struct row {
 			       "how long a finding of 'cluster verify' has to last before a notification is sent"},
 };
 
-static const struct row *row_of(Gantry__SettingKey key)
+static const struct row *find_setting_definition(Gantry__SettingKey key)
 {
 	return key && (size_t)key < ARRAY_SIZE(rows) ? &rows[key] : NULL;
 }
 
 const char *settings_name(Gantry__SettingKey key)
 {
-	return row_of(key) ? rows[key].name : NULL;
+	return find_setting_definition(key) ? rows[key].name : NULL;
 }
 
 /* ---- in the model ------------------------------------------------------------ */
 
-const Gantry__Setting *settings_list(const Gantry__ClusterModel *m, Gantry__SettingKey key)
+const Gantry__Setting *settings_get_list(const Gantry__ClusterModel *m, Gantry__SettingKey key)
 {
 	for (size_t i = 0; i < m->n_settings; i++)
 		if (m->settings[i]->key == key)
@@ -101,9 +102,9 @@ const Gantry__Setting *settings_list(const Gantry__ClusterModel *m, Gantry__Sett
 	return NULL;
 }
 
-uint64_t settings_number(const Gantry__ClusterModel *m, Gantry__SettingKey key)
+uint64_t settings_get_number(const Gantry__ClusterModel *m, Gantry__SettingKey key)
 {
-	const Gantry__Setting *s = settings_list(m, key);
+	const Gantry__Setting *s = settings_get_list(m, key);
 
 	if (s)
 		return s->number;
@@ -127,33 +128,33 @@ void settings_put(Gantry__ClusterModel *m, Gantry__Setting *s)
 /* ---- as text ------------------------------------------------------------------- */
 
 /* The word with this number: "advise" of "auto|advise" for 1. */
-static char *word_text(const struct row *row, uint64_t number)
+static char *choice_to_string(const struct row *row, uint64_t number)
 {
-	const char *word = row->words;
+	const char *name = row->names;
 
 	for (uint64_t i = row->min; i < number; i++)
-		word += strcspn(word, "|") + 1;
-	return str_printf("%.*s", (int)strcspn(word, "|"), word);
+		name += strcspn(name, "|") + 1;
+	return str_printf("%.*s", (int)strcspn(name, "|"), name);
 }
 
-static bool read_word(const struct row *row, const char *text, uint64_t *ret)
+static bool parse_choice(const struct row *row, const char *text, uint64_t *ret)
 {
 	for (*ret = row->min; *ret <= row->max; ++*ret) {
-		_cleanup_free_ char *word = word_text(row, *ret);
+		_cleanup_free_ char *name = choice_to_string(row, *ret);
 
-		if (strcmp(word, text) == 0)
+		if (strcmp(name, text) == 0)
 			return true;
 	}
 	return false;
 }
 
-static char *list_text(const Gantry__Setting *s)
+static char *list_to_string(const Gantry__Setting *s)
 {
 	struct buf out = {0};
 	char *text;
 
-	for (size_t i = 0; i < s->n_words; i++) {
-		buf_printf(&out, "%s%s", i ? "," : "", s->words[i]);
+	for (size_t i = 0; i < s->n_names; i++) {
+		buf_printf(&out, "%s%s", i ? "," : "", s->names[i]);
 		if (2 * i + 1 < s->n_hours)
 			buf_printf(&out, ":%u-%u", s->hours[2 * i], s->hours[2 * i + 1]);
 	}
@@ -166,35 +167,35 @@ char *settings_format(const Gantry__Setting *s)
 {
 	const struct row *row = &rows[s->key];
 
-	if (row->kind == WORD)
-		return word_text(row, s->number);
+	if (row->kind == CHOICE)
+		return choice_to_string(row, s->number);
 	if (row->kind >= NAMES)
-		return list_text(s);
-	if (!s->number && row->words)
-		return str_dup(row->words);
+		return list_to_string(s);
+	if (!s->number && row->names)
+		return str_dup(row->names);
 	if (row->kind == RATE && s->number % (1 << 20) == 0)
 		return str_printf("%" PRIu64 "M", s->number >> 20);
 	return str_printf("%" PRIu64 "%s", s->number, row->kind == SECONDS ? "s" : "");
 }
 
-char *settings_text(const Gantry__ClusterModel *m, Gantry__SettingKey key)
+char *settings_to_string(const Gantry__ClusterModel *m, Gantry__SettingKey key)
 {
-	const Gantry__Setting *s = settings_list(m, key);
+	const Gantry__Setting *s = settings_get_list(m, key);
 	Gantry__Setting unset = GANTRY__SETTING__INIT;
 
 	unset.key = key;
-	unset.number = settings_number(m, key);
+	unset.number = settings_get_number(m, key);
 	return settings_format(s ? s : &unset);
 }
 
 /* Moves the hours of "web1:22-6" from the word to the setting. Midnight may be 24. */
-static bool read_hours(char *word, Gantry__Setting *s)
+static bool read_hours(char *name, Gantry__Setting *s)
 {
-	char *colon = strrchr(word, ':');
+	char *colon = strrchr(name, ':');
 	const char *text = colon ? colon + 1 : "";
 	uint64_t from, to;
 
-	if (!str_take_number(&text, &from) || *text++ != '-' || !str_take_number(&text, &to) || *text || from > 23 ||
+	if (!str_parse_number(&text, &from) || *text++ != '-' || !str_parse_number(&text, &to) || *text || from > 23 ||
 	    to > 24)
 		return false;
 	*colon = '\0';
@@ -208,22 +209,22 @@ static bool read_list(const struct row *row, const char *text, Gantry__Setting *
 {
 	for (size_t len; *text; text += len + (text[len] == ',')) {
 		len = strcspn(text, ",");
-		_cleanup_free_ char *word = str_printf("%.*s", (int)len, text);
+		_cleanup_free_ char *name = str_printf("%.*s", (int)len, text);
 
-		if (row->kind == HOURS && !read_hours(word, s))
+		if (row->kind == HOURS && !read_hours(name, s))
 			return false;
-		pb_string_append(&s->words, &s->n_words, word);
+		pb_string_append(&s->names, &s->n_names, name);
 	}
 	return true;
 }
 
 static bool read_value(const struct row *row, const char *text, Gantry__Setting *s)
 {
-	if (row->kind == WORD)
-		return read_word(row, text, &s->number);
+	if (row->kind == CHOICE)
+		return parse_choice(row, text, &s->number);
 	if (row->kind >= NAMES)
 		return read_list(row, text, s);
-	if (row->words && strcmp(text, row->words) == 0)
+	if (row->names && strcmp(text, row->names) == 0)
 		return true;
 	return (row->kind == RATE      ? units_parse_bytes("", text, 1, &s->number, NULL)
 		: row->kind == SECONDS ? units_parse_seconds("", text, row->min, row->max, &s->number, NULL)
@@ -235,19 +236,19 @@ static bool read_value(const struct row *row, const char *text, Gantry__Setting 
 static bool is_valid(const struct row *row, const Gantry__Setting *s)
 {
 	if (row->kind < NAMES)
-		return !s->n_words && !s->n_hours &&
-		       ((s->number >= row->min && s->number <= row->max) || (!s->number && row->words));
-	for (size_t i = 0; i < s->n_words; i++)
-		if (!*s->words[i] || strchr(s->words[i], ','))
+		return !s->n_names && !s->n_hours &&
+		       ((s->number >= row->min && s->number <= row->max) || (!s->number && row->names));
+	for (size_t i = 0; i < s->n_names; i++)
+		if (!*s->names[i] || strchr(s->names[i], ','))
 			return false;
 	for (size_t i = 0; i + 1 < s->n_hours; i += 2)
 		if (s->hours[i] > 23 || s->hours[i + 1] > 23 || s->hours[i] == s->hours[i + 1])
 			return false;
-	return !s->number && s->n_words <= row->max && s->n_hours == (row->kind == HOURS ? 2 * s->n_words : 0);
+	return !s->number && s->n_names <= row->max && s->n_hours == (row->kind == HOURS ? 2 * s->n_names : 0);
 }
 
 /* Returns which values are allowed: "a number from 1 to 100". Owner: caller. */
-static char *limits_text(const struct row *row)
+static char *describe_allowed_values(const struct row *row)
 {
 	_cleanup_free_ char *least = units_format_ms(row->min * 1000), *most = units_format_ms(row->max * 1000);
 
@@ -255,9 +256,9 @@ static char *limits_text(const struct row *row)
 	case SECONDS:
 		return str_printf("a time such as 90s, 30m or 2h, from %s to %s", least, most);
 	case RATE:
-		return str_printf("a rate such as 100M, at least %" PRIu64 "M, or %s", row->min >> 20, row->words);
-	case WORD:
-		return str_printf("one of %s", row->words);
+		return str_printf("a rate such as 100M, at least %" PRIu64 "M, or %s", row->min >> 20, row->names);
+	case CHOICE:
+		return str_printf("one of %s", row->names);
 	case NAMES:
 		return str_printf("a list of at most %" PRIu64 " domains or labels, such as web1,@tier=db", row->max);
 	case HOURS:
@@ -266,29 +267,29 @@ static char *limits_text(const struct row *row)
 				  row->max);
 	default:
 		return str_printf("a number from %" PRIu64 " to %" PRIu64 "%s%s", row->min, row->max,
-				  row->words ? ", or " : "", row->words ? row->words : "");
+				  row->names ? ", or " : "", row->names ? row->names : "");
 	}
 }
 
-static int refuse(const struct row *row, const char *text, struct err *err)
+static int fail_invalid_value(const struct row *row, const char *text, struct err *err)
 {
-	_cleanup_free_ char *limits = limits_text(row);
+	_cleanup_free_ char *limits = describe_allowed_values(row);
 
 	return err_set_status(err, EINVAL, STATUS(USAGE), "%s '%.60s' must be %s", row->name, text, limits);
 }
 
 int settings_check(const Gantry__Setting *s, uint32_t level, struct err *err)
 {
-	const struct row *row = row_of(s->key);
+	const struct row *row = find_setting_definition(s->key);
 
 	if (!row || row->since > level)
 		return err_set_status(err, EINVAL, STATUS(USAGE), "the cluster has no setting with the number %d",
 				      s->key);
-	_cleanup_free_ char *text = row->kind == WORD ? str_printf("%" PRIu64, s->number) : settings_format(s);
-	return is_valid(row, s) ? 0 : refuse(row, text, err);
+	_cleanup_free_ char *text = row->kind == CHOICE ? str_printf("%" PRIu64, s->number) : settings_format(s);
+	return is_valid(row, s) ? 0 : fail_invalid_value(row, text, err);
 }
 
-static int refuse_name(const char *name, struct err *err)
+static int fail_unknown_setting(const char *name, struct err *err)
 {
 	struct buf known = {0};
 
@@ -307,14 +308,14 @@ int settings_parse(const char *name, const char *text, Gantry__Setting **ret, st
 	while (settings_name(key) && strcmp(settings_name(key), name) != 0)
 		key++;
 	if (!settings_name(key))
-		return refuse_name(name, err);
+		return fail_unknown_setting(name, err);
 	*ret = PB_NEW(Gantry__Setting, gantry__setting__init);
 	(*ret)->key = key;
 	if (read_value(&rows[key], text, *ret) && is_valid(&rows[key], *ret))
 		return 0;
 	gantry__setting__free_unpacked(*ret, NULL);
 	*ret = NULL;
-	return refuse(&rows[key], text, err);
+	return fail_invalid_value(&rows[key], text, err);
 }
 
 char *settings_explain(Gantry__SettingKey key)
@@ -322,10 +323,10 @@ char *settings_explain(Gantry__SettingKey key)
 	const struct row *row = &rows[key];
 	Gantry__ClusterModel unset = GANTRY__CLUSTER_MODEL__INIT;
 
-	unset.n_hosts = 3; /* see settings_number() */
-	_cleanup_free_ char *value = settings_text(&unset, key);
-	return str_printf("%s%s%s%s%s", row->kind == WORD ? row->words : "", row->kind == WORD ? "; " : "", row->help,
-			  *value ? "; default " : "", value);
+	unset.n_hosts = 3; /* see settings_get_number() */
+	_cleanup_free_ char *value = settings_to_string(&unset, key);
+	return str_printf("%s%s%s%s%s", row->kind == CHOICE ? row->names : "", row->kind == CHOICE ? "; " : "",
+			  row->help, *value ? "; default " : "", value);
 }
 
 char *settings_help(void)

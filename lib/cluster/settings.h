@@ -13,10 +13,10 @@
 
 /* SETTING(m, BALANCE_REST): the value as a number, or the default if it was never set. Times are in seconds, rates in
  * bytes per second, no and yes are 0 and 1. Other words have the numbers of their enum (GANTRY__HOST_STOP__*). */
-#define SETTING(m, key) settings_number(m, GANTRY__SETTING_KEY__SETTING_##key)
-uint64_t settings_number(const Gantry__ClusterModel *m, Gantry__SettingKey key);
+#define SETTING(m, key) settings_get_number(m, GANTRY__SETTING_KEY__SETTING_##key)
+uint64_t settings_get_number(const Gantry__ClusterModel *m, Gantry__SettingKey key);
 /* Returns a setting that is a list, or NULL if it was never set. */
-const Gantry__Setting *settings_list(const Gantry__ClusterModel *m, Gantry__SettingKey key);
+const Gantry__Setting *settings_get_list(const Gantry__ClusterModel *m, Gantry__SettingKey key);
 /* Changes a setting in the model. Takes ownership of s. */
 void settings_put(Gantry__ClusterModel *m, Gantry__Setting *s);
 
@@ -24,7 +24,7 @@ void settings_put(Gantry__ClusterModel *m, Gantry__Setting *s);
 const char *settings_name(Gantry__SettingKey key);
 /* The value of s, or the current one in the model, as settings_parse() reads it. Owner: caller. */
 char *settings_format(const Gantry__Setting *s);
-char *settings_text(const Gantry__ClusterModel *m, Gantry__SettingKey key);
+char *settings_to_string(const Gantry__ClusterModel *m, Gantry__SettingKey key);
 /* Reads a value. -EINVAL, status 64: no such setting, or an invalid value. Owner of *ret: caller. */
 int settings_parse(const char *name, const char *text, Gantry__Setting **ret, struct err *err);
 /* Checks a setting that came as a message. -EINVAL: no such setting at this feature level, or an invalid value. */

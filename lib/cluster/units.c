@@ -9,7 +9,7 @@
 #include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
 
-static int fail(struct err *err, const char *what, const char *text, const char *want)
+static int fail_invalid_value(struct err *err, const char *what, const char *text, const char *want)
 {
 	return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_USAGE, "%s '%.60s' must be %s", what, text, want);
 }
@@ -22,8 +22,8 @@ int units_parse_bytes(const char *what, const char *text, int rate, uint64_t *re
 	uint64_t value;
 	unsigned shift = 0;
 
-	if (!str_take_number(&p, &value))
-		return fail(err, what, text, want);
+	if (!str_parse_number(&p, &value))
+		return fail_invalid_value(err, what, text, want);
 	if (*p != '\0' && strchr(letters, *p)) {
 		shift = 10 * (unsigned)(strchr(letters, *p) - letters + 1);
 		p++;
@@ -35,9 +35,9 @@ int units_parse_bytes(const char *what, const char *text, int rate, uint64_t *re
 	if (rate && strcmp(p, "/s") == 0)
 		p += 2;
 	if (*p != '\0')
-		return fail(err, what, text, want);
+		return fail_invalid_value(err, what, text, want);
 	if (shift && value > UINT64_MAX >> shift)
-		return fail(err, what, text, "smaller");
+		return fail_invalid_value(err, what, text, "smaller");
 	*ret = value << shift;
 	return 0;
 }
@@ -47,9 +47,9 @@ int units_parse_number(const char *what, const char *text, uint64_t min, uint64_
 	const char *p = text;
 	uint64_t value;
 
-	if (!str_take_number(&p, &value) || *p != '\0' || value < min || value > max) {
+	if (!str_parse_number(&p, &value) || *p != '\0' || value < min || value > max) {
 		_cleanup_free_ char *want = str_printf("a number from %" PRIu64 " to %" PRIu64, min, max);
-		return fail(err, what, text, want);
+		return fail_invalid_value(err, what, text, want);
 	}
 	*ret = value;
 	return 0;
@@ -63,7 +63,7 @@ int units_parse_seconds(const char *what, const char *text, uint64_t min, uint64
 	} units[] = {{'\0', 1}, {'s', 1}, {'m', 60}, {'h', 3600}, {'d', 86400}};
 	const char *p = text;
 	uint64_t value;
-	bool ok = str_take_number(&p, &value);
+	bool ok = str_parse_number(&p, &value);
 	size_t i = 0;
 
 	while (ok && i < ARRAY_SIZE(units) && units[i].letter != *p)
@@ -73,7 +73,7 @@ int units_parse_seconds(const char *what, const char *text, uint64_t min, uint64
 	if (!ok || value < min || value > max) {
 		_cleanup_free_ char *least = units_format_ms(min * 1000), *most = units_format_ms(max * 1000);
 		_cleanup_free_ char *want = str_printf("a time such as 90s, 30m or 2h, from %s to %s", least, most);
-		return fail(err, what, text, want);
+		return fail_invalid_value(err, what, text, want);
 	}
 	*ret = value;
 	return 0;

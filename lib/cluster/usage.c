@@ -10,7 +10,7 @@ const struct usage_tier usage_tiers[USAGE_TIERS] = {
 	{USAGE_STEP_S, 3600}, {120, 86400}, {600, 7 * 86400}, {3600, 31 * 86400}, {12 * 3600, USAGE_KEPT_S},
 };
 
-const struct usage_tier *usage_tier_for(uint64_t last_s)
+const struct usage_tier *usage_tier_for_age(uint64_t last_s)
 {
 	size_t i = 0;
 
@@ -19,7 +19,7 @@ const struct usage_tier *usage_tier_for(uint64_t last_s)
 	return &usage_tiers[i];
 }
 
-struct usage usage_between(const struct usage_reading *before, const struct usage_reading *now)
+struct usage usage_delta(const struct usage_reading *before, const struct usage_reading *now)
 {
 	uint64_t ms = now->at_ms - before->at_ms;
 	struct usage u = {.sum[USAGE_MEASURED_MS] = ms};

@@ -50,9 +50,9 @@ extern const struct usage_tier {
 } usage_tiers[USAGE_TIERS];
 
 /* Returns the finest tier that reaches so far back, or the last one. */
-const struct usage_tier *usage_tier_for(uint64_t last_s);
+const struct usage_tier *usage_tier_for_age(uint64_t last_s);
 /* Returns what was used between two readings. A counter that has decreased, because a device was removed, adds 0. */
-struct usage usage_between(const struct usage_reading *before, const struct usage_reading *now);
+struct usage usage_delta(const struct usage_reading *before, const struct usage_reading *now);
 void usage_add(struct usage *total, const struct usage *more);
 /* Sums that the sample lacks are 0, and those of a newer release are ignored. */
 struct usage usage_of_sample(const Gantry__UsageSample *sample);

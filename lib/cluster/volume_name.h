@@ -12,19 +12,19 @@
 
 /* The name becomes part of a file name, which QEMU and qemu-img read as an address: a colon would end the name of a
  * protocol. */
-static inline bool volume_name_has(char c)
+static inline bool volume_name_allows_char(char c)
 {
 	return isalnum((unsigned char)c) || (c && strchr("._-", c));
 }
 
-static inline bool volume_name_ok(const char *name)
+static inline bool volume_name_is_valid(const char *name)
 {
 	size_t len = strlen(name);
 
 	if (!len || len > LIMIT_NAME_CHARS || *name == '.' || *name == '-')
 		return false;
 	for (size_t i = 0; i < len; i++)
-		if (!volume_name_has(name[i]))
+		if (!volume_name_allows_char(name[i]))
 			return false;
 	return true;
 }

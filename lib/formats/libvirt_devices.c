@@ -1,4 +1,4 @@
-/* <devices> of libvirt's XML: disks, network cards, the screen. Devices that every domain has are skipped, all others
+/* <devices> of libvirt's XML: disks, NICs, the display. Devices that every domain has are skipped, all others
  * give a warning. */
 #include "lib/formats/libvirt_devices.h"
 
@@ -15,17 +15,17 @@
 #define RATE_INTERVAL_US 50000u /* xl's interval; libvirt has none */
 
 /* Notes <boot order='N'/> of a device for the boot order. */
-static void note_boot(struct xmlfile_reader *r, const xmlNode *device, char kind)
+static void record_boot_order(struct xmlfile_reader *r, const xmlNode *device, char kind)
 {
 	uint64_t order;
 
-	if (xmlfile__number(xmlfile__attribute(xmlfile__child(device, "boot"), "order"), &order) &&
+	if (xmlfile__parse_number(xmlfile__attribute(xmlfile__child(device, "boot"), "order"), &order) &&
 	    order < sizeof(r->boot))
 		r->boot[order] = kind;
 }
 
 /* Translates the name of a disk: vda on virtio becomes xvda; on sata and ide hda; on scsi and usb sda. */
-static char *vdev_of(const xmlNode *target)
+static char *translate_disk_name(const xmlNode *target)
 {
 	const char *dev = xmlfile__attribute(target, "dev"), *bus = xmlfile__attribute(target, "bus"), *family = "xvd",
 		   *letters = dev;
@@ -78,14 +78,14 @@ static int set_format(struct xmlfile_reader *r, const xmlNode *driver, Gantry__D
 }
 
 /* libvirt boots from the disk with the lowest <boot order>, else from the first one of the bus that it lists first. */
-static void note_boot_disk(struct xmlfile_reader *r, const xmlNode *node)
+static void record_boot_disk(struct xmlfile_reader *r, const xmlNode *node)
 {
 	const char *bus = xmlfile__attribute(xmlfile__child(node, "target"), "bus");
 	size_t i = r->spec->n_disks - 1;
 	struct vdev mine, first;
 	uint64_t order;
 
-	if (!xmlfile__number(xmlfile__attribute(xmlfile__child(node, "boot"), "order"), &order))
+	if (!xmlfile__parse_number(xmlfile__attribute(xmlfile__child(node, "boot"), "order"), &order))
 		order = UINT64_MAX;
 	if (r->boot_bus && order == r->boot_order &&
 	    (strcmp(bus, r->boot_bus) != 0 || vdev_parse(r->spec->disks[i]->vdev, &mine) < 0 ||
@@ -108,7 +108,7 @@ static int read_disk(struct xmlfile_reader *r, const xmlNode *node)
 		return 0;
 	}
 	Gantry__Disk *d = PB_NEW(Gantry__Disk, gantry__disk__init);
-	_cleanup_free_ char *vdev = vdev_of(target);
+	_cleanup_free_ char *vdev = translate_disk_name(target);
 	pb_set_string(&d->vdev, vdev);
 	d->cdrom = strcmp(device, "cdrom") == 0;
 	d->readonly = d->cdrom || xmlfile__child(node, "readonly");
@@ -118,9 +118,9 @@ static int read_disk(struct xmlfile_reader *r, const xmlNode *node)
 	if (d->empty)
 		d->format = GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
 	PB_APPEND(r->spec, disks, d);
-	note_boot(r, node, d->cdrom ? 'd' : 'c');
+	record_boot_order(r, node, d->cdrom ? 'd' : 'c');
 	if (rc == 0 && !d->cdrom)
-		note_boot_disk(r, node);
+		record_boot_disk(r, node);
 	if (xmlfile__child(node, "shareable"))
 		xmlfile__warn(r, node, "<disk> %s: <shareable> is ignored: a disk can only have one writer", vdev);
 	if (xmlfile__child(node, "encryption") || xmlfile__child(node, "iotune"))
@@ -133,7 +133,8 @@ static void set_rate(const xmlNode *bandwidth, Gantry__Nic *n)
 	uint64_t kilobytes_s;
 
 	/* xl limits what the guest sends. */
-	if (!xmlfile__number(xmlfile__attribute(xmlfile__child(bandwidth, "outbound"), "average"), &kilobytes_s) ||
+	if (!xmlfile__parse_number(xmlfile__attribute(xmlfile__child(bandwidth, "outbound"), "average"),
+				   &kilobytes_s) ||
 	    kilobytes_s == 0 || kilobytes_s > UINT32_MAX)
 		return;
 	n->rate_interval_us = RATE_INTERVAL_US;
@@ -147,9 +148,9 @@ static void read_vlan(struct xmlfile_reader *r, const xmlNode *vlan, Gantry__Nic
 
 	for (const xmlNode *c = vlan ? vlan->children : NULL; c; c = c->next) {
 		uint64_t id;
-		if (!xmlfile__is(c, "tag"))
+		if (!xmlfile__is_element(c, "tag"))
 			continue;
-		if (!xmlfile__number(xmlfile__attribute(c, "id"), &id) || id == 0 || id > 4094)
+		if (!xmlfile__parse_number(xmlfile__attribute(c, "id"), &id) || id == 0 || id > 4094)
 			xmlfile__warn(r, c, "<vlan>: tag '%.10s' is ignored", xmlfile__attribute(c, "id"));
 		else
 			buf_printf(&out, "%s%u%s", out.len > 0 ? "/" : "", (unsigned)id, trunk ? "" : "p");
@@ -179,24 +180,24 @@ static int read_interface(struct xmlfile_reader *r, const xmlNode *node)
 	/* Names that libvirt generates are dropped. */
 	if (strncmp(target, "vnet", 4) != 0 && strncmp(target, "macvtap", 7) != 0)
 		pb_set_string(&n->ifname, target);
-	if (xmlfile__number(xmlfile__attribute(xmlfile__child(node, "mtu"), "size"), &mtu) && mtu >= 68 && mtu <= 65535)
+	if (xmlfile__parse_number(xmlfile__attribute(xmlfile__child(node, "mtu"), "size"), &mtu) && mtu >= 68 &&
+	    mtu <= 65535)
 		n->mtu = (uint32_t)mtu;
 	set_rate(xmlfile__child(node, "bandwidth"), n);
 	read_vlan(r, xmlfile__child(node, "vlan"), n);
 	if (n->bridge[0] == '\0' && source)
-		xmlfile__warn(
-			r, node,
-			"<interface type='%.20s'>: '%.40s' is ignored: the network card uses the host's default bridge",
-			type,
-			source->properties && source->properties->children
-				? (const char *)source->properties->children->content
-				: "");
-	if (n->vlan[0] != '\0' && vlan_without_tags(n->vlan) == 0)
-		xmlfile__warn(r, node, "<interface>: <vlan> is not applied: a card is in one VLAN, without tags");
+		xmlfile__warn(r, node,
+			      "<interface type='%.20s'>: '%.40s' is ignored: the NIC uses the host's default bridge",
+			      type,
+			      source->properties && source->properties->children
+				      ? (const char *)source->properties->children->content
+				      : "");
+	if (n->vlan[0] != '\0' && vlan_parse_untagged(n->vlan) == 0)
+		xmlfile__warn(r, node, "<interface>: <vlan> is not applied: a NIC is in one VLAN, without tags");
 	if (xmlfile__child(node, "filterref"))
 		xmlfile__warn(r, node, "<interface>: <filterref> is ignored");
 	PB_APPEND(r->spec, nics, n);
-	note_boot(r, node, 'n');
+	record_boot_order(r, node, 'n');
 	return 0;
 }
 
@@ -215,7 +216,7 @@ static int read_graphics(struct xmlfile_reader *r, const xmlNode *node)
 		xmlfile__warn(r, node, "<graphics type='spice'>: the domain gets VNC");
 	Gantry__Display *d = PB_NEW(Gantry__Display, gantry__display__init);
 	d->vnc = true;
-	bool fixed = type[0] == 'v' && xmlfile__number(xmlfile__attribute(node, "port"), &port) && port >= 5900 &&
+	bool fixed = type[0] == 'v' && xmlfile__parse_number(xmlfile__attribute(node, "port"), &port) && port >= 5900 &&
 		     port <= 65535;
 	d->vnc_unused = !fixed || strcmp(xmlfile__attribute(node, "autoport"), "yes") == 0;
 	d->vnc_display = fixed && !d->vnc_unused ? (uint32_t)port - 5900 : 0;
@@ -229,20 +230,20 @@ static int read_graphics(struct xmlfile_reader *r, const xmlNode *node)
 
 static int read_video(struct xmlfile_reader *r, const xmlNode *node)
 {
-	static const char *const words[][2] = {{"vga", "std"},	     {"cirrus", "cirrus"}, {"qxl", "qxl"},
-					       {"virtio", "virtio"}, {"none", "none"},	   {"bochs", "std"},
-					       {"xen", ""}};
+	static const char *const models[][2] = {{"vga", "std"},	      {"cirrus", "cirrus"}, {"qxl", "qxl"},
+						{"virtio", "virtio"}, {"none", "none"},	    {"bochs", "std"},
+						{"xen", ""}};
 	const xmlNode *model = xmlfile__child(node, "model");
 	const char *type = xmlfile__attribute(model, "type");
 	uint64_t vram;
 
 	if (r->spec->vga[0] != '\0')
 		return 0;
-	for (size_t i = 0; i < ARRAY_SIZE(words); i++) {
-		if (strcmp(words[i][0], type) != 0)
+	for (size_t i = 0; i < ARRAY_SIZE(models); i++) {
+		if (strcmp(models[i][0], type) != 0)
 			continue;
-		pb_set_string(&r->spec->vga, words[i][1]);
-		if (strcmp(type, "vga") == 0 && xmlfile__number(xmlfile__attribute(model, "vram"), &vram) &&
+		pb_set_string(&r->spec->vga, models[i][1]);
+		if (strcmp(type, "vga") == 0 && xmlfile__parse_number(xmlfile__attribute(model, "vram"), &vram) &&
 		    vram >= 1024 && vram <= 4096 * 1024)
 			r->spec->video_memory_mib = (uint32_t)(vram / 1024);
 		return 0;
@@ -266,13 +267,13 @@ int libvirt__read_devices(struct xmlfile_reader *r, const xmlNode *devices)
 	for (const xmlNode *c = devices ? devices->children : NULL; c && rc == 0; c = c->next) {
 		bool known = c->type != XML_ELEMENT_NODE;
 		for (size_t i = 0; !known && i < ARRAY_SIZE(readers); i++) {
-			if (!xmlfile__is(c, readers[i].element))
+			if (!xmlfile__is_element(c, readers[i].element))
 				continue;
 			rc = readers[i].read(r, c);
 			known = true;
 		}
 		for (size_t i = 0; !known && i < ARRAY_SIZE(there); i++)
-			known = xmlfile__is(c, there[i]);
+			known = xmlfile__is_element(c, there[i]);
 		if (!known)
 			xmlfile__warn(r, c, "<%s> is ignored", c->name);
 	}

@@ -13,7 +13,7 @@ static const struct {
 } devices[] = {{"disks", "vdev"}, {"nics", "mac"}};
 
 /* Returns the changes that turn `have` into `want`, with null for members to remove; or NULL if there are none. */
-static json_t *object_rest(const json_t *want, const json_t *have)
+static json_t *diff_json_object(const json_t *want, const json_t *have)
 {
 	json_t *rest = json_object(), *value;
 	const char *key;
@@ -32,7 +32,7 @@ static json_t *object_rest(const json_t *want, const json_t *have)
 	return NULL;
 }
 
-static const char *id_of(const json_t *object, const char *id)
+static const char *device_id(const json_t *object, const char *id)
 {
 	const char *text = json_string_value(json_object_get(object, id));
 
@@ -41,7 +41,7 @@ static const char *id_of(const json_t *object, const char *id)
 
 /* The same for lists: an object with the changes of each device. NULL unless both have the same devices in the same
  * order. */
-static json_t *list_rest(const json_t *want, const json_t *have, const char *id)
+static json_t *diff_json_list(const json_t *want, const json_t *have, const char *id)
 {
 	json_t *rest = json_object();
 
@@ -52,26 +52,26 @@ static json_t *list_rest(const json_t *want, const json_t *have, const char *id)
 	for (size_t i = 0; i < json_array_size(want); i++) {
 		const json_t *a = json_array_get(want, i), *b = json_array_get(have, i);
 		json_t *one = NULL;
-		if (strcmp(id_of(a, id), id_of(b, id)) != 0) {
+		if (strcmp(device_id(a, id), device_id(b, id)) != 0) {
 			json_decref(rest);
 			return NULL;
 		}
-		one = object_rest(a, b);
+		one = diff_json_object(a, b);
 		if (one)
-			json_object_set_new(rest, id_of(a, id), one);
+			json_object_set_new(rest, device_id(a, id), one);
 	}
 	return rest;
 }
 
-char *libvirt__rest(const Gantry__DomainSpec *want, const Gantry__DomainSpec *have)
+char *libvirt__spec_diff_json(const Gantry__DomainSpec *want, const Gantry__DomainSpec *have)
 {
 	json_t *a = pbjson_from_message(&want->base, false), *b = pbjson_from_message(&have->base, false);
 	json_t *lists = json_object();
 	char *text = NULL;
 
 	for (size_t i = 0; i < ARRAY_SIZE(devices); i++) {
-		json_t *rest = list_rest(json_object_get(a, devices[i].list), json_object_get(b, devices[i].list),
-					 devices[i].id);
+		json_t *rest = diff_json_list(json_object_get(a, devices[i].list), json_object_get(b, devices[i].list),
+					      devices[i].id);
 		if (!rest)
 			continue;
 		if (json_object_size(rest) > 0)
@@ -80,7 +80,7 @@ char *libvirt__rest(const Gantry__DomainSpec *want, const Gantry__DomainSpec *ha
 		json_object_del(a, devices[i].list);
 		json_object_del(b, devices[i].list);
 	}
-	json_t *rest = object_rest(a, b);
+	json_t *rest = diff_json_object(a, b);
 	if (!rest)
 		rest = json_object();
 	json_object_update(rest, lists);
@@ -93,7 +93,7 @@ char *libvirt__rest(const Gantry__DomainSpec *want, const Gantry__DomainSpec *ha
 	return text;
 }
 
-static void merge(json_t *object, const json_t *rest)
+static void merge_json_patch(json_t *object, const json_t *rest)
 {
 	const char *key;
 	json_t *value;
@@ -116,9 +116,9 @@ static void merge_lists(json_t *spec, json_t *rest)
 			continue;
 		for (size_t k = 0; k < json_array_size(list); k++) {
 			json_t *device = json_array_get(list, k),
-			       *change = json_object_get(changes, id_of(device, devices[i].id));
+			       *change = json_object_get(changes, device_id(device, devices[i].id));
 			if (json_is_object(change))
-				merge(device, change);
+				merge_json_patch(device, change);
 		}
 		json_object_del(rest, devices[i].list);
 	}
@@ -140,7 +140,7 @@ int libvirt__apply_metadata(struct xmlfile_reader *r, const xmlNode *domain)
 	}
 	json_t *spec = pbjson_from_message(&r->spec->base, false);
 	merge_lists(spec, rest);
-	merge(spec, rest);
+	merge_json_patch(spec, rest);
 	struct err err = {0};
 	int rc = pbjson_to_message(spec, &gantry__domain_spec__descriptor, &message, &err);
 	json_decref(spec);

@@ -9,7 +9,7 @@
 #define LIBVIRT_ELEMENT "rest"
 
 /* Returns the differences as JSON text, or NULL if there are none. Owner: caller. */
-char *libvirt__rest(const Gantry__DomainSpec *want, const Gantry__DomainSpec *have);
+char *libvirt__spec_diff_json(const Gantry__DomainSpec *want, const Gantry__DomainSpec *have);
 /* Applies the differences that the domain's <metadata> has to the specification. -EINVAL: they are invalid; -ERANGE: a
  * number in them is out of range. */
 int libvirt__apply_metadata(struct xmlfile_reader *r, const xmlNode *domain);

@@ -40,7 +40,7 @@ static int read_memory(struct xmlfile_reader *r, const xmlNode *node, uint64_t *
 	for (size_t i = 0; i < ARRAY_SIZE(units); i++) {
 		if (strcmp(units[i].unit, unit) != 0)
 			continue;
-		if (!xmlfile__number(text, &value) || __builtin_mul_overflow(value, units[i].bytes, &bytes) ||
+		if (!xmlfile__parse_number(text, &value) || __builtin_mul_overflow(value, units[i].bytes, &bytes) ||
 		    bytes > LIMIT_DOMAIN_MEMORY_BYTES)
 			return xmlfile__fail(r, node, "<%s>: '%.40s' is not a memory size", node->name, text);
 		*ret = (bytes + MIB - 1) / MIB * MIB;
@@ -49,7 +49,7 @@ static int read_memory(struct xmlfile_reader *r, const xmlNode *node, uint64_t *
 	return xmlfile__fail(r, node, "<%s>: unknown unit '%.20s'", node->name, unit);
 }
 
-static int read_sizes(struct xmlfile_reader *r, const xmlNode *domain)
+static int read_memory_and_vcpus(struct xmlfile_reader *r, const xmlNode *domain)
 {
 	const xmlNode *memory = xmlfile__child(domain, "memory"), *current = xmlfile__child(domain, "currentMemory");
 	const xmlNode *vcpu = xmlfile__child(domain, "vcpu");
@@ -64,11 +64,11 @@ static int read_sizes(struct xmlfile_reader *r, const xmlNode *domain)
 		rc = read_memory(r, current, &r->spec->memory_bytes);
 	if (rc < 0)
 		return rc;
-	if (vcpu && (!xmlfile__number(most, &max_vcpus) || max_vcpus == 0 || max_vcpus > LIMIT_DOMAIN_VCPUS))
+	if (vcpu && (!xmlfile__parse_number(most, &max_vcpus) || max_vcpus == 0 || max_vcpus > LIMIT_DOMAIN_VCPUS))
 		return xmlfile__fail(r, vcpu, "<vcpu>: '%.20s' must be a number from 1 to %d", most,
 				     LIMIT_DOMAIN_VCPUS);
 	vcpus = max_vcpus;
-	if (now[0] != '\0' && (!xmlfile__number(now, &vcpus) || vcpus == 0 || vcpus > max_vcpus))
+	if (now[0] != '\0' && (!xmlfile__parse_number(now, &vcpus) || vcpus == 0 || vcpus > max_vcpus))
 		return xmlfile__fail(r, vcpu, "<vcpu current>: '%.20s' must be a number from 1 to %" PRIu64, now,
 				     max_vcpus);
 	r->spec->max_vcpus = (uint32_t)max_vcpus;
@@ -79,16 +79,16 @@ static int read_sizes(struct xmlfile_reader *r, const xmlNode *domain)
 }
 
 /* Reads the host CPUs of each vCPU. vCPUs without an entry are not pinned. */
-static int read_pins(struct xmlfile_reader *r, const xmlNode *cputune)
+static int read_vcpu_pins(struct xmlfile_reader *r, const xmlNode *cputune)
 {
 	const char *sets[LIMIT_DOMAIN_VCPUS] = {0};
 	size_t n = 0;
 
 	for (const xmlNode *c = cputune->children; c; c = c->next) {
 		uint64_t vcpu;
-		if (!xmlfile__is(c, "vcpupin"))
+		if (!xmlfile__is_element(c, "vcpupin"))
 			continue;
-		if (!xmlfile__number(xmlfile__attribute(c, "vcpu"), &vcpu) || vcpu >= r->spec->max_vcpus)
+		if (!xmlfile__parse_number(xmlfile__attribute(c, "vcpu"), &vcpu) || vcpu >= r->spec->max_vcpus)
 			return xmlfile__fail(r, c, "<vcpupin>: there is no vCPU '%.20s'",
 					     xmlfile__attribute(c, "vcpu"));
 		sets[vcpu] = xmlfile__attribute(c, "cpuset");
@@ -114,9 +114,9 @@ static int read_cputune(struct xmlfile_reader *r, const xmlNode *cputune)
 	_cleanup_free_ char *shares_text = xmlfile__text(xmlfile__child(cputune, "shares"));
 	_cleanup_free_ char *quota_text = xmlfile__text(xmlfile__child(cputune, "quota"));
 	_cleanup_free_ char *period_text = xmlfile__text(xmlfile__child(cputune, "period"));
-	xmlfile__number(shares_text, &shares);
-	xmlfile__number(quota_text, &quota); /* -1: no limit */
-	if (!xmlfile__number(period_text, &period) || period == 0 || period > PERIOD_MOST_US)
+	xmlfile__parse_number(shares_text, &shares);
+	xmlfile__parse_number(quota_text, &quota); /* -1: no limit */
+	if (!xmlfile__parse_number(period_text, &period) || period == 0 || period > PERIOD_MOST_US)
 		period = 100000;
 	if (shares > SHARES_MOST)
 		shares = SHARES_MOST;
@@ -125,7 +125,7 @@ static int read_cputune(struct xmlfile_reader *r, const xmlNode *cputune)
 	/* libvirt's quota applies to each vCPU, xl's cap to the domain. */
 	uint64_t cap = quota > period * 1000 ? 0 : quota * 100 / period * r->spec->max_vcpus;
 	r->spec->cap_percent = (uint32_t)(cap > 100 * LIMIT_DOMAIN_VCPUS ? 0 : cap);
-	return read_pins(r, cputune);
+	return read_vcpu_pins(r, cputune);
 }
 
 /* UEFI is requested by firmware='efi', or by the path of its code. */
@@ -155,7 +155,7 @@ static void read_boot(struct xmlfile_reader *r, const xmlNode *os)
 
 	for (const xmlNode *c = os ? os->children : NULL; c; c = c->next) {
 		const char *dev = xmlfile__attribute(c, "dev");
-		bool known = !xmlfile__is(c, "boot");
+		bool known = !xmlfile__is_element(c, "boot");
 		for (size_t i = 0; !known && i < ARRAY_SIZE(devices); i++) {
 			if (strcmp(devices[i].dev, dev) != 0)
 				continue;
@@ -218,7 +218,7 @@ static void read_cpu(struct xmlfile_reader *r, const xmlNode *cpu)
 		pb_set_string(&r->spec->cpu_model, name);
 	}
 	for (const xmlNode *c = cpu ? cpu->children : NULL; c; c = c->next)
-		if (xmlfile__is(c, "feature") || xmlfile__is(c, "numa"))
+		if (xmlfile__is_element(c, "feature") || xmlfile__is_element(c, "numa"))
 			xmlfile__warn(r, c, "<cpu>: <%s> is ignored", c->name);
 }
 
@@ -226,8 +226,8 @@ static void read_topology(struct xmlfile_reader *r, const xmlNode *topology)
 {
 	uint64_t sockets, threads;
 
-	if (!xmlfile__number(xmlfile__attribute(topology, "sockets"), &sockets) ||
-	    !xmlfile__number(xmlfile__attribute(topology, "threads"), &threads))
+	if (!xmlfile__parse_number(xmlfile__attribute(topology, "sockets"), &sockets) ||
+	    !xmlfile__parse_number(xmlfile__attribute(topology, "threads"), &threads))
 		return;
 	if (sockets == 0 || threads == 0 || sockets > LIMIT_DOMAIN_VCPUS || threads > LIMIT_DOMAIN_VCPUS ||
 	    r->spec->max_vcpus % (sockets * threads) != 0) {
@@ -248,7 +248,7 @@ static bool is_windows(const struct xmlfile_reader *r, const xmlNode *domain)
 		     : r->spec->viridian && xmlfile__child(xmlfile__child(domain, "devices"), "emulator");
 }
 
-static void read_system(struct xmlfile_reader *r, const xmlNode *domain)
+static void read_guest_os(struct xmlfile_reader *r, const xmlNode *domain)
 {
 	const xmlNode *loader = xmlfile__child(xmlfile__child(domain, "os"), "loader");
 	bool localtime = r->spec->localtime;
@@ -272,7 +272,7 @@ static void read_features(struct xmlfile_reader *r, const xmlNode *domain)
 		r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && features && !xmlfile__child(features, "acpi");
 	r->spec->viridian = xmlfile__child(features, "hyperv") != NULL;
 	for (const xmlNode *c = clock ? clock->children : NULL; c; c = c->next)
-		if (xmlfile__is(c, "timer") && strcmp(xmlfile__attribute(c, "name"), "hpet") == 0)
+		if (xmlfile__is_element(c, "timer") && strcmp(xmlfile__attribute(c, "name"), "hpet") == 0)
 			r->spec->no_hpet = strcmp(xmlfile__attribute(c, "present"), "no") == 0;
 }
 
@@ -288,7 +288,7 @@ static void read_clock(struct xmlfile_reader *r, const xmlNode *clock)
 		xmlfile__warn(r, clock, "<clock offset='%.20s'> is not supported: the clock shows UTC", offset);
 }
 
-static void read_ends(struct xmlfile_reader *r, const xmlNode *domain)
+static void read_lifecycle_actions(struct xmlfile_reader *r, const xmlNode *domain)
 {
 	/* In the order of LifecycleAction. */
 	static const char *const actions[] = {"",	  "destroy",	      "restart",	 "rename-restart",
@@ -314,7 +314,7 @@ static void read_ends(struct xmlfile_reader *r, const xmlNode *domain)
 }
 
 /* Warns of elements below <domain> that were not read. */
-static void warn_of_others(struct xmlfile_reader *r, const xmlNode *domain)
+static void warn_of_unread_elements(struct xmlfile_reader *r, const xmlNode *domain)
 {
 	static const char *const known[] = {
 		"name",		  "uuid",    "title",	 "description", "metadata",   "memory",
@@ -344,7 +344,7 @@ static int read_domain(struct xmlfile_reader *r, const xmlNode *domain)
 		if (*p >= 'A' && *p <= 'F')
 			*p = (char)(*p - 'A' + 'a');
 	pb_set_string(&r->spec->uuid, uuid);
-	int rc = read_sizes(r, domain);
+	int rc = read_memory_and_vcpus(r, domain);
 	if (rc == 0)
 		rc = read_cputune(r, xmlfile__child(domain, "cputune"));
 	if (rc < 0)
@@ -354,8 +354,8 @@ static int read_domain(struct xmlfile_reader *r, const xmlNode *domain)
 	read_topology(r, xmlfile__child(xmlfile__child(domain, "cpu"), "topology"));
 	read_clock(r, xmlfile__child(domain, "clock"));
 	read_features(r, domain);
-	read_ends(r, domain);
-	warn_of_others(r, domain);
+	read_lifecycle_actions(r, domain);
+	warn_of_unread_elements(r, domain);
 	rc = libvirt__read_devices(r, xmlfile__child(domain, "devices"));
 	if (rc == 0 && r->boot_bus && boot_disk_of(r->spec) != r->spec->disks[r->boot_disk])
 		boot_disk_set(r->spec, r->boot_disk);
@@ -367,7 +367,7 @@ static int read_domain(struct xmlfile_reader *r, const xmlNode *domain)
 	if (n > 0)
 		pb_set_string(&r->spec->boot_order, order);
 	if (rc == 0)
-		read_system(r, domain);
+		read_guest_os(r, domain);
 	return rc == 0 ? libvirt__apply_metadata(r, domain) : rc;
 }
 

@@ -21,7 +21,7 @@ enum resource {
 	MEMORY = 4,
 	IDE = 5,
 	SCSI = 6,
-	CARD = 10,
+	NIC = 10,
 	CD = 15,
 	DVD = 16,
 	DISK = 17,
@@ -49,41 +49,41 @@ struct ovf {
 };
 
 /* Returns the element of a section with this value of an attribute. */
-static const xmlNode *find(const struct ovf *o, const char *section, const char *element, const char *attribute,
-			   const char *value)
+static const xmlNode *find_element(const struct ovf *o, const char *section, const char *element, const char *attribute,
+				   const char *value)
 {
 	const xmlNode *parent = xmlfile__child(o->envelope, section);
 
 	for (const xmlNode *c = parent ? parent->children : NULL; c; c = c->next)
-		if (xmlfile__is(c, element) && strcmp(xmlfile__attribute(c, attribute), value) == 0)
+		if (xmlfile__is_element(c, element) && strcmp(xmlfile__attribute(c, attribute), value) == 0)
 			return c;
 	return NULL;
 }
 
-static bool number_of(const xmlNode *item, const char *element, uint64_t *ret)
+static bool child_number(const xmlNode *item, const char *element, uint64_t *ret)
 {
 	_cleanup_free_ char *text = xmlfile__text(xmlfile__child(item, element));
 
-	return xmlfile__number(text, ret);
+	return xmlfile__parse_number(text, ret);
 }
 
 /* ---- sizes ---- */
 
 /* "byte * 2^20"; older ones have words. 0: unknown. */
-static uint64_t unit_of(const char *text)
+static uint64_t parse_allocation_unit(const char *text)
 {
 	static const struct {
-		const char *word;
+		const char *name;
 		unsigned power;
-	} words[] = {{"kilobytes", 10}, {"kb", 10}, {"megabytes", 20}, {"mb", 20}, {"gigabytes", 30}, {"gb", 30}};
+	} units[] = {{"kilobytes", 10}, {"kb", 10}, {"megabytes", 20}, {"mb", 20}, {"gigabytes", 30}, {"gb", 30}};
 	const char *power = strstr(text, "2^");
 	uint64_t n;
 
 	if (power)
-		return xmlfile__number(power + 2, &n) && n < 50 ? 1ull << n : 0;
-	for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-		if (strcasecmp(text, words[i].word) == 0)
-			return 1ull << words[i].power;
+		return xmlfile__parse_number(power + 2, &n) && n < 50 ? 1ull << n : 0;
+	for (size_t i = 0; i < ARRAY_SIZE(units); i++)
+		if (strcasecmp(text, units[i].name) == 0)
+			return 1ull << units[i].power;
 	return text[0] == '\0' ? MIB : strcasecmp(text, "byte") == 0;
 }
 
@@ -92,8 +92,9 @@ static int read_memory(struct ovf *o, const xmlNode *item)
 	_cleanup_free_ char *unit = xmlfile__text(xmlfile__child(item, "AllocationUnits"));
 	uint64_t value, bytes;
 
-	if (!number_of(item, "VirtualQuantity", &value) || __builtin_mul_overflow(value, unit_of(unit), &bytes) ||
-	    bytes == 0 || bytes > LIMIT_DOMAIN_MEMORY_BYTES)
+	if (!child_number(item, "VirtualQuantity", &value) ||
+	    __builtin_mul_overflow(value, parse_allocation_unit(unit), &bytes) || bytes == 0 ||
+	    bytes > LIMIT_DOMAIN_MEMORY_BYTES)
 		return xmlfile__fail(&o->r, item, "<Item>: invalid memory size (unit '%.40s')", unit);
 	o->r.spec->memory_bytes = (bytes + MIB - 1) / MIB * MIB;
 	return 0;
@@ -103,7 +104,7 @@ static int read_cpus(struct ovf *o, const xmlNode *item)
 {
 	uint64_t n;
 
-	if (!number_of(item, "VirtualQuantity", &n) || n == 0 || n > LIMIT_DOMAIN_VCPUS)
+	if (!child_number(item, "VirtualQuantity", &n) || n == 0 || n > LIMIT_DOMAIN_VCPUS)
 		return xmlfile__fail(&o->r, item, "<Item>: the number of CPUs must be from 1 to %d",
 				     LIMIT_DOMAIN_VCPUS);
 	o->r.spec->vcpus = (uint32_t)n;
@@ -121,7 +122,7 @@ static int file_name(struct ovf *o, const xmlNode *file, char **ret)
 
 	if (name[0] == '\0' || name[0] == '.' || strpbrk(name, "/\\:\n"))
 		return xmlfile__fail(&o->r, file,
-				     "<File>: '%.100s' is not in the folder of the OVF file; move it there", name);
+				     "<File>: '%.100s' is not in the directory of the OVF file; move it there", name);
 	if (xmlfile__attribute(file, "chunkSize")[0] != '\0' ||
 	    (compression[0] != '\0' && strcmp(compression, "identity") != 0))
 		return xmlfile__fail(&o->r, file,
@@ -131,14 +132,14 @@ static int file_name(struct ovf *o, const xmlNode *file, char **ret)
 }
 
 /* Resolves the <HostResource> of an <Item>, such as "ovf:/disk/vmdisk1", to a file; NULL if it has none. */
-static int host_file(struct ovf *o, const xmlNode *item, char **ret)
+static int resolve_host_resource(struct ovf *o, const xmlNode *item, char **ret)
 {
 	_cleanup_free_ char *place = xmlfile__text(xmlfile__child(item, "HostResource"));
 	const char *disk = strstr(place, "/disk/"), *file = strstr(place, "/file/");
 	const xmlNode *found = NULL;
 
 	if (disk) {
-		found = find(o, "DiskSection", "Disk", "diskId", disk + 6);
+		found = find_element(o, "DiskSection", "Disk", "diskId", disk + 6);
 		if (!found)
 			return xmlfile__fail(&o->r, item, "<Item>: there is no disk '%.60s' in <DiskSection>",
 					     disk + 6);
@@ -156,7 +157,7 @@ static int host_file(struct ovf *o, const xmlNode *item, char **ret)
 	} else {
 		return 0;
 	}
-	found = find(o, "References", "File", "id", file);
+	found = find_element(o, "References", "File", "id", file);
 	if (!found)
 		return xmlfile__fail(&o->r, item, "<Item>: there is no file '%.60s' in <References>", file);
 	return file_name(o, found, ret);
@@ -165,7 +166,7 @@ static int host_file(struct ovf *o, const xmlNode *item, char **ret)
 static int read_disk(struct ovf *o, const xmlNode *item)
 {
 	_cleanup_free_ char *file = NULL;
-	int rc = host_file(o, item, &file);
+	int rc = resolve_host_resource(o, item, &file);
 
 	if (rc < 0)
 		return rc;
@@ -177,14 +178,14 @@ static int read_disk(struct ovf *o, const xmlNode *item)
 	for (size_t i = 0; i < o->r.spec->n_disks; i++)
 		if (strcmp(o->r.spec->disks[i]->path, file) == 0)
 			return xmlfile__fail(&o->r, item, "<Item>: two disks use the same file, %.100s", file);
-	Gantry__Disk *disk = xmlfile__next_disk(&o->r);
+	Gantry__Disk *disk = xmlfile__add_disk(&o->r);
 	if (!disk)
 		return xmlfile__fail(&o->r, item, "<Item>: the machine has more than 26 disks");
 	pb_set_string(&disk->path, file);
 	return 0;
 }
 
-static int note_disk(struct ovf *o, const xmlNode *hardware, const xmlNode *item)
+static int record_disk(struct ovf *o, const xmlNode *hardware, const xmlNode *item)
 {
 	_cleanup_free_ char *parent = xmlfile__text(xmlfile__child(item, "Parent"));
 	struct place *place = &o->places[o->n_places];
@@ -193,7 +194,7 @@ static int note_disk(struct ovf *o, const xmlNode *hardware, const xmlNode *item
 	if (o->n_places == LIMIT_DOMAIN_DISKS)
 		return xmlfile__fail(&o->r, item, "<Item>: the machine has more than %d disks", LIMIT_DOMAIN_DISKS);
 	*place = (struct place){.item = item, .line = o->n_places++};
-	if (!number_of(item, "AddressOnParent", &place->address))
+	if (!child_number(item, "AddressOnParent", &place->address))
 		place->address = 0;
 	for (const xmlNode *c = hardware->children; c && parent[0] != '\0'; c = c->next) {
 		_cleanup_free_ char *id = xmlfile__text(xmlfile__child(c, "InstanceID"));
@@ -204,7 +205,7 @@ static int note_disk(struct ovf *o, const xmlNode *hardware, const xmlNode *item
 	return 0;
 }
 
-static int place_order(const void *a, const void *b)
+static int compare_disk_positions(const void *a, const void *b)
 {
 	const struct place *x = a, *y = b;
 
@@ -216,13 +217,13 @@ static int place_order(const void *a, const void *b)
 }
 
 /* Returns whether VMware boots from the disk of this <Item>. */
-static bool boots(const xmlNode *system, const xmlNode *item)
+static bool is_boot_disk(const xmlNode *system, const xmlNode *item)
 {
 	const xmlNode *order = xmlfile__child(system, "BootOrderSection");
 	_cleanup_free_ char *id = xmlfile__text(xmlfile__child(item, "InstanceID"));
 
-	while (order &&
-	       (!xmlfile__is(order, "BootOrderSection") || strcmp(xmlfile__attribute(order, "type"), "disk") != 0))
+	while (order && (!xmlfile__is_element(order, "BootOrderSection") ||
+			 strcmp(xmlfile__attribute(order, "type"), "disk") != 0))
 		order = order->next;
 	return order && strcmp(xmlfile__attribute(order, "instanceId"), id) == 0;
 }
@@ -234,11 +235,11 @@ static int read_disks(struct ovf *o, const xmlNode *system)
 	size_t boot = SIZE_MAX;
 	int rc = 0;
 
-	qsort(o->places, o->n_places, sizeof(*o->places), place_order);
+	qsort(o->places, o->n_places, sizeof(*o->places), compare_disk_positions);
 	for (size_t i = 0; i < o->n_places && rc == 0; i++) {
 		size_t before = o->r.spec->n_disks;
 		rc = read_disk(o, o->places[i].item);
-		if (boot == SIZE_MAX && o->r.spec->n_disks > before && boots(system, o->places[i].item))
+		if (boot == SIZE_MAX && o->r.spec->n_disks > before && is_boot_disk(system, o->places[i].item))
 			boot = before;
 	}
 	if (rc == 0 && boot != SIZE_MAX)
@@ -247,7 +248,7 @@ static int read_disks(struct ovf *o, const xmlNode *system)
 		size_t i = 0;
 		while (i < o->n_used && o->used[i] != c)
 			i++;
-		if (i == o->n_used && xmlfile__is(c, "Disk"))
+		if (i == o->n_used && xmlfile__is_element(c, "Disk"))
 			xmlfile__warn(&o->r, c, "the disk '%.60s' is not attached, and is not imported",
 				      xmlfile__attribute(c, "diskId"));
 	}
@@ -255,19 +256,19 @@ static int read_disks(struct ovf *o, const xmlNode *system)
 }
 
 /* Adds the CD-ROM drive after all disks. */
-static int read_disc(struct ovf *o, const xmlNode *item)
+static int read_cdrom(struct ovf *o, const xmlNode *item)
 {
 	_cleanup_free_ char *file = NULL;
-	int rc = host_file(o, item, &file);
+	int rc = resolve_host_resource(o, item, &file);
 
-	if (rc == 0 && xmlfile__add_drive(&o->r, item) && file)
+	if (rc == 0 && xmlfile__add_cdrom(&o->r, item) && file)
 		xmlfile__warn(&o->r, item, "the image %.100s is not imported: the CD-ROM drive is empty", file);
 	return rc;
 }
 
-/* ---- cards ---- */
+/* ---- NICs ---- */
 
-static int read_card(struct ovf *o, const xmlNode *item)
+static int read_nic(struct ovf *o, const xmlNode *item)
 {
 	static const char *const models[][2] = {{"e1000e", "e1000e"}, {"e1000", "e1000"},   {"vmxnet3", "vmxnet3"},
 						{"pcnet", "pcnet"},   {"virtio", "virtio"}, {"vmxnet", "e1000"}};
@@ -283,7 +284,7 @@ static int read_card(struct ovf *o, const xmlNode *item)
 		if (strncmp(kind, models[i][0], strlen(models[i][0])) == 0)
 			model = models[i][1];
 	if (!model && kind[0] != '\0')
-		xmlfile__warn(&o->r, item, "a network card of type '%.40s' becomes an e1000", kind);
+		xmlfile__warn(&o->r, item, "a NIC of type '%.40s' becomes an e1000", kind);
 	pb_set_string(&nic->model, model ? model : "e1000");
 	pb_set_string(&nic->bridge, network);
 	xmlfile__set_mac(nic, mac);
@@ -300,40 +301,40 @@ static void choose_configuration(struct ovf *o)
 		      *chosen = xmlfile__child(section, "Configuration");
 
 	for (const xmlNode *c = chosen; c; c = c->next)
-		if (xmlfile__is(c, "Configuration") && strcmp(xmlfile__attribute(c, "default"), "true") == 0)
+		if (xmlfile__is_element(c, "Configuration") && strcmp(xmlfile__attribute(c, "default"), "true") == 0)
 			chosen = c;
 	o->configuration = xmlfile__attribute(chosen, "id");
 	if (chosen)
 		xmlfile__warn(&o->r, chosen, "the deployment option '%.60s' is used", o->configuration);
 }
 
-static bool is_meant(const struct ovf *o, const xmlNode *item)
+static bool is_in_chosen_configuration(const struct ovf *o, const xmlNode *item)
 {
 	_cleanup_free_ char *list = str_dup(xmlfile__attribute(item, "configuration"));
 	char *rest = list;
 
 	if (list[0] == '\0')
 		return true;
-	for (char *word = strsep(&rest, " "); word; word = strsep(&rest, " "))
-		if (strcmp(word, o->configuration) == 0)
+	for (char *name = strsep(&rest, " "); name; name = strsep(&rest, " "))
+		if (strcmp(name, o->configuration) == 0)
 			return true;
 	return false;
 }
 
-static int read_item(struct ovf *o, const xmlNode *hardware, const xmlNode *item, uint64_t type, bool discs)
+static int read_item(struct ovf *o, const xmlNode *hardware, const xmlNode *item, uint64_t type, bool cdroms)
 {
-	if (discs)
-		return type == CD || type == DVD ? read_disc(o, item) : 0;
+	if (cdroms)
+		return type == CD || type == DVD ? read_cdrom(o, item) : 0;
 	switch (type) {
 	case CPU:
-		number_of(item, "CoresPerSocket", &o->cores);
+		child_number(item, "CoresPerSocket", &o->cores);
 		return read_cpus(o, item);
 	case MEMORY:
 		return read_memory(o, item);
-	case CARD:
-		return read_card(o, item);
+	case NIC:
+		return read_nic(o, item);
 	case DISK:
-		return note_disk(o, hardware, item);
+		return record_disk(o, hardware, item);
 	case IDE: /* every domain has these */
 	case SCSI:
 	case STORAGE:
@@ -354,18 +355,19 @@ static int read_item(struct ovf *o, const xmlNode *hardware, const xmlNode *item
 	return 0;
 }
 
-static int read_items(struct ovf *o, const xmlNode *hardware, bool discs)
+static int read_items(struct ovf *o, const xmlNode *hardware, bool cdroms)
 {
 	int rc = 0;
 
 	for (const xmlNode *c = hardware->children; c && rc == 0; c = c->next) {
 		uint64_t type;
-		if ((!xmlfile__is(c, "Item") && !xmlfile__is(c, "StorageItem") &&
-		     !xmlfile__is(c, "EthernetPortItem")) ||
-		    !is_meant(o, c))
+		if ((!xmlfile__is_element(c, "Item") && !xmlfile__is_element(c, "StorageItem") &&
+		     !xmlfile__is_element(c, "EthernetPortItem")) ||
+		    !is_in_chosen_configuration(o, c))
 			continue;
-		rc = number_of(c, "ResourceType", &type) ? read_item(o, hardware, c, type, discs)
-							 : xmlfile__fail(&o->r, c, "<Item>: ResourceType is missing");
+		rc = child_number(c, "ResourceType", &type)
+			     ? read_item(o, hardware, c, type, cdroms)
+			     : xmlfile__fail(&o->r, c, "<Item>: ResourceType is missing");
 	}
 	return rc;
 }
@@ -373,7 +375,7 @@ static int read_items(struct ovf *o, const xmlNode *hardware, bool discs)
 static bool has_config(const xmlNode *hardware, const char *key, const char *value)
 {
 	for (const xmlNode *c = hardware->children; c; c = c->next)
-		if (xmlfile__is(c, "Config") && strcmp(xmlfile__attribute(c, "key"), key) == 0 &&
+		if (xmlfile__is_element(c, "Config") && strcmp(xmlfile__attribute(c, "key"), key) == 0 &&
 		    strcmp(xmlfile__attribute(c, "value"), value) == 0)
 			return true;
 	return false;
@@ -405,21 +407,23 @@ static void read_firmware(struct ovf *o, const xmlNode *system, const xmlNode *h
 				   .tpm = o->tpm || tpm[0] == 'v'});
 }
 
-static void note_bios_order(struct ovf *o, const xmlNode *hardware)
+static void record_bios_order(struct ovf *o, const xmlNode *hardware)
 {
 	for (const xmlNode *c = hardware->children; c; c = c->next)
-		if (xmlfile__is(c, "ExtraConfig") && strcasecmp(xmlfile__attribute(c, "key"), "bios.hddOrder") == 0)
+		if (xmlfile__is_element(c, "ExtraConfig") &&
+		    strcasecmp(xmlfile__attribute(c, "key"), "bios.hddOrder") == 0)
 			xmlfile__warn(
 				&o->r, c,
 				"its BIOS tries the disks in the order %.60s; here the VM boots from the first one",
 				xmlfile__attribute(c, "value"));
 }
 
-static int read_system(struct ovf *o, const xmlNode *system)
+static int read_virtual_system(struct ovf *o, const xmlNode *system)
 {
 	const xmlNode *hardware = xmlfile__child(system, "VirtualHardwareSection");
-	_cleanup_free_ char *said = xmlfile__text(xmlfile__child(system, "Name")),
-			    *name = foreign_text_name(said[0] != '\0' ? said : xmlfile__attribute(system, "id"));
+	_cleanup_free_ char *given_name = xmlfile__text(xmlfile__child(system, "Name")),
+			    *name = foreign_text_name(given_name[0] != '\0' ? given_name
+									    : xmlfile__attribute(system, "id"));
 
 	if (!hardware)
 		return xmlfile__fail(&o->r, system, "the machine has no <VirtualHardwareSection>");
@@ -433,7 +437,7 @@ static int read_system(struct ovf *o, const xmlNode *system)
 	if (rc == 0 && (o->r.spec->memory_bytes == 0 || o->r.spec->vcpus == 0))
 		rc = xmlfile__fail(&o->r, hardware, "the machine has no %s",
 				   o->r.spec->vcpus == 0 ? "processors" : "memory");
-	note_bios_order(o, hardware);
+	record_bios_order(o, hardware);
 	read_firmware(o, system, hardware);
 	if (xmlfile__child(xmlfile__child(system, "ProductSection"), "Property"))
 		xmlfile__warn(&o->r, system, "<ProductSection>: the guest does not get its properties");
@@ -452,7 +456,7 @@ int ovf_read(const char *name, const char *text, size_t len, Gantry__DomainSpec 
 	o.envelope = xmlDocGetRootElement(doc);
 	const xmlNode *system = xmlfile__child(o.envelope, "VirtualSystem");
 	o.r.spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
-	rc = system ? read_system(&o, system)
+	rc = system ? read_virtual_system(&o, system)
 		    : xmlfile__fail(&o.r, o.envelope, "there is no <VirtualSystem>%s",
 				    xmlfile__child(o.envelope, "VirtualSystemCollection")
 					    ? ", but a collection of them: export its VMs one by one"

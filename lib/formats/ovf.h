@@ -9,8 +9,8 @@
 #include "lib/spec/xlcfg_warnings.h"
 
 /* Reads an OVF envelope. name: for messages. The path of each disk is the name of a file beside the envelope, without a
- * folder; no two disks share a file. The bridge of a network card is the name of the other platform's network. What is
- * not imported gives a warning. spec_complete() has to complete the result. -EINVAL with status 65: the text is
+ * directory; no two disks share a file. The bridge of a NIC is the name of the other platform's network. What is
+ * not imported gives a warning. spec_fill_defaults() has to complete the result. -EINVAL with status 65: the text is
  * invalid. Owner of *ret: caller. */
 int ovf_read(const char *name, const char *text, size_t len, Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings,
 	     struct err *err);

@@ -14,19 +14,19 @@
 #define VMX "vmx-10" /* the first version with UEFI */
 #define OTHER_64_BIT "102"
 /* InstanceIDs. ID_IDE is the first of two channels. */
-enum { ID_CPU = 1, ID_MEMORY, ID_IDE, ID_DISKS = 10, ID_CARDS = 20 };
+enum { ID_CPU = 1, ID_MEMORY, ID_IDE, ID_DISKS = 10, ID_NICS = 20 };
 
 struct writer {
 	xmlNode *envelope;
 	xmlNs *plain, *ovf, *rasd, *vssd, *vmw; /* plain: OVF's elements; its attributes need a prefix */
 };
 
-static xmlNode *add(xmlNode *parent, xmlNs *ns, const char *name, const char *text)
+static xmlNode *add_element(xmlNode *parent, xmlNs *ns, const char *name, const char *text)
 {
 	return xmlNewTextChild(parent, ns, (const xmlChar *)name, (const xmlChar *)text);
 }
 
-static void set(xmlNode *node, xmlNs *ns, const char *name, const char *value)
+static void set_attribute(xmlNode *node, xmlNs *ns, const char *name, const char *value)
 {
 	xmlNewNsProp(node, ns, (const xmlChar *)name, (const xmlChar *)value);
 }
@@ -36,15 +36,15 @@ static void set_number(xmlNode *node, xmlNs *ns, const char *name, uint64_t valu
 	char text[24];
 
 	snprintf(text, sizeof(text), "%" PRIu64, value);
-	set(node, ns, name, text);
+	set_attribute(node, ns, name, text);
 }
 
 /* Adds a section with the <Info> that is required. */
 static xmlNode *add_section(struct writer *w, xmlNode *parent, const char *name, const char *info)
 {
-	xmlNode *section = add(parent, w->plain, name, NULL);
+	xmlNode *section = add_element(parent, w->plain, name, NULL);
 
-	add(section, w->plain, "Info", info);
+	add_element(section, w->plain, "Info", info);
 	return section;
 }
 
@@ -70,13 +70,13 @@ static void add_item(struct writer *w, xmlNode *hardware, const struct item *i)
 					 {"ResourceSubType", i->kind},
 					 {"ResourceType", type},
 					 {"VirtualQuantity", i->quantity}};
-	xmlNode *item = add(hardware, w->plain, "Item", NULL);
+	xmlNode *item = add_element(hardware, w->plain, "Item", NULL);
 
 	snprintf(type, sizeof(type), "%u", i->type);
 	snprintf(id, sizeof(id), "%u", i->id);
 	for (size_t k = 0; k < ARRAY_SIZE(fields); k++)
 		if (fields[k][1])
-			add(item, w->rasd, fields[k][0], fields[k][1]);
+			add_element(item, w->rasd, fields[k][0], fields[k][1]);
 }
 
 static const char *network_of(const Gantry__Nic *nic)
@@ -86,21 +86,22 @@ static const char *network_of(const Gantry__Nic *nic)
 
 static void add_files(struct writer *w, const struct ovf_file *disks, size_t n)
 {
-	xmlNode *references = add(w->envelope, w->ovf, "References", NULL);
+	xmlNode *references = add_element(w->envelope, w->ovf, "References", NULL);
 	xmlNode *section = add_section(w, w->envelope, "DiskSection", "The disks of the machine");
 
 	for (size_t i = 0; i < n; i++) {
 		_cleanup_free_ char *file_id = str_printf("file%zu", i + 1), *disk_id = str_printf("vmdisk%zu", i + 1);
-		xmlNode *file = add(references, w->plain, "File", NULL), *disk = add(section, w->plain, "Disk", NULL);
-		set(file, w->ovf, "href", disks[i].name);
-		set(file, w->ovf, "id", file_id);
+		xmlNode *file = add_element(references, w->plain, "File", NULL),
+			*disk = add_element(section, w->plain, "Disk", NULL);
+		set_attribute(file, w->ovf, "href", disks[i].name);
+		set_attribute(file, w->ovf, "id", file_id);
 		set_number(file, w->ovf, "size", disks[i].file_bytes);
 		set_number(disk, w->ovf, "capacity", disks[i].disk_bytes);
-		set(disk, w->ovf, "capacityAllocationUnits", "byte");
-		set(disk, w->ovf, "diskId", disk_id);
-		set(disk, w->ovf, "fileRef", file_id);
-		set(disk, w->ovf, "format",
-		    "http://www.vmware.com/interfaces/specifications/vmdk.html#streamOptimized");
+		set_attribute(disk, w->ovf, "capacityAllocationUnits", "byte");
+		set_attribute(disk, w->ovf, "diskId", disk_id);
+		set_attribute(disk, w->ovf, "fileRef", file_id);
+		set_attribute(disk, w->ovf, "format",
+			      "http://www.vmware.com/interfaces/specifications/vmdk.html#streamOptimized");
 	}
 }
 
@@ -114,13 +115,13 @@ static void add_networks(struct writer *w, const Gantry__DomainSpec *spec)
 			k++;
 		if (k < i)
 			continue;
-		xmlNode *network = add(section, w->plain, "Network", NULL);
-		set(network, w->ovf, "name", network_of(spec->nics[i]));
-		add(network, w->plain, "Description", network_of(spec->nics[i]));
+		xmlNode *network = add_element(section, w->plain, "Network", NULL);
+		set_attribute(network, w->ovf, "name", network_of(spec->nics[i]));
+		add_element(network, w->plain, "Description", network_of(spec->nics[i]));
 	}
 }
 
-/* Uses IDE disks and Intel network cards, which both platforms and all guests support. */
+/* Uses IDE disks and Intel NICs, which both platforms and all guests support. */
 static void add_devices(struct writer *w, xmlNode *hardware, const Gantry__DomainSpec *spec, size_t n_disks)
 {
 	static const char *const numbers[] = {"0", "1"}, *const channels[] = {"3", "4"};
@@ -141,10 +142,10 @@ static void add_devices(struct writer *w, xmlNode *hardware, const Gantry__Domai
 					.parent = channels[i / 2]});
 	}
 	for (unsigned i = 0; i < spec->n_nics; i++) {
-		_cleanup_free_ char *name = str_printf("card%u", i + 1);
+		_cleanup_free_ char *name = str_printf("NIC%u", i + 1);
 		add_item(w, hardware,
 			 &(struct item){.type = 10,
-					.id = ID_CARDS + i,
+					.id = ID_NICS + i,
 					.name = name,
 					.connection = network_of(spec->nics[i]),
 					.kind = "E1000"});
@@ -157,15 +158,15 @@ static void add_machine(struct writer *w, const Gantry__DomainSpec *spec, size_t
 			    *memory = str_printf("%" PRIu64, spec->memory_bytes >> 20);
 	xmlNode *machine = add_section(w, w->envelope, "VirtualSystem", "A machine");
 
-	set(machine, w->ovf, "id", spec->name);
-	add(machine, w->plain, "Name", spec->name);
-	set(add_section(w, machine, "OperatingSystemSection", "Its guest"), w->ovf, "id", OTHER_64_BIT);
+	set_attribute(machine, w->ovf, "id", spec->name);
+	add_element(machine, w->plain, "Name", spec->name);
+	set_attribute(add_section(w, machine, "OperatingSystemSection", "Its guest"), w->ovf, "id", OTHER_64_BIT);
 	xmlNode *hardware = add_section(w, machine, "VirtualHardwareSection", "Its hardware"),
-		*system = add(hardware, w->plain, "System", NULL);
-	add(system, w->vssd, "ElementName", "Virtual Hardware Family");
-	add(system, w->vssd, "InstanceID", "0");
-	add(system, w->vssd, "VirtualSystemIdentifier", spec->name);
-	add(system, w->vssd, "VirtualSystemType", VMX);
+		*system = add_element(hardware, w->plain, "System", NULL);
+	add_element(system, w->vssd, "ElementName", "Virtual Hardware Family");
+	add_element(system, w->vssd, "InstanceID", "0");
+	add_element(system, w->vssd, "VirtualSystemIdentifier", spec->name);
+	add_element(system, w->vssd, "VirtualSystemType", VMX);
 	add_item(w, hardware,
 		 &(struct item){
 			 .type = 3, .id = ID_CPU, .name = "processors", .units = "hertz * 10^6", .quantity = cpus});
@@ -174,10 +175,10 @@ static void add_machine(struct writer *w, const Gantry__DomainSpec *spec, size_t
 			 .type = 4, .id = ID_MEMORY, .name = "memory", .units = "byte * 2^20", .quantity = memory});
 	add_devices(w, hardware, spec, n_disks);
 	if (strcmp(spec->firmware, "uefi") == 0) {
-		xmlNode *config = add(hardware, w->vmw, "Config", NULL);
-		set(config, w->ovf, "required", "false");
-		set(config, w->vmw, "key", "firmware");
-		set(config, w->vmw, "value", "efi");
+		xmlNode *config = add_element(hardware, w->vmw, "Config", NULL);
+		set_attribute(config, w->ovf, "required", "false");
+		set_attribute(config, w->vmw, "key", "firmware");
+		set_attribute(config, w->vmw, "value", "efi");
 	}
 }
 

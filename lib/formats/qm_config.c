@@ -37,7 +37,7 @@ struct reader {
 	size_t n_disks;
 	uint64_t disks_used; /* a bit for each */
 	const char *boot, *boot_disk;
-	struct buf discs; /* ";ide2;" */
+	struct buf cdroms; /* ";ide2;" */
 	struct drive drives[LIMIT_DOMAIN_DISKS];
 	const char *keys[LIMIT_DOMAIN_DISKS]; /* of the disks of the spec */
 	size_t n_drives;
@@ -47,17 +47,17 @@ struct reader {
 	struct err *err;
 };
 
-static void warn(struct reader *r, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-static void warn(struct reader *r, const char *fmt, ...)
+static void add_warning(struct reader *r, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+static void add_warning(struct reader *r, const char *fmt, ...)
 {
 	va_list args;
 
 	va_start(args, fmt);
-	xlcfg_warnings_at(r->warnings, r->name, r->line, fmt, args);
+	xlcfg_warnings_add_at_line(r->warnings, r->name, r->line, fmt, args);
 	va_end(args);
 }
 
-static int fail(struct reader *r, const char *key, const char *value, const char *why)
+static int fail_at_line(struct reader *r, const char *key, const char *value, const char *why)
 {
 	return err_set_status(r->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "%s:%u: %s: '%.100s' %s", r->name,
 			      r->line, key, value, why);
@@ -65,27 +65,27 @@ static int fail(struct reader *r, const char *key, const char *value, const char
 
 /* Returns the value of a word in "a,b=1,c=2", or ""; without a word, the first value, which has no name. Owner: caller.
  */
-static char *part(const char *value, const char *word)
+static char *get_property(const char *value, const char *key)
 {
-	size_t len = word ? strlen(word) : 0;
+	size_t len = key ? strlen(key) : 0;
 
 	for (const char *p = value; *p != '\0'; p += strcspn(p, ","), p += *p == ',') {
 		size_t n = strcspn(p, ",");
-		if (!word)
+		if (!key)
 			return str_printf("%.*s", (int)n, p);
-		if (n > len && strncmp(p, word, len) == 0 && p[len] == '=')
+		if (n > len && strncmp(p, key, len) == 0 && p[len] == '=')
 			return str_printf("%.*s", (int)(n - len - 1), p + len + 1);
 	}
 	return str_dup("");
 }
 
-static int take_number(struct reader *r, const char *key, const char *value, uint64_t max, uint64_t *ret)
+static int parse_number(struct reader *r, const char *key, const char *value, uint64_t max, uint64_t *ret)
 {
 	const char *p = value;
 	uint64_t n;
 
-	if (!str_take_number(&p, &n) || *p != '\0' || n == 0 || n > max)
-		return fail(r, key, value, "is not a valid number");
+	if (!str_parse_number(&p, &n) || *p != '\0' || n == 0 || n > max)
+		return fail_at_line(r, key, value, "is not a valid number");
 	*ret = n;
 	return 0;
 }
@@ -93,11 +93,11 @@ static int take_number(struct reader *r, const char *key, const char *value, uin
 /* ---- disks ---- */
 
 /* Names the disk as on its own bus, or differently if another bus already uses the name. */
-static char *vdev_of(const Gantry__DomainSpec *spec, const struct drive *d)
+static char *choose_disk_name(const Gantry__DomainSpec *spec, const struct drive *d)
 {
-	char *vdev = boot_disk_free_name(spec, buses[d->bus][1], d->number);
+	char *vdev = boot_disk_unused_name(spec, buses[d->bus][1], d->number);
 
-	return vdev ? vdev : boot_disk_free_name(spec, buses[d->bus][1], 0);
+	return vdev ? vdev : boot_disk_unused_name(spec, buses[d->bus][1], 0);
 }
 
 /* Finds the image: the caller's file for this disk, or the path in the configuration. */
@@ -122,46 +122,48 @@ static int find_image(struct reader *r, const char *key, const char *place, char
 }
 
 /* Returns the volume: the first value, or "file=". */
-static char *place_of(const char *value)
+static char *disk_volume_id(const char *value)
 {
-	char *first = part(value, NULL);
+	char *first = get_property(value, NULL);
 
 	if (!strchr(first, '='))
 		return first;
 	free(first);
-	return part(value, "file");
+	return get_property(value, "file");
 }
 
-static int take_disk(struct reader *r, const struct drive *d)
+static int parse_disk(struct reader *r, const struct drive *d)
 {
 	const char *key = d->key, *value = d->value;
-	_cleanup_free_ char *place = place_of(value), *media = part(value, "media"), *discard = part(value, "discard"),
-			    *format = part(value, "format"), *readonly = part(value, "ro"), *image = NULL;
-	bool is_disc = strcmp(media, "cdrom") == 0;
+	_cleanup_free_ char *place = disk_volume_id(value), *media = get_property(value, "media"),
+			    *discard = get_property(value, "discard"), *format = get_property(value, "format"),
+			    *readonly = get_property(value, "ro"), *image = NULL;
+	bool is_cdrom = strcmp(media, "cdrom") == 0;
 	int rc = 0;
 
 	/* Proxmox' cloud-init drive is not imported: ours is made from the settings. */
-	if (is_disc && strstr(place, "cloudinit"))
+	if (is_cdrom && strstr(place, "cloudinit"))
 		return 0;
-	_cleanup_free_ char *vdev = vdev_of(r->spec, d);
+	_cleanup_free_ char *vdev = choose_disk_name(r->spec, d);
 	if (!vdev)
-		return fail(r, key, value, "is one disk too many");
-	if (is_disc)
-		buf_printf(&r->discs, ";%s;", key);
-	if (is_disc && strcmp(place, "none") != 0)
-		warn(r, "%s: the image %.100s is not imported: the CD-ROM drive is empty", key, place);
-	if (!is_disc && (strstr(value, ",serial=") || strstr(value, ",wwn=")))
-		warn(r, "%s: its serial number and WWN are not imported: the guest must not find the disk by them",
-		     key);
-	if (!is_disc && (rc = find_image(r, key, place, &image)) < 0)
+		return fail_at_line(r, key, value, "is one disk too many");
+	if (is_cdrom)
+		buf_printf(&r->cdroms, ";%s;", key);
+	if (is_cdrom && strcmp(place, "none") != 0)
+		add_warning(r, "%s: the image %.100s is not imported: the CD-ROM drive is empty", key, place);
+	if (!is_cdrom && (strstr(value, ",serial=") || strstr(value, ",wwn=")))
+		add_warning(r,
+			    "%s: its serial number and WWN are not imported: the guest must not find the disk by them",
+			    key);
+	if (!is_cdrom && (rc = find_image(r, key, place, &image)) < 0)
 		return rc;
 	Gantry__Disk *disk = PB_NEW(Gantry__Disk, gantry__disk__init);
 	pb_set_string(&disk->vdev, vdev);
 	pb_set_string(&disk->path, image);
-	disk->cdrom = disk->empty = is_disc;
-	disk->readonly = is_disc || strcmp(readonly, "1") == 0;
+	disk->cdrom = disk->empty = is_cdrom;
+	disk->readonly = is_cdrom || strcmp(readonly, "1") == 0;
 	disk->discard = strcmp(discard, "on") == 0;
-	disk->format = is_disc			      ? GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY
+	disk->format = is_cdrom			      ? GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY
 		       : strcmp(format, "qcow2") == 0 ? GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2
 						      : GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
 	r->keys[r->spec->n_disks] = key;
@@ -169,7 +171,7 @@ static int take_disk(struct reader *r, const struct drive *d)
 	return 0;
 }
 
-static int drive_order(const void *a, const void *b)
+static int compare_drives(const void *a, const void *b)
 {
 	const struct drive *x = a, *y = b;
 
@@ -177,7 +179,7 @@ static int drive_order(const void *a, const void *b)
 }
 
 /* Returns whether the machine boots from this disk: "order=scsi1;ide2;net0", or the older "bootdisk: scsi1". */
-static bool boots(const struct reader *r, const char *key)
+static bool is_boot_disk(const struct reader *r, const char *key)
 {
 	const char *list = r->boot && strncmp(r->boot, "order=", 6) == 0 ? r->boot + 6 : NULL;
 
@@ -191,23 +193,23 @@ static bool boots(const struct reader *r, const char *key)
 }
 
 /* Adds the disks by bus and number, and then moves the boot disk to the front. */
-static int take_disks(struct reader *r)
+static int parse_disks(struct reader *r)
 {
 	size_t first = 0, boot;
 	int rc = 0;
 
-	qsort(r->drives, r->n_drives, sizeof(*r->drives), drive_order);
+	qsort(r->drives, r->n_drives, sizeof(*r->drives), compare_drives);
 	for (size_t i = 0; i < r->n_drives && rc == 0; i++) {
 		r->line = r->drives[i].line;
-		rc = i > 0 && drive_order(&r->drives[i - 1], &r->drives[i]) == 0
-			     ? fail(r, r->drives[i].key, r->drives[i].value, "is given twice")
-			     : take_disk(r, &r->drives[i]);
+		rc = i > 0 && compare_drives(&r->drives[i - 1], &r->drives[i]) == 0
+			     ? fail_at_line(r, r->drives[i].key, r->drives[i].value, "is given twice")
+			     : parse_disk(r, &r->drives[i]);
 	}
 	if (rc < 0)
 		return rc;
 	while (first < r->spec->n_disks && r->spec->disks[first]->cdrom)
 		first++;
-	for (boot = first; boot < r->spec->n_disks && !boots(r, r->keys[boot]); boot++)
+	for (boot = first; boot < r->spec->n_disks && !is_boot_disk(r, r->keys[boot]); boot++)
 		;
 	boot = boot < r->spec->n_disks ? boot : first;
 	if (boot < r->spec->n_disks)
@@ -215,25 +217,26 @@ static int take_disks(struct reader *r)
 	return 0;
 }
 
-static int note_drive(struct reader *r, const char *key, unsigned bus, const char *value)
+static int record_drive(struct reader *r, const char *key, unsigned bus, const char *value)
 {
 	uint64_t number;
 	const char *digits = key + strlen(buses[bus][0]);
 
-	if (!str_take_number(&digits, &number) || *digits != '\0' || number >= LIMIT_DOMAIN_DISKS ||
+	if (!str_parse_number(&digits, &number) || *digits != '\0' || number >= LIMIT_DOMAIN_DISKS ||
 	    r->n_drives == LIMIT_DOMAIN_DISKS)
-		return fail(r, key, value, "is one disk too many");
+		return fail_at_line(r, key, value, "is one disk too many");
 	r->drives[r->n_drives++] = (struct drive){key, value, r->line, bus, (unsigned)number};
 	return 0;
 }
 
-/* ---- cards ---- */
+/* ---- NICs ---- */
 
-static int take_card(struct reader *r, const char *key, const char *value)
+static int parse_nic(struct reader *r, const char *key, const char *value)
 {
-	_cleanup_free_ char *first = part(value, NULL), *bridge = part(value, "bridge"), *tag = part(value, "tag"),
-			    *rate = part(value, "rate"), *mtu = part(value, "mtu"), *trunks = part(value, "trunks"),
-			    *down = part(value, "link_down");
+	_cleanup_free_ char *first = get_property(value, NULL), *bridge = get_property(value, "bridge"),
+			    *tag = get_property(value, "tag"), *rate = get_property(value, "rate"),
+			    *mtu = get_property(value, "mtu"), *trunks = get_property(value, "trunks"),
+			    *down = get_property(value, "link_down");
 	char *mac = strchr(first, '=');
 	Gantry__Nic *nic = PB_NEW(Gantry__Nic, gantry__nic__init);
 	double megabytes = strtod(rate, NULL);
@@ -256,34 +259,35 @@ static int take_card(struct reader *r, const char *key, const char *value)
 	}
 	nic->mtu = bytes >= 68 && bytes <= 65535 ? (uint32_t)bytes : 0;
 	if (trunks[0] != '\0' || strcmp(down, "1") == 0)
-		warn(r, "%s: %s is not imported", key, trunks[0] != '\0' ? "trunks" : "link_down");
+		add_warning(r, "%s: %s is not imported", key, trunks[0] != '\0' ? "trunks" : "link_down");
 	PB_APPEND(r->spec, nics, nic);
 	return 0;
 }
 
 /* ---- cloud-init ---- */
 
-static Gantry__CloudInit *cloud_init(struct reader *r)
+static Gantry__CloudInit *ensure_cloud_init(struct reader *r)
 {
 	if (!r->spec->cloud_init)
 		r->spec->cloud_init = PB_NEW(Gantry__CloudInit, gantry__cloud_init__init);
 	return r->spec->cloud_init;
 }
 
-static void take_address(struct reader *r, const char *value)
+static void parse_address(struct reader *r, const char *value)
 {
-	_cleanup_free_ char *ip = part(value, "ip"), *gateway = part(value, "gw"), *ip6 = part(value, "ip6");
-	Gantry__CloudInit *c = cloud_init(r);
+	_cleanup_free_ char *ip = get_property(value, "ip"), *gateway = get_property(value, "gw"),
+			    *ip6 = get_property(value, "ip6");
+	Gantry__CloudInit *c = ensure_cloud_init(r);
 
 	if (strcmp(ip, "dhcp") != 0) {
 		pb_set_string(&c->address, ip);
 		pb_set_string(&c->gateway, gateway);
 	}
 	if (ip6[0] != '\0')
-		warn(r, "ipconfig0: ip6 is not imported");
+		add_warning(r, "ipconfig0: ip6 is not imported");
 }
 
-static void take_lines(const char *text, const char *between, char ***array, size_t *n)
+static void parse_lines(const char *text, const char *between, char ***array, size_t *n)
 {
 	for (const char *p = text + strspn(text, between); *p != '\0'; p += strspn(p, between)) {
 		size_t len = strcspn(p, between);
@@ -293,41 +297,41 @@ static void take_lines(const char *text, const char *between, char ***array, siz
 	}
 }
 
-static int take_cloud_init(struct reader *r, const char *key, const char *value)
+static int parse_cloud_init(struct reader *r, const char *key, const char *value)
 {
 	if (strcmp(key, "ciuser") == 0) {
-		pb_set_string(&cloud_init(r)->user, value);
+		pb_set_string(&ensure_cloud_init(r)->user, value);
 	} else if (strcmp(key, "cipassword") == 0) {
-		pb_set_string(&cloud_init(r)->password_hash, value);
+		pb_set_string(&ensure_cloud_init(r)->password_hash, value);
 	} else if (strcmp(key, "sshkeys") == 0) {
 		_cleanup_free_ char *keys = foreign_text_decode(value);
-		take_lines(keys, "\r\n", &cloud_init(r)->ssh_keys, &cloud_init(r)->n_ssh_keys);
+		parse_lines(keys, "\r\n", &ensure_cloud_init(r)->ssh_keys, &ensure_cloud_init(r)->n_ssh_keys);
 	} else if (strcmp(key, "nameserver") == 0) {
-		take_lines(value, " ", &cloud_init(r)->dns, &cloud_init(r)->n_dns);
+		parse_lines(value, " ", &ensure_cloud_init(r)->dns, &ensure_cloud_init(r)->n_dns);
 	} else {
-		take_address(r, value);
+		parse_address(r, value);
 	}
 	return 0;
 }
 
 /* ---- the machine ---- */
 
-static void take_identity(struct reader *r, const char *value)
+static void parse_identity(struct reader *r, const char *value)
 {
-	_cleanup_free_ char *uuid = part(value, "uuid");
+	_cleanup_free_ char *uuid = get_property(value, "uuid");
 
 	for (char *p = uuid; *p != '\0'; p++)
 		*p = (char)tolower((unsigned char)*p);
 	pb_set_string(&r->spec->uuid, uuid);
 }
 
-static int take_plain(struct reader *r, const char *key, const char *value)
+static int parse_simple_setting(struct reader *r, const char *key, const char *value)
 {
 	/* Settings that concern only Proxmox, or that every domain has. */
 	static const char *const silent[] = {"agent",	    "digest",  "meta", "numa",	 "scsihw",	"vmgenid",
 					     "tablet",	    "machine", "tags", "parent", "startup",	"protection",
 					     "description", "serial0", "vga",  "rng0",	 "searchdomain"};
-	_cleanup_free_ char *first = part(value, strncmp(value, "current=", 8) == 0 ? "current" : NULL);
+	_cleanup_free_ char *first = get_property(value, strncmp(value, "current=", 8) == 0 ? "current" : NULL);
 
 	if (strcmp(key, "name") == 0) {
 		_cleanup_free_ char *name = foreign_text_name(value);
@@ -335,23 +339,23 @@ static int take_plain(struct reader *r, const char *key, const char *value)
 		return 0;
 	}
 	if (strcmp(key, "memory") == 0) {
-		int rc = take_number(r, key, first, LIMIT_DOMAIN_MEMORY_BYTES / MIB, &r->spec->memory_bytes);
+		int rc = parse_number(r, key, first, LIMIT_DOMAIN_MEMORY_BYTES / MIB, &r->spec->memory_bytes);
 		r->spec->memory_bytes *= MIB;
 		return rc;
 	}
 	if (strcmp(key, "cores") == 0 || strcmp(key, "sockets") == 0 || strcmp(key, "vcpus") == 0)
-		return take_number(r, key, value, LIMIT_DOMAIN_VCPUS,
-				   key[0] == 'c'   ? &r->cores
-				   : key[0] == 's' ? &r->sockets
-						   : &r->vcpus);
+		return parse_number(r, key, value, LIMIT_DOMAIN_VCPUS,
+				    key[0] == 'c'   ? &r->cores
+				    : key[0] == 's' ? &r->sockets
+						    : &r->vcpus);
 	for (size_t i = 0; i < ARRAY_SIZE(silent); i++)
 		if (strcmp(silent[i], key) == 0)
 			return 0;
-	warn(r, "%s: '%.100s' is not imported", key, value);
+	add_warning(r, "%s: '%.100s' is not imported", key, value);
 	return 0;
 }
 
-static int take(struct reader *r, const char *key, const char *value)
+static int parse_setting(struct reader *r, const char *key, const char *value)
 {
 	static const char *const for_cloud_init[] = {"ciuser", "cipassword", "sshkeys", "nameserver", "ipconfig0"};
 	size_t letters = strcspn(key, "0123456789");
@@ -359,16 +363,18 @@ static int take(struct reader *r, const char *key, const char *value)
 
 	for (unsigned i = 0; i < ARRAY_SIZE(buses); i++)
 		if (is_numbered && strlen(buses[i][0]) == letters && strncmp(key, buses[i][0], letters) == 0)
-			return note_drive(r, key, i, value);
+			return record_drive(r, key, i, value);
 	for (size_t i = 0; i < ARRAY_SIZE(for_cloud_init); i++)
 		if (strcmp(for_cloud_init[i], key) == 0)
-			return take_cloud_init(r, key, value);
+			return parse_cloud_init(r, key, value);
 	if (is_numbered && letters == 3 && strncmp(key, "net", 3) == 0)
-		return take_card(r, key, value);
+		return parse_nic(r, key, value);
 	if (strcmp(key, "efidisk0") == 0)
 		r->was.secure_boot = strstr(value, "pre-enrolled-keys=1") && strstr(value, "efitype=4m");
 	if (strcmp(key, "arch") == 0)
-		return strcmp(value, "x86_64") == 0 ? 0 : fail(r, key, value, "cannot run here: a domain is an x86 PC");
+		return strcmp(value, "x86_64") == 0
+			       ? 0
+			       : fail_at_line(r, key, value, "cannot run here: a domain is an x86 PC");
 	if (strcmp(key, "boot") == 0)
 		r->boot = value;
 	else if (strcmp(key, "bootdisk") == 0)
@@ -378,18 +384,18 @@ static int take(struct reader *r, const char *key, const char *value)
 	else if (strcmp(key, "tpmstate0") == 0)
 		r->was.tpm = true;
 	else if (strcmp(key, "smbios1") == 0)
-		take_identity(r, value);
+		parse_identity(r, value);
 	else if (strcmp(key, "bios") == 0)
 		pb_set_string(&r->spec->firmware, strcmp(value, "ovmf") == 0 ? "uefi" : "");
 	else if (strcmp(key, "onboot") == 0)
 		r->spec->autostart = strcmp(value, "1") == 0;
 	else
-		return take_plain(r, key, value);
+		return parse_simple_setting(r, key, value);
 	return 0;
 }
 
 /* Splits "key: value". Comments and empty lines have no key. False: the line is invalid. */
-static bool split(char *line, char **ret_key, char **ret_value)
+static bool split_key_value(char *line, char **ret_key, char **ret_value)
 {
 	char *colon = strchr(line, ':'), *end = line + strlen(line);
 
@@ -406,13 +412,13 @@ static bool split(char *line, char **ret_key, char **ret_value)
 	return true;
 }
 
-bool qm_config_is(const char *text, size_t len)
+bool qm_config_detect(const char *text, size_t len)
 {
 	_cleanup_free_ char *copy = str_printf("%.*s", (int)(len < 65536 ? len : 65536), text);
 	char *rest = copy, *key = NULL, *value;
 
 	for (char *line = strsep(&rest, "\n"); line && !key; line = strsep(&rest, "\n"))
-		if (!split(line, &key, &value))
+		if (!split_key_value(line, &key, &value))
 			return false;
 	return key != NULL;
 }
@@ -425,13 +431,13 @@ static int read_lines(struct reader *r, char *text)
 	for (char *line = strsep(&rest, "\n"); line && rc == 0; line = strsep(&rest, "\n")) {
 		r->line++;
 		if (line[0] == '[') {
-			warn(r, "%.60s: snapshots are not imported", line);
+			add_warning(r, "%.60s: snapshots are not imported", line);
 			break;
 		}
-		if (!split(line, &key, &value))
-			return fail(r, "a line", line, "is not 'key: value'");
+		if (!split_key_value(line, &key, &value))
+			return fail_at_line(r, "a line", line, "is not 'key: value'");
 		if (key)
-			rc = take(r, key, value);
+			rc = parse_setting(r, key, value);
 	}
 	return rc;
 }
@@ -447,7 +453,7 @@ static void set_boot(struct reader *r)
 		if (list) {
 			size_t len = strcspn(p, ";");
 			_cleanup_free_ char *item = str_printf(";%.*s;", (int)len, p);
-			kind = strncmp(p, "net", 3) == 0 ? 'n' : strstr(buf_str(&r->discs), item) ? 'd' : 'c';
+			kind = strncmp(p, "net", 3) == 0 ? 'n' : strstr(buf_str(&r->cdroms), item) ? 'd' : 'c';
 			p += len - (p[len] == '\0');
 		}
 		if (strchr("cdn", kind) && !strchr(order, kind))
@@ -456,7 +462,7 @@ static void set_boot(struct reader *r)
 	pb_set_string(&r->spec->boot_order, order);
 }
 
-static int finish(struct reader *r)
+static int finish_spec(struct reader *r)
 {
 	uint64_t most = (r->cores ? r->cores : 1) * (r->sockets ? r->sockets : 1);
 	const char *slash = strrchr(r->name, '/'), *base = slash ? slash + 1 : r->name;
@@ -482,7 +488,7 @@ static int finish(struct reader *r)
 		r->spec->sockets = (uint32_t)(r->sockets ?: 1);
 	const char *warning = guest_os_import(r->spec, &r->was);
 	if (warning)
-		warn(r, "%s", warning);
+		add_warning(r, "%s", warning);
 	return 0;
 }
 
@@ -506,10 +512,10 @@ int qm_config_read(const char *name, const char *text, size_t len, char *const *
 	r.spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
 	int rc = read_lines(&r, copy);
 	if (rc == 0)
-		rc = take_disks(&r);
+		rc = parse_disks(&r);
 	if (rc == 0)
-		rc = finish(&r);
-	buf_free(&r.discs);
+		rc = finish_spec(&r);
+	buf_free(&r.cdroms);
 	if (rc == 0)
 		*ret = r.spec;
 	else

@@ -35,37 +35,37 @@ struct vsphere_disk {
 	const char *obstacle; /* why it cannot be copied, or NULL */
 };
 
-struct vsphere_card {
-	unsigned slot; /* Linux on VMware calls the card "ens" and this number; 0: not known */
+struct vsphere_nic {
+	unsigned slot; /* Linux on VMware calls the NIC "ens" and this number; 0: not known */
 	char *address; /* its static IPv4 address as VMware Tools report it, "IP,GATEWAY,LENGTH[,DNS...]"; or NULL */
 };
 
 struct vsphere_machine {
 	struct vsphere_summary summary;
-	/* Has SATA disks, whose paths are the labels, and VMware's cards, whose bridges are the port groups. */
+	/* Has SATA disks, whose paths are the labels, and VMware's NICs, whose bridges are the port groups. */
 	Gantry__DomainSpec *spec;
 	struct vsphere_disk *disks; /* in the order of spec->disks, which may end with a CD-ROM drive */
 	size_t n_disks;
-	struct vsphere_card *cards; /* one for each of spec->nics */
-	char *snapshot;		    /* ID of the current one; "": none */
-	char **snapshots;	    /* IDs of all */
+	struct vsphere_nic *nics; /* one for each of spec->nics */
+	char *snapshot;		  /* ID of the current one; "": none */
+	char **snapshots;	  /* IDs of all */
 	size_t n_snapshots;
 	struct xlcfg_warnings notes; /* what is not imported */
 };
 
 /* Checks that the answer is no fault. Returns -EREMOTEIO with the server's text for a fault, but -EKEYEXPIRED if the
  * session has ended and -EACCES for a wrong password or a missing privilege. */
-int vsphere_check(const char *text, size_t len, struct err *err);
+int vsphere_check_response(const char *text, size_t len, struct err *err);
 /* Returns the text of the element at this path below <returnval>, such as "about/apiType"; "" for <returnval> itself.
- * Fails like vsphere_check(). Owner of *ret: caller. */
-int vsphere_result(const char *text, size_t len, const char *path, char **ret, struct err *err);
+ * Fails like vsphere_check_response(). Owner of *ret: caller. */
+int vsphere_parse_result(const char *text, size_t len, const char *path, char **ret, struct err *err);
 /* Appends the machines in an answer of RetrievePropertiesEx. *ret_token: continues the list, or is "". -EINVAL: there
- * are too many machines. Also fails like vsphere_check(). Owner: caller. */
+ * are too many machines. Also fails like vsphere_check_response(). Owner: caller. */
 int vsphere_list_read(const char *text, size_t len, struct vsphere_list *list, char **ret_token, struct err *err);
 void vsphere_list_clear(struct vsphere_list *list);
 /* Returns whether the `config` of a HostAutoStartManager starts this machine with the host. */
-bool vsphere_starts_with_host(const char *text, size_t len, const char *id);
+bool vsphere_has_autostart(const char *text, size_t len, const char *id);
 /* Reads an answer with vsphere_machine_properties. Always call vsphere_machine_clear() afterwards. Fails like
- * vsphere_check(). */
+ * vsphere_check_response(). */
 int vsphere_machine_read(const char *text, size_t len, struct vsphere_machine *m, struct err *err);
 void vsphere_machine_clear(struct vsphere_machine *m);

@@ -6,18 +6,18 @@
 
 #define VSPHERE_EACH(child, parent, element)                                                                           \
 	for (const xmlNode *child = xmlfile__child(parent, element); child; child = child->next)                       \
-		if (xmlfile__is(child, element))
+		if (xmlfile__is_element(child, element))
 
-/* Parses an answer and checks it as vsphere_check() does. *ret_value: its <returnval>, or NULL. Fails like
- * vsphere_check(). Owner of *ret_doc: caller (xmlFreeDoc). */
-int vsphere__open(const char *text, size_t len, xmlDoc **ret_doc, const xmlNode **ret_value, struct err *err);
+/* Parses an answer and checks it as vsphere_check_response() does. *ret_value: its <returnval>, or NULL. Fails like
+ * vsphere_check_response(). Owner of *ret_doc: caller (xmlFreeDoc). */
+int vsphere__parse_response(const char *text, size_t len, xmlDoc **ret_doc, const xmlNode **ret_value, struct err *err);
 /* Returns the first element at a path such as "backing/fileName", or NULL. */
-const xmlNode *vsphere__at(const xmlNode *node, const char *path);
+const xmlNode *vsphere__node_at_path(const xmlNode *node, const char *path);
 /* Returns that element's text, with '?' for control characters, or "". Owner: caller. */
-char *vsphere__text(const xmlNode *node, const char *path);
-bool vsphere__says(const xmlNode *node, const char *path, const char *text);
+char *vsphere__get_text(const xmlNode *node, const char *path);
+bool vsphere__text_equals(const xmlNode *node, const char *path, const char *text);
 /* Returns 0 if the element is missing or no number. */
-uint64_t vsphere__number(const xmlNode *node, const char *path);
+uint64_t vsphere__get_number(const xmlNode *node, const char *path);
 /* Returns the value of a property of <objects>, or NULL. */
 const xmlNode *vsphere__property(const xmlNode *object, const char *name);
 void vsphere__summary_read(const xmlNode *object, struct vsphere_summary *ret);

@@ -11,7 +11,7 @@
 #include "lib/formats/foreign_text.h"
 #include "lib/formats/vsphere_internal.h"
 
-#define DISKS_MAX 26 /* of xmlfile__next_disk() */
+#define DISKS_MAX 26 /* of xmlfile__add_disk() */
 #define DNS_MAX 4
 /* A pciSlotNumber has the function of its bridge above these bits; systemd adds it to the slot. */
 #define SLOT_BITS 10
@@ -40,14 +40,14 @@ struct reader {
 	bool tpm, drive;
 };
 
-static int fail(struct reader *v, const char *why)
+static int fail_invalid_machine(struct reader *v, const char *why)
 {
 	return err_set_status(v->r.err, EINVAL, STATUS(BAD_DATA), "%.100s: %s", v->m->summary.name, why);
 }
 
-static void note(struct reader *v, const xmlNode *device, const char *text)
+static void add_warning(struct reader *v, const xmlNode *device, const char *text)
 {
-	_cleanup_free_ char *label = vsphere__text(device, "deviceInfo/label");
+	_cleanup_free_ char *label = vsphere__get_text(device, "deviceInfo/label");
 
 	if (v->m->notes.n < LIMIT_XLCFG_WARNINGS)
 		xlcfg_warnings_add(&v->m->notes,
@@ -56,7 +56,7 @@ static void note(struct reader *v, const xmlNode *device, const char *text)
 
 /* ---- disks ---- */
 
-static const char *obstacle_of(const xmlNode *backing)
+static const char *disk_import_blocker(const xmlNode *backing)
 {
 	const char *type = xmlfile__attribute(backing, "type");
 
@@ -66,7 +66,7 @@ static const char *obstacle_of(const xmlNode *backing)
 		return "it is no vmdk file";
 	if (xmlfile__child(backing, "keyId"))
 		return "it is encrypted";
-	if (vsphere__says(backing, "sharing", "sharingMultiWriter"))
+	if (vsphere__text_equals(backing, "sharing", "sharingMultiWriter"))
 		return "other machines may write to it (multi-writer)";
 	return NULL;
 }
@@ -74,36 +74,37 @@ static const char *obstacle_of(const xmlNode *backing)
 static int read_disk(struct reader *v, const xmlNode *device)
 {
 	const xmlNode *backing = xmlfile__child(device, "backing"), *layers[LIMIT_ESXI_LAYERS];
-	uint64_t kib = vsphere__number(device, "capacityInKB"), bytes = vsphere__number(device, "capacityInBytes");
+	uint64_t kib = vsphere__get_number(device, "capacityInKB"),
+		 bytes = vsphere__get_number(device, "capacityInBytes");
 	struct vsphere_machine *m = v->m;
 	size_t n = 0;
 
 	if (m->n_disks == DISKS_MAX)
-		return fail(v, "it has more than 26 disks");
+		return fail_invalid_machine(v, "it has more than 26 disks");
 	for (const xmlNode *b = backing; b; b = xmlfile__child(b, "parent")) {
 		if (n == LIMIT_ESXI_LAYERS)
-			return fail(v, "a disk has more than 32 snapshots: delete some");
+			return fail_invalid_machine(v, "a disk has more than 32 snapshots: delete some");
 		layers[n++] = b;
 	}
 	if (bytes == 0 && kib <= LIMIT_ESXI_DISK_BYTES >> 10)
 		bytes = kib << 10;
 	if (n == 0 || bytes == 0 || bytes > LIMIT_ESXI_DISK_BYTES || bytes % 512 != 0)
-		return fail(v, "a disk has no file or no valid size");
+		return fail_invalid_machine(v, "a disk has no file or no valid size");
 	m->disks = mem_realloc(m->disks, (m->n_disks + 1) * sizeof(*m->disks));
 	struct vsphere_disk *disk = &m->disks[m->n_disks++];
-	*disk = (struct vsphere_disk){.label = vsphere__text(device, "deviceInfo/label"),
-				      .key = vsphere__number(device, "key"),
+	*disk = (struct vsphere_disk){.label = vsphere__get_text(device, "deviceInfo/label"),
+				      .key = vsphere__get_number(device, "key"),
 				      .size_bytes = bytes,
-				      .obstacle = obstacle_of(backing)};
+				      .obstacle = disk_import_blocker(backing)};
 	while (n-- > 0) {
-		_cleanup_free_ char *file = vsphere__text(layers[n], "fileName");
+		_cleanup_free_ char *file = vsphere__get_text(layers[n], "fileName");
 		pb_string_append(&disk->layers, &disk->n_layers, file);
 	}
-	return disk->label[0] != '\0' ? 0 : fail(v, "a disk has no label");
+	return disk->label[0] != '\0' ? 0 : fail_invalid_machine(v, "a disk has no label");
 }
 
 /* The boot disk comes first. The keys of the others follow their controllers and units. */
-static int disk_order(const void *a, const void *b, void *boot_key)
+static int compare_disks(const void *a, const void *b, void *boot_key)
 {
 	uint64_t x = ((const struct vsphere_disk *)a)->key, y = ((const struct vsphere_disk *)b)->key,
 		 boot = *(uint64_t *)boot_key;
@@ -118,21 +119,21 @@ static void add_disks(struct reader *v)
 
 	VSPHERE_EACH (entry, options, "bootOrder")
 		if (boot == 0 && strstr(xmlfile__attribute(entry, "type"), "Disk"))
-			boot = vsphere__number(entry, "deviceKey");
+			boot = vsphere__get_number(entry, "deviceKey");
 	if (v->m->n_disks > 0)
-		qsort_r(v->m->disks, v->m->n_disks, sizeof(*v->m->disks), disk_order, &boot);
+		qsort_r(v->m->disks, v->m->n_disks, sizeof(*v->m->disks), compare_disks, &boot);
 	for (size_t i = 0; i < v->m->n_disks; i++)
-		pb_set_string(&xmlfile__next_disk(&v->r)->path, v->m->disks[i].label);
-	if (v->drive && !xmlfile__add_drive(&v->r, v->object))
-		note(v, NULL, "the CD-ROM drive is not imported: there is no slot left");
+		pb_set_string(&xmlfile__add_disk(&v->r)->path, v->m->disks[i].label);
+	if (v->drive && !xmlfile__add_cdrom(&v->r, v->object))
+		add_warning(v, NULL, "the CD-ROM drive is not imported: there is no slot left");
 }
 
-/* ---- cards ---- */
+/* ---- NICs ---- */
 
 /* Appends the prefix and the element's text if that is an IPv4 address. */
 static bool add_ipv4(struct buf *out, const char *prefix, const xmlNode *node, const char *path)
 {
-	_cleanup_free_ char *text = vsphere__text(node, path);
+	_cleanup_free_ char *text = vsphere__get_text(node, path);
 	struct in_addr address;
 
 	if (inet_pton(AF_INET, text, &address) != 1)
@@ -141,22 +142,23 @@ static bool add_ipv4(struct buf *out, const char *prefix, const xmlNode *node, c
 	return true;
 }
 
-/* index: of the card in guest.net, by which routes name it */
-static char *address_text(const xmlNode *address, const xmlNode *card, const xmlNode *stack, uint64_t index)
+/* index: of the NIC in guest.net, by which routes name it */
+static char *address_to_string(const xmlNode *address, const xmlNode *nic, const xmlNode *stack, uint64_t index)
 {
 	const xmlNode *routes = xmlfile__child(stack, "ipRouteConfig"),
-		      *dns = xmlfile__child(card, "dnsConfig") ?: xmlfile__child(stack, "dnsConfig");
-	uint64_t length = vsphere__number(address, "prefixLength");
+		      *dns = xmlfile__child(nic, "dnsConfig") ?: xmlfile__child(stack, "dnsConfig");
+	uint64_t length = vsphere__get_number(address, "prefixLength");
 	struct buf out = {0};
 	bool routed = false;
 	unsigned n_dns = 0;
 
-	if (!vsphere__says(address, "origin", "manual") || length > 32 || !add_ipv4(&out, "", address, "ipAddress"))
+	if (!vsphere__text_equals(address, "origin", "manual") || length > 32 ||
+	    !add_ipv4(&out, "", address, "ipAddress"))
 		return NULL;
 	buf_printf(&out, ",");
 	VSPHERE_EACH (route, routes, "ipRoute")
-		if (!routed && vsphere__says(route, "network", "0.0.0.0") &&
-		    vsphere__number(route, "gateway/device") == index)
+		if (!routed && vsphere__text_equals(route, "network", "0.0.0.0") &&
+		    vsphere__get_number(route, "gateway/device") == index)
 			routed = add_ipv4(&out, "", route, "gateway/ipAddress");
 	buf_printf(&out, ",%u", (unsigned)length);
 	VSPHERE_EACH (server, dns, "ipAddress")
@@ -168,36 +170,36 @@ static char *address_text(const xmlNode *address, const xmlNode *card, const xml
 
 static char *static_address(const struct reader *v, uint64_t key)
 {
-	const xmlNode *cards = vsphere__property(v->object, "guest.net"),
+	const xmlNode *nics = vsphere__property(v->object, "guest.net"),
 		      *stack = xmlfile__child(vsphere__property(v->object, "guest.ipStack"), "GuestStackInfo");
 	uint64_t index = 0;
 	char *text = NULL;
 
-	VSPHERE_EACH (card, cards, "GuestNicInfo") {
-		const xmlNode *config = xmlfile__child(card, "ipConfig");
+	VSPHERE_EACH (nic, nics, "GuestNicInfo") {
+		const xmlNode *config = xmlfile__child(nic, "ipConfig");
 		VSPHERE_EACH (address, config, "ipAddress")
-			if (!text && vsphere__number(card, "deviceConfigId") == key)
-				text = address_text(address, card, stack, index);
+			if (!text && vsphere__get_number(nic, "deviceConfigId") == key)
+				text = address_to_string(address, nic, stack, index);
 		index++;
 	}
 	return text;
 }
 
-static int read_card(struct reader *v, const xmlNode *device, const char *type)
+static int read_nic(struct reader *v, const xmlNode *device, const char *type)
 {
 	static const char *const models[][2] = {
 		{"VirtualVmxnet3", "vmxnet3"}, {"VirtualE1000e", "e1000e"}, {"VirtualPCNet32", "pcnet"}};
 	const xmlNode *backing = xmlfile__child(device, "backing");
-	_cleanup_free_ char *mac = vsphere__text(device, "macAddress"),
-			    *network = vsphere__text(backing, xmlfile__child(backing, "port") ? "port/portgroupKey"
-							      : xmlfile__child(backing, "opaqueNetworkId")
-								      ? "opaqueNetworkId"
-								      : "deviceName");
-	uint64_t slot = vsphere__number(device, "slotInfo/pciSlotNumber");
+	_cleanup_free_ char *mac = vsphere__get_text(device, "macAddress"),
+			    *network = vsphere__get_text(backing, xmlfile__child(backing, "port") ? "port/portgroupKey"
+								  : xmlfile__child(backing, "opaqueNetworkId")
+									  ? "opaqueNetworkId"
+									  : "deviceName");
+	uint64_t slot = vsphere__get_number(device, "slotInfo/pciSlotNumber");
 	size_t n = v->r.spec->n_nics;
 
 	if (n == LIMIT_DOMAIN_NICS)
-		return fail(v, "it has too many network cards");
+		return fail_invalid_machine(v, "it has too many NICs");
 	Gantry__Nic *nic = PB_NEW(Gantry__Nic, gantry__nic__init);
 	pb_set_string(&nic->model, "e1000");
 	for (size_t i = 0; i < ARRAY_SIZE(models); i++)
@@ -206,12 +208,12 @@ static int read_card(struct reader *v, const xmlNode *device, const char *type)
 	pb_set_string(&nic->bridge, *network ? network : "none");
 	xmlfile__set_mac(nic, mac);
 	PB_APPEND(v->r.spec, nics, nic);
-	v->m->cards = mem_realloc(v->m->cards, (n + 1) * sizeof(*v->m->cards));
-	v->m->cards[n] = (struct vsphere_card){
+	v->m->nics = mem_realloc(v->m->nics, (n + 1) * sizeof(*v->m->nics));
+	v->m->nics[n] = (struct vsphere_nic){
 		.slot = slot < SLOT_NUMBER_MAX ? (unsigned)(slot % (1u << SLOT_BITS) + (slot >> SLOT_BITS)) : 0,
-		.address = static_address(v, vsphere__number(device, "key"))};
-	if (vsphere__says(device, "connectable/startConnected", "false"))
-		note(v, device, "it is disconnected on ESXi, but will be connected here");
+		.address = static_address(v, vsphere__get_number(device, "key"))};
+	if (vsphere__text_equals(device, "connectable/startConnected", "false"))
+		add_warning(v, device, "it is disconnected on ESXi, but will be connected here");
 	return 0;
 }
 
@@ -227,12 +229,12 @@ static int read_device(struct reader *v, const xmlNode *device)
 	if (strcmp(type, "VirtualDisk") == 0)
 		return read_disk(v, device);
 	if (xmlfile__child(device, "macAddress") || xmlfile__child(device, "addressType"))
-		return read_card(v, device, type);
+		return read_nic(v, device, type);
 	v->tpm |= strcmp(type, "VirtualTPM") == 0;
 	v->drive |= strcmp(type, "VirtualCdrom") == 0;
 	for (size_t i = 0; i < ARRAY_SIZE(lost); i++)
 		if (strcmp(type, lost[i]) == 0)
-			note(v, device, "the device is not imported");
+			add_warning(v, device, "the device is not imported");
 	return 0;
 }
 
@@ -240,7 +242,7 @@ static int read_device(struct reader *v, const xmlNode *device)
 static void read_snapshots(struct vsphere_machine *m, const xmlNode *parent, const char *list)
 {
 	VSPHERE_EACH (tree, parent, list) {
-		_cleanup_free_ char *id = vsphere__text(tree, "snapshot");
+		_cleanup_free_ char *id = vsphere__get_text(tree, "snapshot");
 		pb_string_append(&m->snapshots, &m->n_snapshots, id);
 		read_snapshots(m, tree, "childSnapshotList");
 	}
@@ -250,16 +252,17 @@ static void read_firmware(struct reader *v)
 {
 	const xmlNode *options = vsphere__property(v->object, "config.bootOptions");
 	struct guest_os_import was = {.windows = strncmp(v->m->summary.guest, "win", 3) == 0,
-				      .secure_boot = vsphere__says(options, "efiSecureBootEnabled", "true"),
+				      .secure_boot = vsphere__text_equals(options, "efiSecureBootEnabled", "true"),
 				      .tpm = v->tpm};
 
-	if (vsphere__says(vsphere__property(v->object, "config.firmware"), "", "efi")) {
+	if (vsphere__text_equals(vsphere__property(v->object, "config.firmware"), "", "efi")) {
 		pb_set_string(&v->r.spec->firmware, "uefi");
-		note(v, NULL, "the boot entries of UEFI are not imported: the guest starts from EFI/BOOT/BOOTX64.EFI");
+		add_warning(v, NULL,
+			    "the boot entries of UEFI are not imported: the guest starts from EFI/BOOT/BOOTX64.EFI");
 	}
 	const char *warning = guest_os_import(v->r.spec, &was);
 	if (warning)
-		note(v, NULL, warning);
+		add_warning(v, NULL, warning);
 }
 
 static int read_machine(struct reader *v)
@@ -268,24 +271,25 @@ static int read_machine(struct reader *v)
 		      *snapshots = vsphere__property(v->object, "snapshot");
 	const struct vsphere_summary *s = &v->m->summary;
 	_cleanup_free_ char *name = foreign_text_name(s->name),
-			    *uuid = vsphere__text(vsphere__property(v->object, "config.uuid"), "");
+			    *uuid = vsphere__get_text(vsphere__property(v->object, "config.uuid"), "");
 	int rc = 0;
 
 	if (s->vcpus == 0 || s->vcpus > LIMIT_DOMAIN_VCPUS || s->memory_bytes == 0 || s->power == VSPHERE_UNKNOWN)
-		return fail(v, "the host reports no valid CPUs, memory or power state: is the machine inaccessible?");
+		return fail_invalid_machine(
+			v, "the host reports no valid CPUs, memory or power state: is the machine inaccessible?");
 	pb_set_string(&v->r.spec->name, name);
 	pb_set_string(&v->r.spec->uuid, uuid);
 	v->r.spec->vcpus = (uint32_t)s->vcpus;
 	v->r.spec->memory_bytes = s->memory_bytes;
 	xmlfile__set_cores(&v->r,
-			   vsphere__number(vsphere__property(v->object, "config.hardware.numCoresPerSocket"), ""));
+			   vsphere__get_number(vsphere__property(v->object, "config.hardware.numCoresPerSocket"), ""));
 	VSPHERE_EACH (device, devices, "VirtualDevice")
 		rc = rc ?: read_device(v, device);
 	if (rc < 0)
 		return rc;
 	add_disks(v);
 	read_firmware(v);
-	v->m->snapshot = vsphere__text(snapshots, "currentSnapshot");
+	v->m->snapshot = vsphere__get_text(snapshots, "currentSnapshot");
 	read_snapshots(v->m, snapshots, "rootSnapshotList");
 	return 0;
 }
@@ -297,7 +301,7 @@ int vsphere_machine_read(const char *text, size_t len, struct vsphere_machine *m
 	xmlDoc *doc;
 
 	*m = (struct vsphere_machine){0};
-	int rc = vsphere__open(text, len, &doc, &value, err);
+	int rc = vsphere__parse_response(text, len, &doc, &value, err);
 	if (rc < 0)
 		return rc;
 	v.object = xmlfile__child(value, "objects");
@@ -315,11 +319,11 @@ void vsphere_machine_clear(struct vsphere_machine *m)
 		pb_strings_set(&m->disks[i].layers, &m->disks[i].n_layers, NULL, 0);
 	}
 	for (size_t i = 0; m->spec && i < m->spec->n_nics; i++)
-		free(m->cards[i].address);
+		free(m->nics[i].address);
 	if (m->spec)
 		gantry__domain_spec__free_unpacked(m->spec, NULL);
 	free(m->disks);
-	free(m->cards);
+	free(m->nics);
 	free(m->snapshot);
 	pb_strings_set(&m->snapshots, &m->n_snapshots, NULL, 0);
 	xlcfg_warnings_free(&m->notes);

@@ -59,7 +59,7 @@ int xmlfile__open(const char *name, const char *text, size_t len, const char *ro
 	else if (doc->intSubset || doc->extSubset)
 		rc = err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 				    "%s: the document has a DTD, which is not supported; remove it", name);
-	else if (!found || !xmlfile__is(found, root))
+	else if (!found || !xmlfile__is_element(found, root))
 		rc = err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "%s: <%.40s> is not %s", name,
 				    found ? (const char *)found->name : "", what);
 	xmlFreeParserCtxt(parser);
@@ -70,7 +70,7 @@ int xmlfile__open(const char *name, const char *text, size_t len, const char *ro
 	return rc;
 }
 
-bool xmlfile__is(const xmlNode *node, const char *name)
+bool xmlfile__is_element(const xmlNode *node, const char *name)
 {
 	return node->type == XML_ELEMENT_NODE && strcmp((const char *)node->name, name) == 0;
 }
@@ -78,7 +78,7 @@ bool xmlfile__is(const xmlNode *node, const char *name)
 const xmlNode *xmlfile__child(const xmlNode *node, const char *name)
 {
 	for (const xmlNode *c = node ? node->children : NULL; c; c = c->next)
-		if (xmlfile__is(c, name))
+		if (xmlfile__is_element(c, name))
 			return c;
 	return NULL;
 }
@@ -104,7 +104,7 @@ char *xmlfile__text(const xmlNode *node)
 	return text;
 }
 
-bool xmlfile__number(const char *text, uint64_t *ret)
+bool xmlfile__parse_number(const char *text, uint64_t *ret)
 {
 	char *end;
 
@@ -123,7 +123,7 @@ void xmlfile__warn(struct xmlfile_reader *r, const xmlNode *node, const char *fm
 	va_list args;
 
 	va_start(args, fmt);
-	xlcfg_warnings_at(r->warnings, r->name, xmlGetLineNo(node), fmt, args);
+	xlcfg_warnings_add_at_line(r->warnings, r->name, xmlGetLineNo(node), fmt, args);
 	va_end(args);
 }
 
@@ -139,7 +139,7 @@ int xmlfile__fail(struct xmlfile_reader *r, const xmlNode *node, const char *fmt
 			      xmlGetLineNo(node), text);
 }
 
-Gantry__Disk *xmlfile__next_disk(struct xmlfile_reader *r)
+Gantry__Disk *xmlfile__add_disk(struct xmlfile_reader *r)
 {
 	size_t n = r->spec->n_disks + r->skipped;
 	_cleanup_free_ char *vdev = str_printf("%s%c", n < SATA_DISKS ? "hd" : "xvd", 'a' + (char)(n % 26));
@@ -152,9 +152,9 @@ Gantry__Disk *xmlfile__next_disk(struct xmlfile_reader *r)
 	return disk;
 }
 
-bool xmlfile__add_drive(struct xmlfile_reader *r, const xmlNode *node)
+bool xmlfile__add_cdrom(struct xmlfile_reader *r, const xmlNode *node)
 {
-	Gantry__Disk *disk = r->spec->n_disks + r->skipped < SATA_DISKS ? xmlfile__next_disk(r) : NULL;
+	Gantry__Disk *disk = r->spec->n_disks + r->skipped < SATA_DISKS ? xmlfile__add_disk(r) : NULL;
 
 	if (!disk) {
 		xmlfile__warn(r, node, "the CD-ROM drive is not imported: there is no slot left after %zu disks",

@@ -28,7 +28,7 @@ struct xmlfile_reader {
 	size_t skipped; /* disks that are not imported; those after them keep their places */
 };
 
-bool xmlfile__is(const xmlNode *node, const char *name);
+bool xmlfile__is_element(const xmlNode *node, const char *name);
 /* Returns the first child element of this name, or NULL. node may be NULL. */
 const xmlNode *xmlfile__child(const xmlNode *node, const char *name);
 /* Returns an attribute's value, or "". node may be NULL. Borrowed from the document. */
@@ -36,14 +36,14 @@ const char *xmlfile__attribute(const xmlNode *node, const char *name);
 /* Returns an element's text without leading and trailing blanks. Owner: caller. */
 char *xmlfile__text(const xmlNode *node);
 /* Returns false if the text is not a number. */
-bool xmlfile__number(const char *text, uint64_t *ret);
+bool xmlfile__parse_number(const char *text, uint64_t *ret);
 void xmlfile__warn(struct xmlfile_reader *r, const xmlNode *node, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 /* Adds a disk to the domain: on SATA, for which every guest has a driver, or on virtio if SATA is full. Returns NULL if
  * the domain already has 26. Borrowed from the domain. */
-Gantry__Disk *xmlfile__next_disk(struct xmlfile_reader *r);
-/* Adds an empty CD-ROM drive after all disks. Returns false, with a warning at this node, if there is no room. */
-bool xmlfile__add_drive(struct xmlfile_reader *r, const xmlNode *node);
+Gantry__Disk *xmlfile__add_disk(struct xmlfile_reader *r);
+/* Adds an empty CD-ROM drive after all disks. Returns false, with a warning at this node, if there is no capacity. */
+bool xmlfile__add_cdrom(struct xmlfile_reader *r, const xmlNode *node);
 /* Sets the MAC address in lower case, or leaves it empty if the text is not one. */
 void xmlfile__set_mac(Gantry__Nic *nic, const char *text);
 /* Sets r->err to "name:line: text" with status 65; returns -EINVAL. */

@@ -11,7 +11,7 @@
 #include "lib/spec/vdev.h"
 #include "lib/formats/xmlfile_reader.h"
 
-/* Of the archive's database: a machine, a disk's or card's place in it, a disk, a network. */
+/* Of the archive's database: a machine, a disk's or NIC's place in it, a disk, a network. */
 struct object {
 	char *kind, *id;
 	const xmlNode *fields; /* <value> */
@@ -27,12 +27,13 @@ struct xva {
 /* ---- XML-RPC ---- */
 
 /* The <value> of a member of a struct; NULL. value may be NULL. */
-static const xmlNode *field(const xmlNode *value, const char *name)
+static const xmlNode *find_member(const xmlNode *value, const char *name)
 {
 	const xmlNode *members = xmlfile__child(value, "struct");
 
 	for (const xmlNode *c = members ? members->children : NULL; c; c = c->next) {
-		_cleanup_free_ char *own = xmlfile__is(c, "member") ? xmlfile__text(xmlfile__child(c, "name")) : NULL;
+		_cleanup_free_ char *own =
+			xmlfile__is_element(c, "member") ? xmlfile__text(xmlfile__child(c, "name")) : NULL;
 		if (own && strcmp(own, name) == 0)
 			return xmlfile__child(c, "value");
 	}
@@ -40,49 +41,50 @@ static const xmlNode *field(const xmlNode *value, const char *name)
 }
 
 /* Returns a member's value as text, whatever its type, or "". Owner: caller. */
-static char *text_of(const xmlNode *value, const char *name)
+static char *member_string(const xmlNode *value, const char *name)
 {
-	return xmlfile__text(field(value, name));
+	return xmlfile__text(find_member(value, name));
 }
 
-static bool is_set(const xmlNode *value, const char *name)
+static bool is_member_true(const xmlNode *value, const char *name)
 {
-	_cleanup_free_ char *text = text_of(value, name);
+	_cleanup_free_ char *text = member_string(value, name);
 
 	return strcmp(text, "1") == 0 || strcmp(text, "true") == 0;
 }
 
-static uint64_t number_of(const xmlNode *value, const char *name)
+static uint64_t member_number(const xmlNode *value, const char *name)
 {
-	_cleanup_free_ char *text = text_of(value, name);
+	_cleanup_free_ char *text = member_string(value, name);
 	uint64_t n;
 
-	return xmlfile__number(text, &n) ? n : 0;
+	return xmlfile__parse_number(text, &n) ? n : 0;
 }
 
 /* The first <value> of a list; NULL. */
-static const xmlNode *list_of(const xmlNode *value)
+static const xmlNode *first_list_value(const xmlNode *value)
 {
 	return xmlfile__child(xmlfile__child(xmlfile__child(value, "array"), "data"), "value");
 }
 
 /* ---- the database ---- */
 
-static int take_objects(struct xva *x, const xmlNode *root)
+static int parse_objects(struct xva *x, const xmlNode *root)
 {
-	for (const xmlNode *c = list_of(field(root, "objects")); c; c = c->next) {
-		if (!xmlfile__is(c, "value"))
+	for (const xmlNode *c = first_list_value(find_member(root, "objects")); c; c = c->next) {
+		if (!xmlfile__is_element(c, "value"))
 			continue;
 		x->objects = mem_realloc(x->objects, (x->n_objects + 1) * sizeof(*x->objects));
-		x->objects[x->n_objects++] = (struct object){
-			.kind = text_of(c, "class"), .id = text_of(c, "id"), .fields = field(c, "snapshot")};
+		x->objects[x->n_objects++] = (struct object){.kind = member_string(c, "class"),
+							     .id = member_string(c, "id"),
+							     .fields = find_member(c, "snapshot")};
 	}
 	return x->n_objects
 		       ? 0
 		       : xmlfile__fail(&x->r, root, "it lists no objects, and is not an export of XenServer or XCP-ng");
 }
 
-static const struct object *find(const struct xva *x, const char *kind, const char *id)
+static const struct object *find_object(const struct xva *x, const char *kind, const char *id)
 {
 	for (size_t i = 0; i < x->n_objects; i++)
 		if (strcasecmp(x->objects[i].kind, kind) == 0 && strcmp(x->objects[i].id, id) == 0)
@@ -100,7 +102,7 @@ static int find_machine(struct xva *x, const xmlNode *root, const struct object 
 		const struct object *o = &x->objects[i];
 		if (strcmp(o->kind, "VM") != 0)
 			continue;
-		if (is_set(o->fields, "is_a_snapshot"))
+		if (is_member_true(o->fields, "is_a_snapshot"))
 			snapshots++;
 		else if (*ret)
 			return xmlfile__fail(&x->r, o->fields, "it contains several VMs: export them one by one");
@@ -115,7 +117,7 @@ static int find_machine(struct xva *x, const xmlNode *root, const struct object 
 	return 0;
 }
 
-/* ---- disks and cards, in the order of their places ---- */
+/* ---- disks and NICs, in the order of their places ---- */
 
 struct place {
 	const struct object *o;
@@ -123,7 +125,7 @@ struct place {
 	size_t line; /* which of the objects */
 };
 
-static int place_order(const void *a, const void *b)
+static int compare_device_slots(const void *a, const void *b)
 {
 	const struct place *x = a, *y = b;
 
@@ -133,39 +135,39 @@ static int place_order(const void *a, const void *b)
 }
 
 /* Returns the number of a place: "1" or, in older files, "xvdb". */
-static uint64_t place_number(const xmlNode *value, const char *name)
+static uint64_t parse_device_slot(const xmlNode *value, const char *name)
 {
-	_cleanup_free_ char *text = text_of(value, name);
+	_cleanup_free_ char *text = member_string(value, name);
 	struct vdev vdev;
 	uint64_t n;
 
-	if (xmlfile__number(text, &n))
+	if (xmlfile__parse_number(text, &n))
 		return n;
 	return vdev_parse(text, &vdev) == 0 ? vdev.disk : UINT64_MAX;
 }
 
 /* Owner: caller. */
-static struct place *places_of(const struct xva *x, const struct object *machine, const char *kind, const char *number,
-			       size_t *ret_n)
+static struct place *list_device_slots(const struct xva *x, const struct object *machine, const char *kind,
+				       const char *number, size_t *ret_n)
 {
 	struct place *places = mem_alloc((x->n_objects + 1) * sizeof(*places));
 
 	*ret_n = 0;
 	for (size_t i = 0; i < x->n_objects; i++) {
 		const struct object *o = &x->objects[i];
-		_cleanup_free_ char *owner = text_of(o->fields, "VM");
+		_cleanup_free_ char *owner = member_string(o->fields, "VM");
 		if (strcmp(o->kind, kind) == 0 && strcmp(owner, machine->id) == 0)
-			places[(*ret_n)++] = (struct place){o, place_number(o->fields, number), i};
+			places[(*ret_n)++] = (struct place){o, parse_device_slot(o->fields, number), i};
 	}
-	qsort(places, *ret_n, sizeof(*places), place_order);
+	qsort(places, *ret_n, sizeof(*places), compare_device_slots);
 	return places;
 }
 
 static int read_disk(struct xva *x, const struct object *place)
 {
-	_cleanup_free_ char *id = text_of(place->fields, "VDI"), *mode = text_of(place->fields, "mode");
-	const struct object *disk = find(x, "VDI", id);
-	uint64_t bytes = disk ? number_of(disk->fields, "virtual_size") : 0;
+	_cleanup_free_ char *id = member_string(place->fields, "VDI"), *mode = member_string(place->fields, "mode");
+	const struct object *disk = find_object(x, "VDI", id);
+	uint64_t bytes = disk ? member_number(disk->fields, "virtual_size") : 0;
 
 	if (bytes == 0)
 		return xmlfile__fail(&x->r, place->fields,
@@ -176,7 +178,7 @@ static int read_disk(struct xva *x, const struct object *place)
 	for (size_t i = 0; i < x->r.spec->n_disks; i++)
 		if (strcmp(x->r.spec->disks[i]->path, id) == 0)
 			return xmlfile__fail(&x->r, place->fields, "two disks use the same image, %s", id);
-	Gantry__Disk *new = xmlfile__next_disk(&x->r);
+	Gantry__Disk *new = xmlfile__add_disk(&x->r);
 	if (!new)
 		return xmlfile__fail(&x->r, place->fields, "the machine has more than 26 disks");
 	pb_set_string(&new->path, id);
@@ -187,12 +189,12 @@ static int read_disk(struct xva *x, const struct object *place)
 }
 
 /* A paravirtualized machine names its boot disk; a PC boots from the first one. */
-static void boot_disk_first(const struct object *machine, struct place *places, size_t n)
+static void move_boot_disk_first(const struct object *machine, struct place *places, size_t n)
 {
-	_cleanup_free_ char *policy = text_of(machine->fields, "HVM_boot_policy");
+	_cleanup_free_ char *policy = member_string(machine->fields, "HVM_boot_policy");
 	size_t i = 0;
 
-	while (i < n && !is_set(places[i].o->fields, "bootable"))
+	while (i < n && !is_member_true(places[i].o->fields, "bootable"))
 		i++;
 	if (policy[0] != '\0' || i == n)
 		return;
@@ -203,33 +205,33 @@ static void boot_disk_first(const struct object *machine, struct place *places, 
 
 static int read_disks(struct xva *x, const struct object *machine)
 {
-	size_t n, discs = 0;
-	_cleanup_free_ struct place *places = places_of(x, machine, "VBD", "userdevice", &n);
+	size_t n, cdroms = 0;
+	_cleanup_free_ struct place *places = list_device_slots(x, machine, "VBD", "userdevice", &n);
 	int rc = 0;
 
-	boot_disk_first(machine, places, n);
+	move_boot_disk_first(machine, places, n);
 	for (size_t i = 0; i < n && rc == 0; i++) {
-		_cleanup_free_ char *type = text_of(places[i].o->fields, "type");
+		_cleanup_free_ char *type = member_string(places[i].o->fields, "type");
 		if (strcasecmp(type, "CD") != 0)
 			rc = read_disk(x, places[i].o);
-		else if (discs++ == 0 && !is_set(places[i].o->fields, "empty"))
+		else if (cdroms++ == 0 && !is_member_true(places[i].o->fields, "empty"))
 			xmlfile__warn(&x->r, places[i].o->fields, "the image in the CD-ROM drive is not imported");
 	}
-	if (rc == 0 && discs > 0)
-		xmlfile__add_drive(&x->r, machine->fields);
+	if (rc == 0 && cdroms > 0)
+		xmlfile__add_cdrom(&x->r, machine->fields);
 	return rc;
 }
 
-static void read_cards(struct xva *x, const struct object *machine)
+static void read_nics(struct xva *x, const struct object *machine)
 {
 	size_t n;
-	_cleanup_free_ struct place *places = places_of(x, machine, "VIF", "device", &n);
+	_cleanup_free_ struct place *places = list_device_slots(x, machine, "VIF", "device", &n);
 
 	for (size_t i = 0; i < n; i++) {
-		_cleanup_free_ char *id = text_of(places[i].o->fields, "network"),
-				    *mac = text_of(places[i].o->fields, "MAC");
-		const struct object *network = find(x, "network", id);
-		_cleanup_free_ char *name = network ? text_of(network->fields, "name_label") : str_dup("");
+		_cleanup_free_ char *id = member_string(places[i].o->fields, "network"),
+				    *mac = member_string(places[i].o->fields, "MAC");
+		const struct object *network = find_object(x, "network", id);
+		_cleanup_free_ char *name = network ? member_string(network->fields, "name_label") : str_dup("");
 		Gantry__Nic *nic = PB_NEW(Gantry__Nic, gantry__nic__init);
 		pb_set_string(&nic->model, "e1000");
 		pb_set_string(&nic->bridge, name);
@@ -240,11 +242,11 @@ static void read_cards(struct xva *x, const struct object *machine)
 
 /* ---- the machine ---- */
 
-static int read_sizes(struct xva *x, const xmlNode *vm)
+static int read_memory_and_vcpus(struct xva *x, const xmlNode *vm)
 {
 	Gantry__DomainSpec *s = x->r.spec;
-	uint64_t most = number_of(vm, "memory_static_max"), now = number_of(vm, "memory_dynamic_max"),
-		 vcpus = number_of(vm, "VCPUs_max"), begun = number_of(vm, "VCPUs_at_startup");
+	uint64_t most = member_number(vm, "memory_static_max"), now = member_number(vm, "memory_dynamic_max"),
+		 vcpus = member_number(vm, "VCPUs_max"), begun = member_number(vm, "VCPUs_at_startup");
 
 	if (most == 0 || most > LIMIT_DOMAIN_MEMORY_BYTES)
 		return xmlfile__fail(&x->r, vm, "memory_static_max is not a memory size");
@@ -257,10 +259,11 @@ static int read_sizes(struct xva *x, const xmlNode *vm)
 	return 0;
 }
 
-static void note_the_rest(struct xva *x, const xmlNode *vm)
+static void warn_of_unsupported(struct xva *x, const xmlNode *vm)
 {
-	_cleanup_free_ char *policy = text_of(vm, "HVM_boot_policy"), *power = text_of(vm, "power_state"),
-			    *ha = text_of(vm, "ha_restart_priority"), *pci = text_of(field(vm, "other_config"), "pci");
+	_cleanup_free_ char *policy = member_string(vm, "HVM_boot_policy"), *power = member_string(vm, "power_state"),
+			    *ha = member_string(vm, "ha_restart_priority"),
+			    *pci = member_string(find_member(vm, "other_config"), "pci");
 
 	if (policy[0] == '\0')
 		xmlfile__warn(&x->r, vm,
@@ -268,7 +271,7 @@ static void note_the_rest(struct xva *x, const xmlNode *vm)
 			      "of its first disk");
 	if (strcmp(power, "Halted") != 0 && power[0] != '\0')
 		xmlfile__warn(&x->r, vm, "the VM was %.20s: it boots as after a power failure", power);
-	if (list_of(field(vm, "VGPUs")))
+	if (first_list_value(find_member(vm, "VGPUs")))
 		xmlfile__warn(&x->r, vm, "the graphics card is not imported");
 	if (pci[0] != '\0')
 		xmlfile__warn(&x->r, vm, "passed-through devices are not imported");
@@ -279,23 +282,24 @@ static void note_the_rest(struct xva *x, const xmlNode *vm)
 /* XenServer's templates for Linux set viridian, too. Only those for Windows set device_id to 0002. */
 static void read_platform(struct xva *x, const xmlNode *vm)
 {
-	const xmlNode *platform = field(vm, "platform");
-	_cleanup_free_ char *template = text_of(field(vm, "other_config"), "base_template_name"),
-			    *device = text_of(platform, "device_id");
+	const xmlNode *platform = find_member(vm, "platform");
+	_cleanup_free_ char *template = member_string(find_member(vm, "other_config"), "base_template_name"),
+			    *device = member_string(platform, "device_id");
 
-	xmlfile__set_cores(&x->r, number_of(platform, "cores-per-socket"));
+	xmlfile__set_cores(&x->r, member_number(platform, "cores-per-socket"));
 	xmlfile__import_os(
 		&x->r, vm,
 		&(struct guest_os_import){.windows = strstr(template, "Windows") || strcmp(device, "0002") == 0,
-					  .secure_boot = is_set(platform, "secureboot"),
-					  .tpm = list_of(field(vm, "VTPMs"))});
+					  .secure_boot = is_member_true(platform, "secureboot"),
+					  .tpm = first_list_value(find_member(vm, "VTPMs"))});
 }
 
 static int read_machine(struct xva *x, const xmlNode *vm, const struct object *machine)
 {
-	_cleanup_free_ char *label = text_of(vm, "name_label"), *name = foreign_text_name(label),
-			    *uuid = text_of(vm, "uuid"), *firmware = text_of(field(vm, "HVM_boot_params"), "firmware");
-	int rc = read_sizes(x, vm);
+	_cleanup_free_ char *label = member_string(vm, "name_label"), *name = foreign_text_name(label),
+			    *uuid = member_string(vm, "uuid"),
+			    *firmware = member_string(find_member(vm, "HVM_boot_params"), "firmware");
+	int rc = read_memory_and_vcpus(x, vm);
 
 	pb_set_string(&x->r.spec->name, name);
 	if (strlen(uuid) == 36)
@@ -305,9 +309,9 @@ static int read_machine(struct xva *x, const xmlNode *vm, const struct object *m
 	if (rc == 0)
 		rc = read_disks(x, machine);
 	if (rc == 0) {
-		read_cards(x, machine);
+		read_nics(x, machine);
 		read_platform(x, vm);
-		note_the_rest(x, vm);
+		warn_of_unsupported(x, vm);
 	}
 	return rc;
 }
@@ -324,7 +328,7 @@ int xva_read(const char *name, const char *text, size_t len, Gantry__DomainSpec 
 		return rc;
 	const xmlNode *root = xmlDocGetRootElement(doc);
 	x.r.spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
-	rc = take_objects(&x, root);
+	rc = parse_objects(&x, root);
 	if (rc == 0)
 		rc = find_machine(&x, root, &machine);
 	if (rc == 0)

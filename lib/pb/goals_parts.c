@@ -4,7 +4,7 @@
 
 #include "lib/base/limits.h"
 
-bool goals_parts_cut(const struct buf *packed, size_t *at, Gantry__GoalsPart *ret)
+bool goals_parts_split_next(const struct buf *packed, size_t *at, Gantry__GoalsPart *ret)
 {
 	size_t left = packed->len - *at;
 
@@ -19,7 +19,8 @@ bool goals_parts_cut(const struct buf *packed, size_t *at, Gantry__GoalsPart *re
 	return true;
 }
 
-int goals_parts_add(struct goals_parts *parts, const Gantry__GoalsPart *part, Gantry__AgentGoals **ret, struct err *err)
+int goals_parts_reassemble(struct goals_parts *parts, const Gantry__GoalsPart *part, Gantry__AgentGoals **ret,
+			   struct err *err)
 {
 	*ret = NULL;
 	if (part->at == 0) {

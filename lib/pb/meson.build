@@ -3,13 +3,13 @@ secret_fields = custom_target('secret_fields', output : 'secret_fields.c',
   command : [find_program('secret_fields.py'), '@OUTPUT@', '@INPUT@'])
 
 # Messages and their frames: pure. pbjson needs jansson, so it is a library of its own.
-lib_words = static_library('words',
+lib_messages = static_library('messages',
   ['pb.c', '../rpc/frame.c', 'secrets.c', 'goals_parts.c'],
   secret_fields, proto_sources, proto_headers,
   include_directories : root_inc, dependencies : [dep_base, dep_pbc])
-dep_words = declare_dependency(link_with : lib_words, sources : proto_headers,
+dep_messages = declare_dependency(link_with : lib_messages, sources : proto_headers,
   include_directories : root_inc, dependencies : [dep_base, dep_pbc])
 
 lib_pbjson = static_library('pbjson', ['pbjson.c'],
-  include_directories : root_inc, dependencies : [dep_words, dep_jansson])
-dep_pbjson = declare_dependency(link_with : lib_pbjson, dependencies : [dep_words, dep_jansson])
+  include_directories : root_inc, dependencies : [dep_messages, dep_jansson])
+dep_pbjson = declare_dependency(link_with : lib_pbjson, dependencies : [dep_messages, dep_jansson])

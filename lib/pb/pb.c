@@ -53,7 +53,7 @@ void pb_array_insert(void *array_field, size_t *n, size_t pos, void *message)
 	assert(pos <= *n && message);
 	/* The field is some T **; it is accessed as bytes, because C has no T ** that may alias all of them. */
 	memcpy(&array, array_field, sizeof(array));
-	array = mem_realloc(array, mem_room(*n + 1) * sizeof(*array));
+	array = mem_realloc(array, mem_grow_array(*n + 1) * sizeof(*array));
 	memmove(array + pos + 1, array + pos, (*n - pos) * sizeof(*array));
 	array[pos] = message;
 	++*n;
@@ -83,7 +83,7 @@ void pb_string_append(char ***array, size_t *n, const char *value)
 	(*array)[(*n)++] = str_dup(value ? value : "");
 }
 
-bool pb_string_among(char *const *array, size_t n, const char *value)
+bool pb_strings_contain(char *const *array, size_t n, const char *value)
 {
 	for (size_t i = 0; i < n; i++)
 		if (strcmp(array[i], value) == 0)
@@ -274,20 +274,20 @@ bool pb_equal(const void *a, const void *b)
 	return equal;
 }
 
-static size_t pb_place_size(const ProtobufCFieldDescriptor *f)
+static size_t pb_field_storage_size(const ProtobufCFieldDescriptor *f)
 {
 	assert(!(f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF));
 	return f->label == PROTOBUF_C_LABEL_REPEATED ? sizeof(void *) : pb_field_size(f->type);
 }
 
 /* Returns a message with only this field, whose contents still belong to the other message. Owner: caller, free(). */
-static void *pb_only(const void *message, const ProtobufCFieldDescriptor *f)
+static void *pb_single_field_view(const void *message, const ProtobufCFieldDescriptor *f)
 {
 	const ProtobufCMessage *m = message;
 	uint8_t *one = mem_alloc(m->descriptor->sizeof_message);
 
 	protobuf_c_message_init(m->descriptor, one);
-	memcpy(one + f->offset, (const uint8_t *)message + f->offset, pb_place_size(f));
+	memcpy(one + f->offset, (const uint8_t *)message + f->offset, pb_field_storage_size(f));
 	if (f->label == PROTOBUF_C_LABEL_REPEATED)
 		memcpy(one + f->quantifier_offset, (const uint8_t *)message + f->quantifier_offset, sizeof(size_t));
 	return one;
@@ -295,7 +295,7 @@ static void *pb_only(const void *message, const ProtobufCFieldDescriptor *f)
 
 bool pb_field_equal(const void *a, const void *b, const ProtobufCFieldDescriptor *f)
 {
-	void *x = pb_only(a, f), *y = pb_only(b, f);
+	void *x = pb_single_field_view(a, f), *y = pb_single_field_view(b, f);
 	bool equal = pb_equal(x, y);
 
 	free(x);
@@ -315,7 +315,7 @@ static void pb_swap_bytes(uint8_t *a, uint8_t *b, size_t len)
 
 void pb_field_swap(void *a, void *b, const ProtobufCFieldDescriptor *f)
 {
-	pb_swap_bytes((uint8_t *)a + f->offset, (uint8_t *)b + f->offset, pb_place_size(f));
+	pb_swap_bytes((uint8_t *)a + f->offset, (uint8_t *)b + f->offset, pb_field_storage_size(f));
 	if (f->label == PROTOBUF_C_LABEL_REPEATED)
 		pb_swap_bytes((uint8_t *)a + f->quantifier_offset, (uint8_t *)b + f->quantifier_offset, sizeof(size_t));
 }
@@ -324,7 +324,7 @@ void pb_field_swap(void *a, void *b, const ProtobufCFieldDescriptor *f)
 
 /* Returns the length of the UTF-8 character that begins here, or 0 if there is none (RFC 3629: no surrogates, no
  * overlong forms). */
-static size_t pb_character(const uint8_t *at)
+static size_t pb_utf8_char_length(const uint8_t *at)
 {
 	size_t len = at[0] < 0x80 ? 1 : at[0] >= 0xc2 && at[0] < 0xe0 ? 2 : (at[0] & 0xf0) == 0xe0 ? 3 : 4;
 
@@ -349,7 +349,7 @@ static bool pb_value_is_utf8(const ProtobufCFieldDescriptor *f, const void *at)
 	if (f->type == PROTOBUF_C_TYPE_MESSAGE)
 		return !text || pb_texts_are_utf8(text);
 	for (; text && *text; text += len) {
-		len = pb_character(text);
+		len = pb_utf8_char_length(text);
 		if (!len)
 			return false;
 	}
@@ -374,7 +374,7 @@ bool pb_texts_are_utf8(const void *message)
 	return true;
 }
 
-static void *pb_alloc_within(void *budget, size_t size)
+static void *pb_alloc_limited(void *budget, size_t size)
 {
 	size_t *left = budget;
 
@@ -393,7 +393,7 @@ void *pb_unpack(const ProtobufCMessageDescriptor *descriptor, size_t len, const 
 {
 	/* An empty part of two bytes can become a structure of several hundred. */
 	size_t budget = LIMIT_UNPACKED_BYTES + LIMIT_UNPACKED_TIMES * len;
-	ProtobufCAllocator allocator = {pb_alloc_within, pb_release, &budget};
+	ProtobufCAllocator allocator = {pb_alloc_limited, pb_release, &budget};
 	ProtobufCMessage *m = protobuf_c_message_unpack(descriptor, &allocator, len, data);
 
 	if (m && !pb_texts_are_utf8(m)) {

@@ -30,7 +30,7 @@ void pb_array_remove(void *array_field, size_t *n,
 	} while (0)
 /* Appends a copy: pb_string_append(&spec->cpus, &spec->n_cpus, "0-3"). */
 void pb_string_append(char ***array, size_t *n, const char *value);
-bool pb_string_among(char *const *array, size_t n, const char *value);
+bool pb_strings_contain(char *const *array, size_t n, const char *value);
 /* Replaces the elements by copies of another array's. */
 void pb_strings_set(char ***array, size_t *n, char *const *from, size_t n_from);
 void pb_u32_append(uint32_t **array, size_t *n, uint32_t value);

@@ -17,13 +17,13 @@
 
 /* The words of an enum, created once and kept until the program ends (there are about a dozen enums). Threads may
  * add to the list at the same time. */
-struct pbjson_words {
+struct pbjson_enum_names {
 	const ProtobufCEnumDescriptor *descriptor;
-	struct pbjson_words *next;
-	char **words; /* in the order of descriptor->values */
+	struct pbjson_enum_names *next;
+	char **names; /* in the order of descriptor->values */
 };
 
-static _Atomic(struct pbjson_words *) pbjson_all_words;
+static _Atomic(struct pbjson_enum_names *) pbjson_enum_cache;
 
 /* Returns the common prefix of all names up to its last '_': DOMAIN_STATE_ of DOMAIN_STATE_RUNNING. */
 static size_t pbjson_common_prefix(const ProtobufCEnumDescriptor *d)
@@ -45,45 +45,45 @@ static size_t pbjson_common_prefix(const ProtobufCEnumDescriptor *d)
 	return common;
 }
 
-static const struct pbjson_words *words_of(const ProtobufCEnumDescriptor *d)
+static const struct pbjson_enum_names *enum_names(const ProtobufCEnumDescriptor *d)
 {
-	struct pbjson_words *w;
+	struct pbjson_enum_names *w;
 	size_t prefix;
 
-	for (w = pbjson_all_words; w; w = w->next)
+	for (w = pbjson_enum_cache; w; w = w->next)
 		if (w->descriptor == d)
 			return w;
 	w = mem_alloc(sizeof(*w));
 	w->descriptor = d;
-	w->words = mem_alloc(d->n_values * sizeof(*w->words));
+	w->names = mem_alloc(d->n_values * sizeof(*w->names));
 	prefix = pbjson_common_prefix(d);
 	for (unsigned i = 0; i < d->n_values; i++) {
-		w->words[i] = str_dup(d->values[i].name + prefix);
-		for (char *c = w->words[i]; *c; c++)
+		w->names[i] = str_dup(d->values[i].name + prefix);
+		for (char *c = w->names[i]; *c; c++)
 			*c = (char)tolower((unsigned char)*c);
 	}
-	w->next = pbjson_all_words;
-	while (!atomic_compare_exchange_weak(&pbjson_all_words, &w->next, w))
+	w->next = pbjson_enum_cache;
+	while (!atomic_compare_exchange_weak(&pbjson_enum_cache, &w->next, w))
 		continue;
 	return w;
 }
 
-const char *pbjson_enum_word(const ProtobufCEnumDescriptor *descriptor, int value)
+const char *pbjson_enum_to_string(const ProtobufCEnumDescriptor *descriptor, int value)
 {
-	const struct pbjson_words *w = words_of(descriptor);
+	const struct pbjson_enum_names *w = enum_names(descriptor);
 
 	for (unsigned i = 0; i < descriptor->n_values; i++)
 		if (descriptor->values[i].value == value)
-			return w->words[i];
+			return w->names[i];
 	return "unknown"; /* a value of a newer release */
 }
 
-static int pbjson_enum_value(const ProtobufCEnumDescriptor *d, const char *word, int *ret)
+static int pbjson_parse_enum(const ProtobufCEnumDescriptor *d, const char *name, int *ret)
 {
-	const struct pbjson_words *w = words_of(d);
+	const struct pbjson_enum_names *w = enum_names(d);
 
 	for (unsigned i = 0; i < d->n_values; i++)
-		if (strcmp(w->words[i], word) == 0 || strcmp(d->values[i].name, word) == 0) {
+		if (strcmp(w->names[i], name) == 0 || strcmp(d->values[i].name, name) == 0) {
 			*ret = d->values[i].value;
 			return 0;
 		}
@@ -93,7 +93,7 @@ static int pbjson_enum_value(const ProtobufCEnumDescriptor *d, const char *word,
 /* ---- message to JSON ---- */
 
 /* JSON is UTF-8; other texts (from a guest or a peer) keep only their ASCII characters. */
-static json_t *pbjson_string(const char *text)
+static json_t *pbjson_from_string(const char *text)
 {
 	json_t *j = json_string(text ? text : "");
 	char *ascii;
@@ -110,7 +110,7 @@ static json_t *pbjson_string(const char *text)
 }
 
 /* jansson has no numbers above a signed 64-bit integer, so larger ones become decimal text. */
-static json_t *pbjson_unsigned(uint64_t value)
+static json_t *pbjson_from_unsigned(uint64_t value)
 {
 	char text[24];
 
@@ -120,7 +120,7 @@ static json_t *pbjson_unsigned(uint64_t value)
 	return json_string(text);
 }
 
-static json_t *pbjson_value(const ProtobufCFieldDescriptor *f, const void *at, bool all)
+static json_t *pbjson_from_value(const ProtobufCFieldDescriptor *f, const void *at, bool all)
 {
 	const ProtobufCMessage *message;
 
@@ -138,7 +138,7 @@ static json_t *pbjson_value(const ProtobufCFieldDescriptor *f, const void *at, b
 		return json_integer(*(const int64_t *)at);
 	case PROTOBUF_C_TYPE_UINT64:
 	case PROTOBUF_C_TYPE_FIXED64:
-		return pbjson_unsigned(*(const uint64_t *)at);
+		return pbjson_from_unsigned(*(const uint64_t *)at);
 	case PROTOBUF_C_TYPE_FLOAT:
 		return json_real(*(const float *)at);
 	case PROTOBUF_C_TYPE_DOUBLE:
@@ -146,9 +146,9 @@ static json_t *pbjson_value(const ProtobufCFieldDescriptor *f, const void *at, b
 	case PROTOBUF_C_TYPE_BOOL:
 		return json_boolean(*(const protobuf_c_boolean *)at);
 	case PROTOBUF_C_TYPE_ENUM:
-		return pbjson_string(pbjson_enum_word(f->descriptor, *(const int *)at));
+		return pbjson_from_string(pbjson_enum_to_string(f->descriptor, *(const int *)at));
 	case PROTOBUF_C_TYPE_STRING:
-		return pbjson_string(*(char *const *)at);
+		return pbjson_from_string(*(char *const *)at);
 	case PROTOBUF_C_TYPE_MESSAGE:
 		message = *(const ProtobufCMessage *const *)at;
 		return message ? pbjson_from_message(message, all) : json_null();
@@ -174,7 +174,7 @@ static bool pbjson_is_secret(const ProtobufCMessage *message, const ProtobufCFie
 	       ((const Gantry__FenceParam *)message)->secret;
 }
 
-static json_t *pbjson_repeated(const ProtobufCFieldDescriptor *f, const uint8_t *base, bool all)
+static json_t *pbjson_from_repeated(const ProtobufCFieldDescriptor *f, const uint8_t *base, bool all)
 {
 	size_t n = *(const size_t *)(base + f->quantifier_offset);
 	const uint8_t *items = *(uint8_t *const *)(base + f->offset);
@@ -184,18 +184,18 @@ static json_t *pbjson_repeated(const ProtobufCFieldDescriptor *f, const uint8_t 
 		return NULL;
 	array = json_array();
 	for (size_t i = 0; i < n; i++)
-		json_array_append_new(array, pbjson_value(f, items + i * pb_field_size(f->type), all));
+		json_array_append_new(array, pbjson_from_value(f, items + i * pb_field_size(f->type), all));
 	return array;
 }
 
-static json_t *pbjson_field(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *f, bool all)
+static json_t *pbjson_from_field(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *f, bool all)
 {
 	const uint8_t *base = (const uint8_t *)message;
 
 	if (f->type == PROTOBUF_C_TYPE_BYTES || pbjson_is_secret(message, f))
 		return NULL;
 	if (f->label == PROTOBUF_C_LABEL_REPEATED)
-		return pbjson_repeated(f, base, all);
+		return pbjson_from_repeated(f, base, all);
 	if (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) {
 		/* The case tells which member is set; the others share its memory. */
 		if (*(const uint32_t *)(base + f->quantifier_offset) != f->id)
@@ -203,7 +203,7 @@ static json_t *pbjson_field(const ProtobufCMessage *message, const ProtobufCFiel
 	} else if (!all && pbjson_is_default(f, base + f->offset)) {
 		return NULL;
 	}
-	return pbjson_value(f, base + f->offset, all);
+	return pbjson_from_value(f, base + f->offset, all);
 }
 
 json_t *pbjson_from_message(const ProtobufCMessage *message, bool all)
@@ -212,7 +212,7 @@ json_t *pbjson_from_message(const ProtobufCMessage *message, bool all)
 	json_t *object = json_object();
 
 	for (unsigned i = 0; i < d->n_fields; i++) {
-		json_t *value = pbjson_field(message, &d->fields[i], all);
+		json_t *value = pbjson_from_field(message, &d->fields[i], all);
 
 		if (value)
 			json_object_set_new(object, d->fields[i].name, value);
@@ -228,7 +228,7 @@ json_t *pbjson_from_path(const ProtobufCMessage *message, const char *path)
 		protobuf_c_message_descriptor_get_field_by_name(message->descriptor, dot ? first : path);
 
 	if (!f || !dot)
-		return f ? pbjson_field(message, f, true) : NULL;
+		return f ? pbjson_from_field(message, f, true) : NULL;
 	if (f->type != PROTOBUF_C_TYPE_MESSAGE || f->label == PROTOBUF_C_LABEL_REPEATED ||
 	    (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF))
 		return NULL;
@@ -293,12 +293,12 @@ static int pbjson_set_integer(const ProtobufCFieldDescriptor *f, const json_t *j
 
 static int pbjson_set_enum(const ProtobufCFieldDescriptor *f, const json_t *json, int *at, struct err *err)
 {
-	const char *word = json_string_value(json);
+	const char *name = json_string_value(json);
 
-	if (!word)
+	if (!name)
 		return err_set(err, EINVAL, "'%s' must be a word", f->name);
-	if (pbjson_enum_value(f->descriptor, word, at) < 0)
-		return err_set(err, EINVAL, "'%s': unknown value '%s'", f->name, word);
+	if (pbjson_parse_enum(f->descriptor, name, at) < 0)
+		return err_set(err, EINVAL, "'%s': unknown value '%s'", f->name, name);
 	return 0;
 }
 

@@ -19,4 +19,4 @@ json_t *pbjson_from_path(const ProtobufCMessage *message, const char *path);
 int pbjson_to_message(const json_t *json, const ProtobufCMessageDescriptor *descriptor, ProtobufCMessage **ret,
 		      struct err *err);
 /* Returns "running" for DOMAIN_STATE_RUNNING. Never NULL. Static storage per (descriptor, value) or the .proto name. */
-const char *pbjson_enum_word(const ProtobufCEnumDescriptor *descriptor, int value);
+const char *pbjson_enum_to_string(const ProtobufCEnumDescriptor *descriptor, int value);

@@ -11,17 +11,17 @@ import sys
 from pathlib import Path
 
 MARK = "[secret]"
-WORDS = re.compile(r"^message (\w+) \{|(\w+)\s*=\s*\d+;\s*// " + re.escape(MARK), re.MULTILINE)
+PATTERN = re.compile(r"^message (\w+) \{|(\w+)\s*=\s*\d+;\s*// " + re.escape(MARK), re.MULTILINE)
 
 
 def marked(path):
     """(message, field) of each mark, in the file's order."""
     text, message, found = path.read_text(encoding="utf-8"), None, []
-    for words in WORDS.finditer(text):
-        if words[1]:
-            message = words[1]
+    for match in PATTERN.finditer(text):
+        if match[1]:
+            message = match[1]
         else:
-            found.append((message, words[2]))
+            found.append((message, match[2]))
     if len(found) != text.count(MARK):
         sys.exit(f"{path}: {MARK} has to begin the comment behind a field of a message")
     return found

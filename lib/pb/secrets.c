@@ -21,7 +21,7 @@ static bool is_secret(const ProtobufCMessage *m, const ProtobufCFieldDescriptor 
 }
 
 /* Clears the field if hide is set. Returns whether it had a value. */
-static bool look_at(void *field, ProtobufCType type, bool hide)
+static bool visit_secret_field(void *field, ProtobufCType type, bool hide)
 {
 	ProtobufCBinaryData *bytes = field;
 	char **text = field;
@@ -34,24 +34,24 @@ static bool look_at(void *field, ProtobufCType type, bool hide)
 	return full;
 }
 
-static bool walk(ProtobufCMessage *m, bool hide);
+static bool walk_message(ProtobufCMessage *m, bool hide);
 
 /* Handles messages in a field, one or several. */
-static bool walk_inside(uint8_t *base, const ProtobufCFieldDescriptor *f, bool hide)
+static bool walk_submessages(uint8_t *base, const ProtobufCFieldDescriptor *f, bool hide)
 {
 	bool found = false;
 	void *at;
 
 	memcpy(&at, base + f->offset, sizeof(at));
 	if (f->label != PROTOBUF_C_LABEL_REPEATED)
-		return at && walk(at, hide);
+		return at && walk_message(at, hide);
 	for (size_t i = 0; i < *(const size_t *)(base + f->quantifier_offset) && (hide || !found); i++)
-		found |= walk(((ProtobufCMessage **)at)[i], hide);
+		found |= walk_message(((ProtobufCMessage **)at)[i], hide);
 	return found;
 }
 
 /* The recursion ends, because no message type contains itself. */
-static bool walk(ProtobufCMessage *m, bool hide)
+static bool walk_message(ProtobufCMessage *m, bool hide)
 {
 	uint8_t *base = (uint8_t *)m;
 	bool found = false;
@@ -63,19 +63,19 @@ static bool walk(ProtobufCMessage *m, bool hide)
 		    *(const uint32_t *)(base + f->quantifier_offset) != f->id)
 			continue;
 		if (f->type == PROTOBUF_C_TYPE_MESSAGE)
-			found |= walk_inside(base, f, hide);
+			found |= walk_submessages(base, f, hide);
 		else if (is_secret(m, f))
-			found |= look_at(base + f->offset, f->type, hide);
+			found |= visit_secret_field(base + f->offset, f->type, hide);
 	}
 	return found;
 }
 
-bool secrets_any(const void *message)
+bool secrets_present(const void *message)
 {
-	return walk((ProtobufCMessage *)message, false);
+	return walk_message((ProtobufCMessage *)message, false);
 }
 
-void secrets_hide(void *message)
+void secrets_redact(void *message)
 {
-	walk(message, true);
+	walk_message(message, true);
 }

@@ -22,7 +22,7 @@ struct backup_program {
 	struct err err;
 };
 
-static void take_step(struct backup_program *p, Gantry__BackupStep *step)
+static void handle_progress_step(struct backup_program *p, Gantry__BackupStep *step)
 {
 	if (step->ended && !p->last) {
 		p->last = step;
@@ -45,7 +45,7 @@ static void on_output(void *data, const char *bytes, size_t len)
 	while (p->rc == 0 && (more = frame_parser_next(&p->parser, &frame, &p->err)) > 0) {
 		Gantry__BackupStep *step = pb_unpack(&gantry__backup_step__descriptor, frame.len, frame.payload);
 		if (step)
-			take_step(p, step);
+			handle_progress_step(p, step);
 		else
 			p->rc = err_set(&p->err, EPROTO, "its answer cannot be read");
 	}
@@ -55,14 +55,14 @@ static void on_output(void *data, const char *bytes, size_t len)
 		subprocess_cancel(p->process);
 }
 
-static void on_end(void *data, const struct subprocess_result *result)
+static void on_process_exit(void *data, const struct subprocess_result *result)
 {
 	struct backup_program *p = data;
 	int rc = p->rc < 0 ? err_prefix(&p->err, p->rc, PROGRAM) : 0;
 
 	/* What it says about its failure is more than its exit status says. */
 	if (rc == 0 && (!p->last || result->rc == -ECANCELED))
-		rc = subprocess_check(result, PROGRAM, &p->err);
+		rc = subprocess_check_exit(result, PROGRAM, &p->err);
 	if (rc == 0 && !p->last)
 		rc = err_set(&p->err, EPROTO, PROGRAM " ended without a result");
 	if (rc == 0 && p->last->error[0] != '\0')
@@ -93,8 +93,8 @@ int backup_program_start(uv_loop_t *loop, const Gantry__BackupJob *job,
 							 .stdin_text = (const char *)frame.data,
 							 .stdin_bytes = frame.len,
 							 .stdin_stays = true,
-							 .said = on_output},
-			    on_end, p, &p->process, err);
+							 .on_output = on_output},
+			    on_process_exit, p, &p->process, err);
 	/* Both have the keys of the repository. */
 	explicit_bzero(payload.data, payload.len);
 	explicit_bzero(frame.data, frame.len);
@@ -109,19 +109,19 @@ int backup_program_start(uv_loop_t *loop, const Gantry__BackupJob *job,
 	return 0;
 }
 
-void backup_program_end(struct backup_program *p)
+void backup_program_stop(struct backup_program *p)
 {
-	subprocess_end(p->process);
+	subprocess_stop_gracefully(p->process);
 }
 
 void backup_program_pause(struct backup_program *p, bool pause)
 {
-	subprocess_pause(p->process, pause);
+	subprocess_pause_output(p->process, pause);
 }
 
-void backup_program_rest(struct backup_program *p, uint32_t ms)
+void backup_program_throttle(struct backup_program *p, uint32_t ms)
 {
 	uint32_t units = (ms + BACKUP_REST_UNIT_MS - 1) / BACKUP_REST_UNIT_MS;
 
-	subprocess_tell(p->process, units < UINT8_MAX ? (uint8_t)units : UINT8_MAX);
+	subprocess_send_byte(p->process, units < UINT8_MAX ? (uint8_t)units : UINT8_MAX);
 }

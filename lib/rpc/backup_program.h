@@ -13,7 +13,7 @@ struct backup_program;
 struct backup_program_callbacks {
 	/* Each step but the last one; borrowed. May be NULL. */
 	void (*on_step)(void *data, const Gantry__BackupStep *step);
-	/* Exactly once. last: the step with `ended`, borrowed; NULL if rc < 0. -ECANCELED after backup_program_end().
+	/* Exactly once. last: the step with `ended`, borrowed; NULL if rc < 0. -ECANCELED after backup_program_stop().
 	 */
 	void (*on_end)(void *data, int rc, const Gantry__BackupStep *last, const struct err *err);
 };
@@ -27,7 +27,7 @@ int backup_program_start(uv_loop_t *loop, const Gantry__BackupJob *job,
 /* Stops reading its steps until the last ones were used, or goes on. */
 void backup_program_pause(struct backup_program *p, bool pause);
 /* Asks it to read no disk for so long, at most 255 units: a byte on its input is the number of units. */
-void backup_program_rest(struct backup_program *p, uint32_t ms);
+void backup_program_throttle(struct backup_program *p, uint32_t ms);
 #define BACKUP_REST_UNIT_MS 50
 /* Ends it. on_end() follows when it has tidied up, after some seconds at the latest. */
-void backup_program_end(struct backup_program *p);
+void backup_program_stop(struct backup_program *p);

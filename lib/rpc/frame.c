@@ -22,7 +22,7 @@ void *frame_parser_reserve(struct frame_parser *p, size_t len)
 	if (p->at == p->in.len)
 		p->at = p->in.len = 0;
 	if (p->at && p->in.cap - p->in.len < len) {
-		/* Data are only moved to the front when there is no room behind them: once per large frame, not once
+		/* Data are only moved to the front when there is no space behind them: once per large frame, not once
 		 * per read. */
 		buf_consume(&p->in, p->at);
 		p->at = 0;

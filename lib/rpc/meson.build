@@ -1,16 +1,16 @@
 lib_rpc = static_library('rpc', ['rpc.c', 'rpc_call.c', 'rpc_connect.c', 'rpc_tls.c', 'tls.c',
   'pki.c', '../base/credential.c', 'ctl_send.c'],
-  include_directories : root_inc, dependencies : [dep_words, dep_uv, dep_openssl])
-dep_rpc = declare_dependency(link_with : lib_rpc, dependencies : [dep_words, dep_pbjson, dep_uv, dep_openssl])
+  include_directories : root_inc, dependencies : [dep_messages, dep_uv, dep_openssl])
+dep_rpc = declare_dependency(link_with : lib_rpc, dependencies : [dep_messages, dep_pbjson, dep_uv, dep_openssl])
 
 lib_password = static_library('password', ['password.c'],
-  include_directories : root_inc, dependencies : [dep_words, dep_crypt])
-dep_password = declare_dependency(link_with : lib_password, dependencies : [dep_words, dep_crypt])
+  include_directories : root_inc, dependencies : [dep_messages, dep_crypt])
+dep_password = declare_dependency(link_with : lib_password, dependencies : [dep_messages, dep_crypt])
 
 # Runs a program, so it needs more than messages do.
 lib_backup_program = static_library('backup_program', ['backup_program.c'],
-  include_directories : root_inc, dependencies : [dep_words, dep_daemon])
-dep_backup_program = declare_dependency(link_with : lib_backup_program, dependencies : [dep_words, dep_daemon])
+  include_directories : root_inc, dependencies : [dep_messages, dep_daemon])
+dep_backup_program = declare_dependency(link_with : lib_backup_program, dependencies : [dep_messages, dep_daemon])
 lib_notify_program = static_library('notify_program', ['notify_program.c'],
-  include_directories : root_inc, dependencies : [dep_words, dep_daemon])
-dep_notify_program = declare_dependency(link_with : lib_notify_program, dependencies : [dep_words, dep_daemon])
+  include_directories : root_inc, dependencies : [dep_messages, dep_daemon])
+dep_notify_program = declare_dependency(link_with : lib_notify_program, dependencies : [dep_messages, dep_daemon])

@@ -27,10 +27,11 @@ int notify_program_start(uv_loop_t *loop, const Gantry__NotifyJob *job, subproce
 	return rc;
 }
 
-int notify_program_result(const struct subprocess_result *result, struct err *said)
+int notify_program_result(const struct subprocess_result *result, struct err *message)
 {
 	if (result->rc < 0 || !*result->out)
-		return subprocess_check(result, PROGRAM, said) ?: err_set(said, EPROTO, PROGRAM " gave no result");
-	err_set(said, EIO, "%.*s", (int)strcspn(result->out, "\n"), result->out);
+		return subprocess_check_exit(result, PROGRAM, message)
+			       ?: err_set(message, EPROTO, PROGRAM " gave no result");
+	err_set(message, EIO, "%.*s", (int)strcspn(result->out, "\n"), result->out);
 	return result->exit_status ? -EIO : 0;
 }

@@ -14,5 +14,5 @@ int notify_program_start(uv_loop_t *loop, const Gantry__NotifyJob *job, subproce
 			 struct subprocess **ret, struct err *err);
 /* Returns 0 if the server has accepted the message. The text of `said` is the server's answer then, and otherwise why
  * it failed. -EIO: the delivery has failed; -EPROTO: the program printed no result. Also fails like
- * subprocess_check(). */
-int notify_program_result(const struct subprocess_result *result, struct err *said);
+ * subprocess_check_exit(). */
+int notify_program_result(const struct subprocess_result *result, struct err *message);

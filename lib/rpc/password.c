@@ -26,13 +26,13 @@ int password_check(const char *password, struct err *err)
 }
 
 /* Returns NULL and sets errno if it fails. Owner: caller. */
-static char *hash_with(const char *password, const char *setting)
+static char *hash_with_salt(const char *password, const char *setting)
 {
-	_cleanup_free_ struct crypt_data *room = mem_alloc(sizeof(*room));
-	const char *hash = crypt_rn(password, setting, room, sizeof(*room));
+	_cleanup_free_ struct crypt_data *scratch = mem_alloc(sizeof(*scratch));
+	const char *hash = crypt_rn(password, setting, scratch, sizeof(*scratch));
 	char *copy = hash ? str_dup(hash) : NULL;
 
-	explicit_bzero(room, sizeof(*room));
+	explicit_bzero(scratch, sizeof(*scratch));
 	return copy;
 }
 
@@ -43,13 +43,14 @@ int password_hash(const char *password, char **ret, struct err *err)
 
 	if (rc < 0)
 		return rc;
-	*ret = crypt_gensalt_rn(YESCRYPT, 0, NULL, 0, setting, sizeof(setting)) ? hash_with(password, setting) : NULL;
+	*ret = crypt_gensalt_rn(YESCRYPT, 0, NULL, 0, setting, sizeof(setting)) ? hash_with_salt(password, setting)
+										: NULL;
 	return *ret ? 0 : err_set(err, errno, "the password cannot be hashed: %s", strerror(errno));
 }
 
 bool password_matches(const char *password, const char *hash)
 {
-	_cleanup_free_ char *got = hash_with(password, hash);
+	_cleanup_free_ char *got = hash_with_salt(password, hash);
 
 	return got && strcmp(got, hash) == 0;
 }

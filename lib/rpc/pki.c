@@ -28,7 +28,7 @@ static int pki_error(struct err *err, const char *what)
 	return err_set(err, EIO, "%s: %s", what, reason ? reason : "unknown reason");
 }
 
-bool pki_host_name_ok(const char *host)
+bool pki_host_name_is_valid(const char *host)
 {
 	size_t len = strlen(host);
 
@@ -40,14 +40,14 @@ bool pki_host_name_ok(const char *host)
 	return true;
 }
 
-static BIO *pki_bio(const struct buf *pem)
+static BIO *pki_bio_from_memory(const struct buf *pem)
 {
 	return pem->len && pem->len <= PKI_PEM_MAX ? BIO_new_mem_buf(pem->data, (int)pem->len) : NULL;
 }
 
 static X509 *pki_read_cert(const struct buf *pem)
 {
-	BIO *bio = pki_bio(pem);
+	BIO *bio = pki_bio_from_memory(pem);
 	X509 *cert = bio ? PEM_read_bio_X509(bio, NULL, NULL, NULL) : NULL;
 
 	BIO_free(bio);
@@ -56,7 +56,7 @@ static X509 *pki_read_cert(const struct buf *pem)
 
 static EVP_PKEY *pki_read_key(const struct buf *pem)
 {
-	BIO *bio = pki_bio(pem);
+	BIO *bio = pki_bio_from_memory(pem);
 	/* An empty passphrase, so that OpenSSL never asks on the terminal. */
 	EVP_PKEY *key = bio ? PEM_read_bio_PrivateKey(bio, NULL, NULL, (void *)"") : NULL;
 
@@ -66,7 +66,7 @@ static EVP_PKEY *pki_read_key(const struct buf *pem)
 
 static X509_REQ *pki_read_request(const struct buf *pem)
 {
-	BIO *bio = pki_bio(pem);
+	BIO *bio = pki_bio_from_memory(pem);
 	X509_REQ *request = bio ? PEM_read_bio_X509_REQ(bio, NULL, NULL, NULL) : NULL;
 
 	BIO_free(bio);
@@ -74,7 +74,7 @@ static X509_REQ *pki_read_request(const struct buf *pem)
 }
 
 /* Moves the contents of the memory BIO to out and frees the BIO. */
-static int pki_take_bio(BIO *bio, int written, struct buf *out)
+static int pki_drain_bio(BIO *bio, int written, struct buf *out)
 {
 	char *data;
 	long len;
@@ -91,21 +91,21 @@ static int pki_write_cert(X509 *cert, struct buf *out)
 {
 	BIO *bio = BIO_new(BIO_s_mem());
 
-	return pki_take_bio(bio, bio ? PEM_write_bio_X509(bio, cert) : 0, out);
+	return pki_drain_bio(bio, bio ? PEM_write_bio_X509(bio, cert) : 0, out);
 }
 
 static int pki_write_key(EVP_PKEY *key, struct buf *out)
 {
 	BIO *bio = BIO_new(BIO_s_mem());
 
-	return pki_take_bio(bio, bio ? PEM_write_bio_PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL) : 0, out);
+	return pki_drain_bio(bio, bio ? PEM_write_bio_PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL) : 0, out);
 }
 
 static int pki_write_request(X509_REQ *request, struct buf *out)
 {
 	BIO *bio = BIO_new(BIO_s_mem());
 
-	return pki_take_bio(bio, bio ? PEM_write_bio_X509_REQ(bio, request) : 0, out);
+	return pki_drain_bio(bio, bio ? PEM_write_bio_X509_REQ(bio, request) : 0, out);
 }
 
 static bool pki_name_add(X509_NAME *name, const char *field, const char *value)
@@ -188,13 +188,13 @@ int pki_make_ca(const char *cluster_name, const char *cluster_uuid, struct buf *
 	return rc;
 }
 
-int pki_make_request(const char *host, struct buf *ret_csr, struct buf *ret_key, struct err *err)
+int pki_make_csr(const char *host, struct buf *ret_csr, struct buf *ret_key, struct err *err)
 {
 	X509_REQ *request = NULL;
 	EVP_PKEY *key = NULL;
 	int rc = -EIO;
 
-	if (!pki_host_name_ok(host))
+	if (!pki_host_name_is_valid(host))
 		return err_set(err, EINVAL, "host name '%s': use 1 to %d letters, digits, '-', '.', '_'", host,
 			       LIMIT_HOST_NAME_CHARS);
 	key = EVP_EC_gen("P-256");
@@ -211,7 +211,8 @@ int pki_make_request(const char *host, struct buf *ret_csr, struct buf *ret_key,
 }
 
 /* Takes only the key from the request; we set names and extensions ourselves. */
-static X509 *pki_build_host(X509 *ca, EVP_PKEY *ca_key, EVP_PKEY *host_key, const char *host, const char *cluster_uuid)
+static X509 *pki_build_host_cert(X509 *ca, EVP_PKEY *ca_key, EVP_PKEY *host_key, const char *host,
+				 const char *cluster_uuid)
 {
 	X509 *cert = pki_cert_new(host_key);
 	X509_NAME *name = cert ? X509_get_subject_name(cert) : NULL;
@@ -232,7 +233,7 @@ static X509 *pki_build_host(X509 *ca, EVP_PKEY *ca_key, EVP_PKEY *host_key, cons
 }
 
 /* The request has to be signed with its own key, of the one type that we use. */
-static EVP_PKEY *pki_request_key(X509_REQ *request)
+static EVP_PKEY *pki_verified_csr_key(X509_REQ *request)
 {
 	EVP_PKEY *key = request ? X509_REQ_get0_pubkey(request) : NULL;
 
@@ -245,13 +246,13 @@ int pki_sign(const struct buf *ca_cert, const struct buf *ca_key, const struct b
 	     const char *cluster_uuid, struct buf *ret_cert, struct err *err)
 {
 	X509_REQ *request = pki_read_request(csr);
-	EVP_PKEY *request_key = pki_request_key(request);
+	EVP_PKEY *request_key = pki_verified_csr_key(request);
 	EVP_PKEY *key = pki_read_key(ca_key);
 	X509 *ca = pki_read_cert(ca_cert);
 	X509 *cert = NULL;
 	int rc;
 
-	if (!pki_host_name_ok(host))
+	if (!pki_host_name_is_valid(host))
 		rc = err_set(err, EINVAL, "host name '%s': use 1 to %d letters, digits, '-', '.', '_'", host,
 			     LIMIT_HOST_NAME_CHARS);
 	else if (!request_key)
@@ -259,7 +260,7 @@ int pki_sign(const struct buf *ca_cert, const struct buf *ca_key, const struct b
 			     host);
 	else if (!ca || !key || X509_check_private_key(ca, key) != 1)
 		rc = err_set(err, EIO, "the cluster's CA certificate and key cannot be read or do not match");
-	else if (!(cert = pki_build_host(ca, key, request_key, host, cluster_uuid)) ||
+	else if (!(cert = pki_build_host_cert(ca, key, request_key, host, cluster_uuid)) ||
 		 pki_write_cert(cert, ret_cert) < 0)
 		rc = pki_error(err, "cannot sign the host's certificate");
 	else
@@ -339,7 +340,7 @@ int pki_certificate_names(X509 *cert, char **ret_host, char **ret_cluster_uuid, 
 	char *host = pki_subject_entry(cert, NID_commonName);
 	char *uuid = pki_subject_entry(cert, NID_organizationName);
 
-	if (!host || !uuid || !pki_host_name_ok(host) || !pki_has_dns_name(cert, host)) {
+	if (!host || !uuid || !pki_host_name_is_valid(host) || !pki_has_dns_name(cert, host)) {
 		free(host);
 		free(uuid);
 		return err_set(err, EACCES, "not a certificate of a Gantry host (host name or cluster is missing)");

@@ -17,8 +17,8 @@
 
 #define RPC_FIRST_READ_BYTES (16u << 10)
 
-static void rpc_finish(struct rpc_conn *c);
-static void rpc_deliver(struct rpc_conn *c);
+static void rpc_close_handles(struct rpc_conn *c);
+static void rpc_deliver_frames(struct rpc_conn *c);
 
 static bool conn_has_unread(const struct rpc_conn *c);
 static void conn_refuse(struct rpc_conn *c, int rc, const struct err *err);
@@ -53,7 +53,7 @@ static void rpc_on_timer(uv_timer_t *timer)
 		conn_refuse(c, -ETIMEDOUT, &err);
 		break;
 	case RPC_CLOSING:
-		rpc_finish(c);
+		rpc_close_handles(c);
 		break;
 	case RPC_CLOSED:
 		break;
@@ -107,7 +107,7 @@ void rpc__conn_free_unstarted(struct rpc_conn *c)
 static void listener_conn_gone(struct rpc_conn *c);
 
 /* The last step of a connection: all handles are closed and no request is pending. */
-static void rpc_maybe_gone(struct rpc_conn *c)
+static void rpc_free_if_closed(struct rpc_conn *c)
 {
 	if (c->handles_open || c->resolving)
 		return;
@@ -123,12 +123,12 @@ void rpc__conn_handle_closed(uv_handle_t *handle)
 	struct rpc_conn *c = handle->data;
 
 	c->handles_open--;
-	rpc_maybe_gone(c);
+	rpc_free_if_closed(c);
 }
 
 static void listener_handshake_done(struct rpc_conn *c);
 
-static void rpc_finish(struct rpc_conn *c)
+static void rpc_close_handles(struct rpc_conn *c)
 {
 	if (c->state == RPC_CLOSED)
 		return;
@@ -143,7 +143,7 @@ static void rpc_finish(struct rpc_conn *c)
 	uv_close((uv_handle_t *)&c->kick, rpc__conn_handle_closed);
 }
 
-static void rpc_set_reason(struct rpc_conn *c, int rc, const struct err *err)
+static void rpc_set_close_reason(struct rpc_conn *c, int rc, const struct err *err)
 {
 	c->close_rc = rc;
 	if (err)
@@ -153,11 +153,11 @@ static void rpc_set_reason(struct rpc_conn *c, int rc, const struct err *err)
 void rpc__conn_fail(struct rpc_conn *c, int rc, const struct err *err)
 {
 	if (c->state < RPC_CLOSING)
-		rpc_set_reason(c, rc, err);
-	rpc_finish(c);
+		rpc_set_close_reason(c, rc, err);
+	rpc_close_handles(c);
 }
 
-static void rpc_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
+static void rpc_alloc_read_buffer(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 {
 	struct rpc_conn *c = handle->data;
 	size_t len = LIMIT_RPC_READ_BYTES;
@@ -174,15 +174,15 @@ static void rpc_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 	buf->len = len;
 }
 
-static void conn_read_on(struct rpc_conn *c);
+static void conn_resume_reading(struct rpc_conn *c);
 
 /* Flushes, shuts the output down and waits for the peer's end. After a plain close() with unread input the kernel would
  * reset the connection, and the peer could lose the last answer or the refusal. */
 static void rpc_begin_closing(struct rpc_conn *c, int rc, const struct err *err)
 {
-	rpc_set_reason(c, rc, err);
+	rpc_set_close_reason(c, rc, err);
 	if (c->write_rc) {
-		rpc_finish(c);
+		rpc_close_handles(c);
 		return;
 	}
 	c->state = RPC_CLOSING;
@@ -190,10 +190,10 @@ static void rpc_begin_closing(struct rpc_conn *c, int rc, const struct err *err)
 		listener_handshake_done(c);
 	uv_idle_stop(&c->kick);
 	if (c->tls)
-		rpc_tls_goodbye(c->tls);
+		rpc_tls_shutdown(c->tls);
 	rpc__conn_set_timer(c, LIMIT_RPC_CLOSE_MS);
 	/* Reads even if reading was paused, because a peer that waits for us to read may not read itself. */
-	conn_read_on(c);
+	conn_resume_reading(c);
 	rpc__write_flush(c);
 }
 
@@ -209,7 +209,7 @@ static void conn_refuse(struct rpc_conn *c, int rc, const struct err *err)
 }
 
 /* The peer has ended the connection properly, so everything that it sent has been delivered. */
-static void rpc_peer_ended(struct rpc_conn *c)
+static void rpc_on_peer_closed(struct rpc_conn *c)
 {
 	struct err err = {0};
 
@@ -229,7 +229,7 @@ static void rpc_on_eof(struct rpc_conn *c)
 	struct err err = {0};
 
 	if (c->state == RPC_OPEN && !c->tls) {
-		rpc_peer_ended(c);
+		rpc_on_peer_closed(c);
 		return;
 	}
 	if (c->state == RPC_HANDSHAKE)
@@ -255,7 +255,7 @@ static void rpc_peer_refused(struct rpc_conn *c, const struct frame *frame)
 	rpc__conn_fail(c, -ECONNREFUSED, &err);
 }
 
-static void rpc_deliver(struct rpc_conn *c)
+static void rpc_deliver_frames(struct rpc_conn *c)
 {
 	while (c->state == RPC_OPEN && !c->paused) {
 		struct err err = {0};
@@ -272,12 +272,12 @@ static void rpc_deliver(struct rpc_conn *c)
 			c->cb.on_frame(c, &frame, c->data);
 	}
 	if (c->state == RPC_OPEN && !c->paused && c->ended)
-		rpc_peer_ended(c);
+		rpc_on_peer_closed(c);
 }
 
 static bool listener_admit_anonymous(struct rpc_conn *c);
 
-static void rpc_opened(struct rpc_conn *c)
+static void rpc_mark_open(struct rpc_conn *c)
 {
 	c->state = RPC_OPEN;
 	if (c->write_rc)
@@ -317,20 +317,20 @@ static void rpc_step_handshake(struct rpc_conn *c)
 	if (rc < 0)
 		rpc_begin_closing(c, rc, &err); /* the TLS alert is queued */
 	else if (rc == 1)
-		rpc_opened(c);
+		rpc_mark_open(c);
 }
 
-static void listener_handshake_heard(struct rpc_conn *c);
-static size_t write_queued(const struct rpc_conn *c);
+static void listener_handshake_touch(struct rpc_conn *c);
+static size_t queued_write_bytes(const struct rpc_conn *c);
 
-static void rpc_on_cipher(struct rpc_conn *c, size_t len)
+static void rpc_on_ciphertext(struct rpc_conn *c, size_t len)
 {
 	struct err err = {0};
 	int rc;
 
 	rpc_tls_input(c->tls, c->cipher_in, len);
 	if (c->in_handshakes)
-		listener_handshake_heard(c);
+		listener_handshake_touch(c);
 	if (c->state == RPC_HANDSHAKE)
 		rpc_step_handshake(c);
 	if (c->state != RPC_OPEN)
@@ -339,11 +339,11 @@ static void rpc_on_cipher(struct rpc_conn *c, size_t len)
 	if (rc == 1)
 		c->ended = true;
 	/* TLS key updates that the peer requests are answered, but it must not request them without reading. */
-	if (write_queued(c) > c->max_queue)
+	if (queued_write_bytes(c) > c->max_queue)
 		rc = err_set(&err, ENOBUFS, "%s sends requests without reading the answers", c->label);
 	rpc__write_flush(c);
 	/* Handles received data before the error: it may be a refusal that explains the error. */
-	rpc_deliver(c);
+	rpc_deliver_frames(c);
 	if (rc < 0 && c->state == RPC_OPEN)
 		rpc_begin_closing(c, rc, &err);
 }
@@ -355,7 +355,7 @@ static void rpc_on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *buf)
 
 	if (c->state == RPC_CLOSING) {
 		if (nread < 0)
-			rpc_finish(c);
+			rpc_close_handles(c);
 		return;
 	}
 	if (c->state == RPC_CLOSED || nread == 0)
@@ -366,37 +366,37 @@ static void rpc_on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *buf)
 		err_set(&err, (int)-nread, "%s: %s", c->label, uv_strerror((int)nread));
 		rpc__conn_fail(c, (int)nread, &err);
 	} else if (c->tls) {
-		rpc_on_cipher(c, (size_t)nread);
+		rpc_on_ciphertext(c, (size_t)nread);
 	} else {
 		frame_parser_commit(&c->parser, (size_t)nread);
-		rpc_deliver(c);
+		rpc_deliver_frames(c);
 		/* Saves memory, because hundreds of clients are idle most of the time. */
 		if (!frame_parser_pending(&c->parser))
 			frame_parser_free(&c->parser);
 	}
 }
 
-static void rpc_on_kick(uv_idle_t *idle)
+static void rpc_on_resume_reading(uv_idle_t *idle)
 {
 	struct rpc_conn *c = idle->data;
 
 	uv_idle_stop(idle);
-	rpc_deliver(c);
+	rpc_deliver_frames(c);
 	if (c->state == RPC_OPEN && !c->paused)
-		uv_read_start(&c->stream, rpc_alloc, rpc_on_read);
+		uv_read_start(&c->stream, rpc_alloc_read_buffer, rpc_on_read);
 }
 
 /* While closing, continues to read (and drop) data until the peer's end. */
-static void conn_read_on(struct rpc_conn *c)
+static void conn_resume_reading(struct rpc_conn *c)
 {
-	uv_read_start(&c->stream, rpc_alloc, rpc_on_read);
+	uv_read_start(&c->stream, rpc_alloc_read_buffer, rpc_on_read);
 }
 
 void rpc__conn_on_resolved(struct rpc_conn *c)
 {
 	c->resolving = false;
 	if (c->state == RPC_CLOSED)
-		rpc_maybe_gone(c);
+		rpc_free_if_closed(c);
 }
 
 void rpc__conn_handles_init(struct rpc_conn *c)
@@ -416,12 +416,12 @@ int rpc__conn_start(struct rpc_conn *c, struct tls_context *tls, bool server, bo
 		rc = rpc_tls_new(tls, server, cert_required, expected_name, c->label, &c->pending, &c->tls, err);
 	if (rc < 0)
 		return rc;
-	rc = uv_read_start(&c->stream, rpc_alloc, rpc_on_read);
+	rc = uv_read_start(&c->stream, rpc_alloc_read_buffer, rpc_on_read);
 	if (rc < 0)
 		return err_set(err, -rc, "%s: %s", c->label, uv_strerror(rc));
 	c->state = tls ? RPC_HANDSHAKE : RPC_OPEN;
 	if (!tls)
-		rpc_opened(c);
+		rpc_mark_open(c);
 	else if (!server)
 		rpc_step_handshake(c);
 	return 0;
@@ -444,7 +444,7 @@ void rpc_conn_pause_reading(struct rpc_conn *conn, bool paused)
 		uv_read_stop(&conn->stream);
 	else
 		/* Deferred, because the caller does not expect on_frame before this returns. */
-		uv_idle_start(&conn->kick, rpc_on_kick);
+		uv_idle_start(&conn->kick, rpc_on_resume_reading);
 }
 
 void rpc_conn_set_limits(struct rpc_conn *conn, size_t frame_bytes, size_t queue_bytes)
@@ -488,7 +488,7 @@ void rpc_conn_close(struct rpc_conn *conn, const char *refusal)
 		rpc_begin_closing(conn, 0, NULL);
 }
 
-void rpc_conn_turn_away(struct rpc_conn *conn, const char *refusal)
+void rpc_conn_reject(struct rpc_conn *conn, const char *refusal)
 {
 	if (refusal && conn->state == RPC_OPEN)
 		write_refusal(conn, refusal);
@@ -517,9 +517,9 @@ int rpc_conn_detach(struct rpc_conn *conn, const char *label, void *secret, size
 
 	if (conn->state != RPC_OPEN || !conn->tls || conn->ended)
 		return err_set(err, ENOTCONN, "%s: the TLS connection is not open", conn->label);
-	if (write_queued(conn) || frame_parser_pending(&conn->parser))
+	if (queued_write_bytes(conn) || frame_parser_pending(&conn->parser))
 		return err_set(err, EBUSY, "%s: the connection is still in use", conn->label);
-	rc = rpc_tls_export(conn->tls, label, secret, len);
+	rc = rpc_tls_export_keys(conn->tls, label, secret, len);
 	if (rc == 0) {
 		uv_read_stop(&conn->stream);
 		rc = rpc_dup_blocking(conn, ret_fd);
@@ -539,7 +539,7 @@ enum {
 	RPC_BATCH_BYTES = 256 << 10, /* TLS: amount that is encrypted before the kernel gets it */
 };
 
-static void rpc_trim(struct buf *b)
+static void rpc_trim_buffer(struct buf *b)
 {
 	/* After a large transfer a connection may stay idle for good, and a member has hundreds of them. */
 	bool calm = b->len < RPC_RECORD_BYTES && b->cap > RPC_BATCH_BYTES;
@@ -549,7 +549,7 @@ static void rpc_trim(struct buf *b)
 		buf_free(b);
 }
 
-static size_t write_queued(const struct rpc_conn *c)
+static size_t queued_write_bytes(const struct rpc_conn *c)
 {
 	return c->pending.len + (c->writing ? uv_stream_get_write_queue_size(&c->stream) : 0);
 }
@@ -562,7 +562,7 @@ static void rpc_write_failed(struct rpc_conn *c, int rc)
 	if (c->write_rc)
 		return;
 	c->write_rc = rc;
-	rpc_trim(&c->pending);
+	rpc_trim_buffer(&c->pending);
 	if (c->state == RPC_OPEN && !c->paused) {
 		rpc__conn_set_timer(c, LIMIT_RPC_CLOSE_MS);
 		return;
@@ -592,7 +592,7 @@ static void rpc_on_written(uv_write_t *req, int status)
 	struct rpc_conn *c = req->handle->data;
 
 	c->writing = false;
-	rpc_trim(&c->sending);
+	rpc_trim_buffer(&c->sending);
 	if (c->state == RPC_CLOSED)
 		return;
 	if (status < 0) {
@@ -600,7 +600,7 @@ static void rpc_on_written(uv_write_t *req, int status)
 		return;
 	}
 	rpc__write_flush(c);
-	if (c->state == RPC_OPEN && c->above_low_water && write_queued(c) < RPC_LOW_WATER_BYTES) {
+	if (c->state == RPC_OPEN && c->above_low_water && queued_write_bytes(c) < RPC_LOW_WATER_BYTES) {
 		c->above_low_water = false;
 		if (c->cb.on_drain)
 			c->cb.on_drain(c, c->data);
@@ -623,7 +623,7 @@ static void rpc_write_pending(struct rpc_conn *c)
 		buf.len -= (size_t)rc;
 	}
 	if (!buf.len) {
-		rpc_trim(&c->pending);
+		rpc_trim_buffer(&c->pending);
 		return;
 	}
 	swap = c->sending;
@@ -666,11 +666,11 @@ static int rpc_send_tls(struct rpc_conn *c, const uint8_t *header, const void *h
 			size_t body_len)
 {
 	uint8_t record[RPC_RECORD_BYTES];
-	size_t room = sizeof(record) - FRAME_HEADER_BYTES, from_head, from_body;
+	size_t capacity = sizeof(record) - FRAME_HEADER_BYTES, from_head, from_body;
 	int rc;
 
-	from_head = head_len < room ? head_len : room;
-	from_body = body_len < room - from_head ? body_len : room - from_head;
+	from_head = head_len < capacity ? head_len : capacity;
+	from_body = body_len < capacity - from_head ? body_len : capacity - from_head;
 	memcpy(record, header, FRAME_HEADER_BYTES);
 	if (from_head)
 		memcpy(record + FRAME_HEADER_BYTES, head, from_head);
@@ -750,14 +750,14 @@ int rpc_send_parts(struct rpc_conn *conn, enum frame_kind kind, const void *head
 		return -EPIPE;
 	if (head_len > LIMIT_FRAME_BYTES || body_len > LIMIT_FRAME_BYTES - head_len)
 		return -EMSGSIZE;
-	if (write_queued(conn) + head_len + body_len > conn->max_queue) {
+	if (queued_write_bytes(conn) + head_len + body_len > conn->max_queue) {
 		rc = err_set(&err, ENOBUFS, "%s does not read: %zu bytes are waiting for it; the connection is dropped",
-			     conn->label, write_queued(conn));
+			     conn->label, queued_write_bytes(conn));
 		rpc__conn_fail(conn, rc, &err);
 		return rc;
 	}
 	rc = send_frame(conn, kind, head, head_len, body, body_len);
-	if (write_queued(conn) > RPC_LOW_WATER_BYTES)
+	if (queued_write_bytes(conn) > RPC_LOW_WATER_BYTES)
 		conn->above_low_water = true;
 	return rc;
 }
@@ -778,9 +778,9 @@ int rpc_send_message(struct rpc_conn *conn, enum frame_kind kind, const Protobuf
 	return rc;
 }
 
-size_t rpc_conn_queued(const struct rpc_conn *conn)
+size_t rpc_conn_queued_bytes(const struct rpc_conn *conn)
 {
-	return write_queued(conn);
+	return queued_write_bytes(conn);
 }
 
 /* ---- Listeners */
@@ -805,7 +805,7 @@ struct rpc_listener {
 	char *path;
 	bool waiting; /* libuv holds a peer that is not accepted yet */
 	bool closing;
-	bool retrying;	/* the timer runs because a peer had to wait for room */
+	bool retrying;	/* the timer runs because a peer had to wait for space */
 	unsigned ticks; /* number of such ticks, at most one per turn of the loop, so that peers do not appear silent
 			   when the loop is busy */
 	unsigned handles_open, clients, handshakes, anonymous;
@@ -851,7 +851,7 @@ static void rpc_on_listener_timer(uv_timer_t *timer)
 	rpc_accept_waiting(l);
 }
 
-static void rpc_look_again(struct rpc_listener *l, uint64_t in_ms)
+static void rpc_schedule_accept(struct rpc_listener *l, uint64_t in_ms)
 {
 	if (!l->waiting || l->closing)
 		return;
@@ -892,7 +892,7 @@ static void rpc_handshake_begin(struct rpc_listener *l, struct rpc_conn *c)
 	rpc__conn_set_timer(c, LIMIT_RPC_HANDSHAKE_MS);
 }
 
-static void listener_handshake_heard(struct rpc_conn *c)
+static void listener_handshake_touch(struct rpc_conn *c)
 {
 	c->spoke = true;
 	rpc_handshake_unlink(c->listener, c);
@@ -906,7 +906,7 @@ static void listener_handshake_done(struct rpc_conn *c)
 	c->in_handshakes = false;
 	rpc_handshake_unlink(l, c);
 	l->handshakes--;
-	rpc_look_again(l, 0);
+	rpc_schedule_accept(l, 0);
 }
 
 /* Returns false if there are too many peers without a certificate. */
@@ -981,12 +981,12 @@ static bool rpc_is_admitted(const struct rpc_listener *l, const struct rpc_conn 
 	return !l->tls || !l->admit || (rpc_peer_ip(&c->tcp, ip) >= 0 && l->admit(l->data, ip));
 }
 
-void rpc_listener_set_admit(struct rpc_listener *l, rpc_admit_cb admit)
+void rpc_listener_set_ip_filter(struct rpc_listener *l, rpc_admit_cb admit)
 {
 	l->admit = admit;
 }
 
-void rpc__tcp_settings(uv_tcp_t *tcp)
+void rpc__set_tcp_options(uv_tcp_t *tcp)
 {
 	const int idle_s = LIMIT_RPC_SILENT_MS / 2000, interval_s = 2, count = 3;
 	const unsigned timeout_ms = LIMIT_RPC_SILENT_MS;
@@ -1030,7 +1030,7 @@ static struct rpc_conn *rpc_accept_one(struct rpc_listener *l)
 }
 
 /* Only sends the reason on unix sockets; over TLS it would need a handshake first. */
-static void rpc_turn_away(struct rpc_conn *c)
+static void rpc_reject_client(struct rpc_conn *c)
 {
 	if (c->tls || c->listener->tls) {
 		rpc__conn_fail(c, -EBUSY, NULL);
@@ -1039,11 +1039,11 @@ static void rpc_turn_away(struct rpc_conn *c)
 	if (rpc__conn_start(c, NULL, true, false, NULL, NULL) < 0)
 		rpc__conn_fail(c, -EBUSY, NULL);
 	else
-		rpc_conn_turn_away(c, "too many connections: close some and try again");
+		rpc_conn_reject(c, "too many connections: close some and try again");
 }
 
 /* Returns whether a peer has been silent for the grace time, and not only because we were too busy to read. */
-static bool rpc_is_silent(const struct rpc_conn *c)
+static bool rpc_is_handshake_idle(const struct rpc_conn *c)
 {
 	if (c->listener->ticks - c->heard_tick < LIMIT_RPC_HANDSHAKE_GRACE_MS / RPC_RETRY_MS)
 		return false;
@@ -1051,7 +1051,7 @@ static bool rpc_is_silent(const struct rpc_conn *c)
 }
 
 /* Returns whether a peer has connected and sent nothing, including unread data. */
-static bool rpc_is_mute(const struct rpc_conn *c)
+static bool rpc_has_sent_nothing(const struct rpc_conn *c)
 {
 	return !c->spoke && !conn_has_unread(c);
 }
@@ -1066,12 +1066,12 @@ static bool rpc_same_address(const struct rpc_conn *a, const struct rpc_conn *b)
 
 /* Finds the oldest silent connection of an address that has too many. A host of the cluster at the same address still
  * gets in, because it sends data immediately. Returns NULL if no address has too many. */
-static struct rpc_conn *rpc_find_flood(const struct rpc_listener *l)
+static struct rpc_conn *rpc_find_flooding_conn(const struct rpc_listener *l)
 {
 	for (struct rpc_conn *first = l->oldest; first; first = first->next_handshake) {
 		unsigned n = 0;
 
-		if (!rpc_is_mute(first))
+		if (!rpc_has_sent_nothing(first))
 			continue;
 		for (const struct rpc_conn *c = first; c && n < LIMIT_RPC_HANDSHAKES_MUTE; c = c->next_handshake)
 			n += !c->spoke && rpc_same_address(first, c);
@@ -1081,17 +1081,17 @@ static struct rpc_conn *rpc_find_flood(const struct rpc_listener *l)
 	return NULL;
 }
 
-/* Makes room for one more handshake, so that silent connections do not block others. */
-static bool rpc_make_room(struct rpc_listener *l)
+/* Makes space for one more handshake, so that silent connections do not block others. */
+static bool rpc_evict_idle_handshake(struct rpc_listener *l)
 {
 	struct err err = {0};
 	struct rpc_conn *c;
 
 	if (l->handshakes < LIMIT_RPC_HANDSHAKES)
 		return true;
-	c = rpc_find_flood(l);
+	c = rpc_find_flooding_conn(l);
 	for (struct rpc_conn *at = l->oldest; at && !c; at = at->next_handshake)
-		c = rpc_is_silent(at) ? at : NULL;
+		c = rpc_is_handshake_idle(at) ? at : NULL;
 	if (!c)
 		return false;
 	err_set(&err, EBUSY, "%s sent nothing during its handshake while others were waiting", c->label);
@@ -1107,8 +1107,8 @@ static void rpc_accept_waiting(struct rpc_listener *l)
 
 	if (!l->waiting || l->closing)
 		return;
-	if (!rpc_make_room(l)) {
-		rpc_look_again(l, RPC_RETRY_MS);
+	if (!rpc_evict_idle_handshake(l)) {
+		rpc_schedule_accept(l, RPC_RETRY_MS);
 		return;
 	}
 	c = rpc_accept_one(l);
@@ -1119,11 +1119,11 @@ static void rpc_accept_waiting(struct rpc_listener *l)
 		return;
 	}
 	if (l->clients > (l->tls ? LIMIT_RPC_CLIENTS : LIMIT_RPC_LOCAL_CLIENTS)) {
-		rpc_turn_away(c);
+		rpc_reject_client(c);
 		return;
 	}
 	if (l->tls) {
-		rpc__tcp_settings(&c->tcp);
+		rpc__set_tcp_options(&c->tcp);
 		rpc_handshake_begin(l, c);
 	}
 	l->cb(c, l->data);
@@ -1164,7 +1164,7 @@ static void rpc_listener_handles_init(struct rpc_listener *l)
 }
 
 /* A killed daemon leaves a socket file without a listener. */
-static int rpc_remove_stale(const struct sockaddr_un *address, struct err *err)
+static int rpc_remove_stale_socket(const struct sockaddr_un *address, struct err *err)
 {
 	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	const char *path = address->sun_path;
@@ -1194,7 +1194,7 @@ static int rpc_unix_socket(const char *path, struct err *err)
 	if (strlen(path) >= sizeof(address.sun_path))
 		return err_set(err, ENAMETOOLONG, "socket path %s is too long", path);
 	strcpy(address.sun_path, path);
-	rc = rpc_remove_stale(&address, err);
+	rc = rpc_remove_stale_socket(&address, err);
 	if (rc < 0)
 		return rc;
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);

@@ -31,8 +31,8 @@ struct rpc_callbacks {
 	/* Called exactly once. rc 0: closed by us, or a proper end; otherwise a negative errno with err->text
 	 * (including the text of a refusal). The connection is freed afterwards. */
 	void (*on_close)(struct rpc_conn *conn, int rc, const struct err *err, void *data);
-	/* Optional: the queue of unsent bytes fell below the low-water mark (1 MiB) after rpc_conn_queued() was above
-	 * it. */
+	/* Optional: the queue of unsent bytes fell below the low-water mark (1 MiB) after rpc_conn_queued_bytes() was
+	 * above it. */
 	void (*on_drain)(struct rpc_conn *conn, void *data);
 };
 
@@ -67,7 +67,7 @@ void rpc_listener_close(
 /* For a TLS listener: peers whose IP address `admit` rejects are dropped immediately, before the handshake and
  * on_accept. */
 typedef bool (*rpc_admit_cb)(void *data, const char *ip);
-void rpc_listener_set_admit(struct rpc_listener *l, rpc_admit_cb admit); /* data: as in on_accept */
+void rpc_listener_set_ip_filter(struct rpc_listener *l, rpc_admit_cb admit); /* data: as in on_accept */
 void rpc_conn_set_callbacks(struct rpc_conn *conn, const struct rpc_callbacks *cb, void *data);
 
 /* Returns the port that it listens on (for 0: the one that the kernel chose); 0 for unix sockets. Cannot fail. */
@@ -81,7 +81,7 @@ int rpc_send_message(struct rpc_conn *conn, enum frame_kind kind, const Protobuf
 /* Sends a payload in two parts without joining them first (header + raw bytes). Fails like rpc_send(). */
 int rpc_send_parts(struct rpc_conn *conn, enum frame_kind kind, const void *head, size_t head_len, const void *body,
 		   size_t body_len);
-size_t rpc_conn_queued(const struct rpc_conn *conn); /* Returns the number of unsent bytes. */
+size_t rpc_conn_queued_bytes(const struct rpc_conn *conn); /* Returns the number of unsent bytes. */
 void rpc_conn_pause_reading(struct rpc_conn *conn, bool paused);
 /* Sets the maximum size of the peer's frames, and of its unread data. The defaults are LIMIT_FRAME_BYTES and
  * LIMIT_RPC_QUEUE_BYTES. Applies from the next frame on, including data that have already arrived. */
@@ -98,7 +98,7 @@ uid_t rpc_conn_uid(const struct rpc_conn *conn);
 void rpc_conn_close(struct rpc_conn *conn, const char *refusal);
 /* Closes immediately, without waiting for the peer's end, so that repeated connections leave nothing behind. The text
  * (optional) is lost if the kernel cannot send it now. */
-void rpc_conn_turn_away(struct rpc_conn *conn, const char *refusal);
+void rpc_conn_reject(struct rpc_conn *conn, const char *refusal);
 /* Takes the socket out of an open TLS connection for another protocol. *ret_fd: the caller's, blocking. secret:
  * receives len bytes that only the two ends of this connection know (RFC 8446 section 7.5, with this label). Both sides
  * must have agreed on this moment, and nothing may be in transit. The connection itself then ends silently (on_close,

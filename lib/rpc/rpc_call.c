@@ -45,7 +45,7 @@ static void abort_call(struct rpc_call *call, int error, const char *reason)
 {
 	if (!has_result(call))
 		call->rc = err_set(&call->err, error, "%s: %s", rpc_conn_address(call->conn), reason);
-	rpc_conn_turn_away(call->conn, NULL);
+	rpc_conn_reject(call->conn, NULL);
 }
 
 static void on_deadline(uv_timer_t *timer)

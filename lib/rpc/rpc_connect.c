@@ -39,14 +39,14 @@ static void rpc_connect_failed(struct rpc_conn *c, int rc)
 	rpc__conn_fail(c, rc, &err);
 }
 
-static void rpc_try_next(uv_handle_t *tcp);
+static void rpc_try_next_address(uv_handle_t *tcp);
 
 /* Nobody may listen on some addresses of a name; IPv6 addresses come first. Each attempt needs a new socket. */
 static void rpc_attempt_failed(struct rpc_conn *c, struct rpc_connect *attempt, int rc)
 {
 	if (c->state == RPC_CONNECTING && attempt->left) {
 		c->connect_req.data = attempt;
-		uv_close(&c->handle, rpc_try_next);
+		uv_close(&c->handle, rpc_try_next_address);
 		return;
 	}
 	rpc_connect_failed(c, rc);
@@ -66,7 +66,7 @@ static void rpc_on_connected(uv_connect_t *req, int status)
 	}
 	if (c->state == RPC_CONNECTING) {
 		if (attempt->tls)
-			rpc__tcp_settings(&c->tcp);
+			rpc__set_tcp_options(&c->tcp);
 		rc = rpc__conn_start(c, attempt->tls, false, false, attempt->expected_name, &err);
 		if (rc < 0)
 			rpc__conn_fail(c, rc, &err);
@@ -100,7 +100,7 @@ int rpc_connect_unix(uv_loop_t *loop, const char *path, uint32_t kinds, const st
 /* Hosts of a cluster are near each other, where BBR has no advantage. Without its pacing (a timer for each 64 KiB) both
  * ends of a migration need about 30 % less CPU time. This has to be set before the socket connects, because the pacing
  * stays on. Other congestion controls of the system are kept. */
-static int rpc_open_unpaced(uv_tcp_t *tcp, int family)
+static int rpc_open_without_tcp_pacing(uv_tcp_t *tcp, int family)
 {
 	int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), rc;
 	char name[16] = "";
@@ -118,7 +118,7 @@ static int rpc_open_unpaced(uv_tcp_t *tcp, int family)
 
 /* A host that wants to join asks for a check, which may find that long packets are lost. The answer must not be lost
  * with them, so both ends use short packets. */
-static void rpc_keep_short(uv_tcp_t *tcp)
+static void rpc_clamp_mss(uv_tcp_t *tcp)
 {
 	int bytes = JOIN_SEGMENT_BYTES;
 	uv_os_fd_t fd;
@@ -129,17 +129,17 @@ static void rpc_keep_short(uv_tcp_t *tcp)
 
 static int rpc_connect_tcp(struct rpc_conn *c, struct rpc_connect *attempt)
 {
-	int rc = rpc_open_unpaced(&c->tcp, c->address.ss_family);
+	int rc = rpc_open_without_tcp_pacing(&c->tcp, c->address.ss_family);
 
 	if (rc < 0)
 		return rc;
 	if (attempt->tls->short_packets)
-		rpc_keep_short(&c->tcp);
+		rpc_clamp_mss(&c->tcp);
 	c->connect_req.data = attempt;
 	return uv_tcp_connect(&c->connect_req, &c->tcp, (struct sockaddr *)&c->address, rpc_on_connected);
 }
 
-static void rpc_connect_left(struct rpc_conn *c, struct rpc_connect *attempt)
+static void rpc_connect_remaining(struct rpc_conn *c, struct rpc_connect *attempt)
 {
 	const struct addrinfo *to = attempt->left;
 	int rc;
@@ -151,13 +151,13 @@ static void rpc_connect_left(struct rpc_conn *c, struct rpc_connect *attempt)
 		rpc_attempt_failed(c, attempt, rc);
 }
 
-static void rpc_try_next(uv_handle_t *tcp)
+static void rpc_try_next_address(uv_handle_t *tcp)
 {
 	struct rpc_conn *c = tcp->data;
 
 	if (c->state == RPC_CONNECTING) {
 		uv_tcp_init(c->loop, &c->tcp);
-		rpc_connect_left(c, c->connect_req.data);
+		rpc_connect_remaining(c, c->connect_req.data);
 		return;
 	}
 	rpc_connect_free(c->connect_req.data);
@@ -172,7 +172,7 @@ static void rpc_on_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *
 	attempt->found = info;
 	if (c->state == RPC_CONNECTING && status == 0) {
 		attempt->left = info;
-		rpc_connect_left(c, attempt);
+		rpc_connect_remaining(c, attempt);
 	} else {
 		rpc_attempt_failed(c, attempt, status);
 	}

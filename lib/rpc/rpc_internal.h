@@ -73,4 +73,4 @@ void rpc__conn_on_resolved(struct rpc_conn *c);
 void rpc__conn_handle_closed(uv_handle_t *handle);
 void rpc__conn_free_unstarted(struct rpc_conn *c);
 void rpc__write_flush(struct rpc_conn *c);
-void rpc__tcp_settings(uv_tcp_t *tcp);
+void rpc__set_tcp_options(uv_tcp_t *tcp);

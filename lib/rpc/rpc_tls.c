@@ -132,7 +132,7 @@ const char *rpc_tls_peer(const struct rpc_tls *t)
 }
 
 /* Common errors get texts that say what to do. */
-static int rpc_tls_explain(struct rpc_tls *t, struct err *err)
+static int rpc_tls_explain_error(struct rpc_tls *t, struct err *err)
 {
 	unsigned long code = ERR_peek_error();
 	const char *reason = ERR_reason_error_string(code);
@@ -218,7 +218,7 @@ int rpc_tls_handshake(struct rpc_tls *t, bool *ret_can_refuse, struct err *err)
 		return 0;
 	if (why != SSL_ERROR_NONE) {
 		t->broken = true;
-		rc = rpc_tls_explain(t, err);
+		rc = rpc_tls_explain_error(t, err);
 		ERR_clear_error();
 		return rc;
 	}
@@ -231,12 +231,12 @@ int rpc_tls_handshake(struct rpc_tls *t, bool *ret_can_refuse, struct err *err)
 int rpc_tls_read(struct rpc_tls *t, struct frame_parser *parser, struct err *err)
 {
 	for (;;) {
-		void *room = frame_parser_reserve(parser, RPC_TLS_RECORD_BYTES);
+		void *dest = frame_parser_reserve(parser, RPC_TLS_RECORD_BYTES);
 		size_t len = 0;
 		int rc, why;
 
 		ERR_clear_error();
-		rc = SSL_read_ex(t->ssl, room, RPC_TLS_RECORD_BYTES, &len);
+		rc = SSL_read_ex(t->ssl, dest, RPC_TLS_RECORD_BYTES, &len);
 		if (rc == 1) {
 			frame_parser_commit(parser, len);
 			continue;
@@ -247,7 +247,7 @@ int rpc_tls_read(struct rpc_tls *t, struct frame_parser *parser, struct err *err
 		if (why == SSL_ERROR_ZERO_RETURN)
 			return 1;
 		t->broken = true;
-		rc = rpc_tls_explain(t, err);
+		rc = rpc_tls_explain_error(t, err);
 		ERR_clear_error();
 		return rc;
 	}
@@ -268,7 +268,7 @@ int rpc_tls_write(struct rpc_tls *t, const void *data, size_t len)
 	return -EPIPE;
 }
 
-void rpc_tls_goodbye(struct rpc_tls *t)
+void rpc_tls_shutdown(struct rpc_tls *t)
 {
 	/* OpenSSL does not allow a shutdown after a fatal error. */
 	if (!t->ready || t->broken)
@@ -278,7 +278,7 @@ void rpc_tls_goodbye(struct rpc_tls *t)
 	ERR_clear_error();
 }
 
-int rpc_tls_export(struct rpc_tls *t, const char *label, void *out, size_t len)
+int rpc_tls_export_keys(struct rpc_tls *t, const char *label, void *out, size_t len)
 {
 	return t->ready && !t->broken &&
 			       SSL_export_keying_material(t->ssl, out, len, label, strlen(label), NULL, 0, 0) == 1

@@ -38,7 +38,7 @@ void tls_context_free(struct tls_context *tls);
 int pki_make_ca(const char *cluster_name, const char *cluster_uuid, struct buf *ret_cert, struct buf *ret_key,
 		struct err *err);
 /* Creates a host's key and certificate signing request. -EINVAL: the host name is invalid; -EIO: OpenSSL has failed. */
-int pki_make_request(const char *host, struct buf *ret_csr, struct buf *ret_key, struct err *err);
+int pki_make_csr(const char *host, struct buf *ret_csr, struct buf *ret_key, struct err *err);
 /* Signs a request for exactly this host name and cluster, and ignores everything else in it. Valid for 10 years.
  * -EINVAL: the host name or the request is invalid; -EIO: the CA is unusable, or OpenSSL has failed. */
 int pki_sign(const struct buf *ca_cert, const struct buf *ca_key, const struct buf *csr, const char *host,
@@ -52,4 +52,4 @@ int pki_fingerprint(const struct buf *cert, char ret_hex[65], struct err *err);
 int pki_certificate_names(X509 *cert, char **ret_host, char **ret_cluster_uuid, struct err *err);
 /* Checks a host name: letters, digits, '-', '.', '_'; 1 to LIMIT_HOST_NAME_CHARS characters, beginning with a letter or
  * digit. */
-bool pki_host_name_ok(const char *host);
+bool pki_host_name_is_valid(const char *host);

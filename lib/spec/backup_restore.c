@@ -21,10 +21,10 @@ static bool has_volume(Gantry__Volume *const *volumes, size_t n, const char *poo
 
 /* Adds the volume of a disk. It is called as it was, or if there is such a volume, NAME-VDEV. */
 static int add_volume(const Gantry__ClusterModel *m, const Gantry__Backup *b, uint32_t i,
-		      const struct restore_wish *wish, Gantry__CmdBackupRestore *c, struct err *err)
+		      const struct restore_options *options, Gantry__CmdBackupRestore *c, struct err *err)
 {
 	const Gantry__BackupDisk *from = b->disks[i];
-	const char *pool = wish->pool ? wish->pool : from->pool;
+	const char *pool = options->pool ? options->pool : from->pool;
 	_cleanup_free_ char *other = str_printf("%s-%s", c->spec->name, from->vdev);
 	const char *names[] = {from->volume, other}, *name = NULL;
 	Gantry__Disk *disk = NULL;
@@ -40,7 +40,7 @@ static int add_volume(const Gantry__ClusterModel *m, const Gantry__Backup *b, ui
 				      "disk %s was a file of a host: choose a pool for it (--pool)", from->vdev);
 	/* Names of domains may have characters that those of volumes may not. */
 	for (char *at = other; *at; at++)
-		if (!volume_name_has(*at))
+		if (!volume_name_allows_char(*at))
 			*at = '_';
 	for (size_t k = 0; k < ARRAY_SIZE(names) && !name; k++)
 		if (*names[k] && !has_volume(m->volumes, m->n_volumes, pool, names[k]) &&
@@ -55,12 +55,12 @@ static int add_volume(const Gantry__ClusterModel *m, const Gantry__Backup *b, ui
 	v = PB_NEW(Gantry__Volume, gantry__volume__init);
 	pb_set_string(&v->pool, pool);
 	pb_set_string(&v->name, name);
-	v->format = from->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && !wish->live
+	v->format = from->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && !options->live
 			    ? from->format
 			    : GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 	v->size_bytes = from->size_bytes;
 	v->backup = PB_NEW(Gantry__BackupPart, gantry__backup_part__init);
-	pb_set_string(&v->backup->repository, wish->repository);
+	pb_set_string(&v->backup->repository, options->repository);
 	pb_set_string(&v->backup->domain_uuid, b->domain_uuid);
 	pb_set_string(&v->backup->domain_name, b->domain_name);
 	v->backup->time_ms = b->time_ms;
@@ -74,7 +74,7 @@ static int add_volume(const Gantry__ClusterModel *m, const Gantry__Backup *b, ui
 }
 
 /* ISO images may have been deleted since: their drives are empty. */
-static void eject_missing(const Gantry__ClusterModel *m, Gantry__DomainSpec *spec)
+static void eject_missing_isos(const Gantry__ClusterModel *m, Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		Gantry__Disk *disk = spec->disks[i];
@@ -87,7 +87,7 @@ static void eject_missing(const Gantry__ClusterModel *m, Gantry__DomainSpec *spe
 	}
 }
 
-static int check_old(const Gantry__ClusterModel *m, const Gantry__Backup *b, struct err *err)
+static int check_existing_domain(const Gantry__ClusterModel *m, const Gantry__Backup *b, struct err *err)
 {
 	for (size_t i = 0; i < m->n_domains; i++) {
 		const char *name = m->domains[i]->spec->name;
@@ -102,7 +102,7 @@ static int check_old(const Gantry__ClusterModel *m, const Gantry__Backup *b, str
 }
 
 /* Rules, plans and rights by label were not meant for another domain, nor was the policy. */
-static void take_policy(const Gantry__Backup *b, bool other, Gantry__CmdBackupRestore *c)
+static void restore_policy_and_labels(const Gantry__Backup *b, bool other, Gantry__CmdBackupRestore *c)
 {
 	if (b->policy && other) {
 		c->policy = PB_NEW(Gantry__HaPolicy, gantry__ha_policy__init);
@@ -116,7 +116,7 @@ static void take_policy(const Gantry__Backup *b, bool other, Gantry__CmdBackupRe
 		pb_strings_set(&c->labels, &c->n_labels, b->labels, b->n_labels);
 }
 
-static void make_other(Gantry__DomainSpec *spec, const char *name)
+static void assign_new_identity(Gantry__DomainSpec *spec, const char *name)
 {
 	pb_set_string(&spec->name, name);
 	pb_set_string(&spec->uuid, NULL);
@@ -128,11 +128,11 @@ static void make_other(Gantry__DomainSpec *spec, const char *name)
 	}
 }
 
-int backup_restore_plan(const Gantry__ClusterModel *m, const Gantry__Backup *b, const struct restore_wish *wish,
+int backup_restore_plan(const Gantry__ClusterModel *m, const Gantry__Backup *b, const struct restore_options *options,
 			const uint8_t random[64], Gantry__CmdBackupRestore **ret, struct err *err)
 {
 	Gantry__CmdBackupRestore *c;
-	int rc = wish->as ? 0 : check_old(m, b, err);
+	int rc = options->as ? 0 : check_existing_domain(m, b, err);
 
 	if (rc == 0 && !b->spec)
 		rc = err_set(err, EBADMSG, "the backup has no configuration of the domain");
@@ -140,17 +140,17 @@ int backup_restore_plan(const Gantry__ClusterModel *m, const Gantry__Backup *b, 
 		return rc;
 	c = PB_NEW(Gantry__CmdBackupRestore, gantry__cmd_backup_restore__init);
 	c->spec = pb_clone(b->spec);
-	c->start = wish->start;
-	c->live = wish->live;
-	if (wish->as)
-		make_other(c->spec, wish->as);
+	c->start = options->start;
+	c->live = options->live;
+	if (options->as)
+		assign_new_identity(c->spec, options->as);
 	pb_set_string(&c->spec->uefi_vars_of, NULL);
-	take_policy(b, wish->as != NULL, c);
-	eject_missing(m, c->spec);
+	restore_policy_and_labels(b, options->as != NULL, c);
+	eject_missing_isos(m, c->spec);
 	for (uint32_t i = 0; rc == 0 && i < b->n_disks; i++)
-		rc = add_volume(m, b, i, wish, c, err);
+		rc = add_volume(m, b, i, options, c, err);
 	if (rc == 0) {
-		spec_complete(c->spec, random);
+		spec_fill_defaults(c->spec, random);
 		rc = spec_check(c->spec, err);
 	}
 	if (rc < 0)

@@ -9,7 +9,7 @@
 #include "proto/command.pb-c.h"
 #include "proto/model.pb-c.h"
 
-struct restore_wish {
+struct restore_options {
 	const char *repository; /* that has the backup */
 	const char *as;		/* the name of a new domain beside the old one; NULL: the old domain again */
 	const char *pool;	/* for all volumes; NULL: those that they were in */
@@ -21,5 +21,5 @@ struct restore_wish {
  * with an own UUID and MAC addresses. m: needs the domains and volumes. random: 64 random bytes from the caller. Errors
  * have a status. -EEXIST: the domain still exists, or no name is free for a volume; -EBADMSG: the backup lacks the
  * configuration; -EINVAL: a disk needs a pool, or the specification is invalid. Owner of *ret: caller. */
-int backup_restore_plan(const Gantry__ClusterModel *m, const Gantry__Backup *b, const struct restore_wish *wish,
+int backup_restore_plan(const Gantry__ClusterModel *m, const Gantry__Backup *b, const struct restore_options *options,
 			const uint8_t random[64], Gantry__CmdBackupRestore **ret, struct err *err);

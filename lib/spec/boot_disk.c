@@ -29,14 +29,14 @@ const Gantry__Disk *boot_disk_of(const Gantry__DomainSpec *spec)
 }
 
 /* "sd", 27: "sdab". Owner: caller. */
-static char *name_of(const char *family, unsigned number)
+static char *format_disk_name(const char *family, unsigned number)
 {
 	if (number < 26)
 		return str_printf("%s%c", family, 'a' + (char)number);
 	return str_printf("%s%c%c", family, 'a' + (char)(number / 26 - 1), 'a' + (char)(number % 26));
 }
 
-static Gantry__Disk *named(const Gantry__DomainSpec *spec, const char *vdev)
+static Gantry__Disk *find_disk_by_name(const Gantry__DomainSpec *spec, const char *vdev)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (strcmp(spec->disks[i]->vdev, vdev) == 0)
@@ -44,13 +44,13 @@ static Gantry__Disk *named(const Gantry__DomainSpec *spec, const char *vdev)
 	return NULL;
 }
 
-char *boot_disk_free_name(const Gantry__DomainSpec *spec, const char *family, unsigned number)
+char *boot_disk_unused_name(const Gantry__DomainSpec *spec, const char *family, unsigned number)
 {
 	unsigned end = strcmp(family, "hd") == 0 ? HD_NAMES : LIMIT_DOMAIN_DISKS;
 
 	for (; number < end; number++) {
-		char *vdev = name_of(family, number);
-		if (!named(spec, vdev))
+		char *vdev = format_disk_name(family, number);
+		if (!find_disk_by_name(spec, vdev))
 			return vdev;
 		free(vdev);
 	}
@@ -67,8 +67,8 @@ void boot_disk_set(Gantry__DomainSpec *spec, size_t i)
 	if (boot_disk_of(spec) == disk || vdev_parse(disk->vdev, &vdev) < 0 || vdev.family == VDEV_PLAIN ||
 	    vdev.partition != 0)
 		return;
-	_cleanup_free_ char *first = name_of(families[vdev.family], 0), *old = str_dup(disk->vdev);
-	Gantry__Disk *holder = named(spec, first);
+	_cleanup_free_ char *first = format_disk_name(families[vdev.family], 0), *old = str_dup(disk->vdev);
+	Gantry__Disk *holder = find_disk_by_name(spec, first);
 	if (holder)
 		pb_set_string(&holder->vdev, old);
 	pb_set_string(&disk->vdev, first);
@@ -76,7 +76,7 @@ void boot_disk_set(Gantry__DomainSpec *spec, size_t i)
 		if (spec->disks[k]->cdrom || vdev_parse(spec->disks[k]->vdev, &vdev) < 0 || vdev.disk != 0 ||
 		    vdev.partition != 0 || vdev.family == VDEV_PLAIN)
 			continue;
-		_cleanup_free_ char *next = boot_disk_free_name(spec, families[vdev.family], 1);
+		_cleanup_free_ char *next = boot_disk_unused_name(spec, families[vdev.family], 1);
 		if (next)
 			pb_set_string(&spec->disks[k]->vdev, next);
 	}

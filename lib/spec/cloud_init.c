@@ -19,49 +19,49 @@
 #define DIGITS "0123456789"
 
 static const struct {
-	const char *word, *field;
+	const char *key, *field;
 } parts[] = {
 	{"instance_id", "instance_id"}, {"hostname", "hostname"}, {"ssh_key", "ssh_keys"}, {"user", "user"},
 	{"password", "password_hash"},	{"ip", "address"},	  {"gateway", "gateway"},  {"dns", "dns"},
 };
 
-static const ProtobufCFieldDescriptor *field_of(size_t part)
+static const ProtobufCFieldDescriptor *find_field(size_t part)
 {
 	return protobuf_c_message_descriptor_get_field_by_name(&gantry__cloud_init__descriptor, parts[part].field);
 }
 
-int cloud_init_add(Gantry__CloudInit *c, const char *word, struct err *err)
+int cloud_init_add_item(Gantry__CloudInit *c, const char *item, struct err *err)
 {
-	size_t len = strcspn(word, "=");
+	size_t len = strcspn(item, "=");
 
-	for (size_t i = 0; word[len] == '=' && i < ARRAY_SIZE(parts); i++) {
-		const ProtobufCFieldDescriptor *f = field_of(i);
+	for (size_t i = 0; item[len] == '=' && i < ARRAY_SIZE(parts); i++) {
+		const ProtobufCFieldDescriptor *f = find_field(i);
 		char **text = (char **)((char *)c + f->offset);
 
-		if (strlen(parts[i].word) != len || strncmp(word, parts[i].word, len) != 0)
+		if (strlen(parts[i].key) != len || strncmp(item, parts[i].key, len) != 0)
 			continue;
 		if (f->label == PROTOBUF_C_LABEL_REPEATED)
-			pb_string_append((char ***)text, (size_t *)((char *)c + f->quantifier_offset), word + len + 1);
+			pb_string_append((char ***)text, (size_t *)((char *)c + f->quantifier_offset), item + len + 1);
 		else if ((*text)[0] != '\0')
-			return err_set(err, EINVAL, "'%s' is given twice", parts[i].word);
+			return err_set(err, EINVAL, "'%s' is given twice", parts[i].key);
 		else
-			pb_set_string(text, word + len + 1);
+			pb_set_string(text, item + len + 1);
 		return 0;
 	}
 	return err_set(err, EINVAL,
 		       "unknown key '%.40s'; known are instance_id=, hostname=, ssh_key=, user=, password=, ip=, "
 		       "gateway= and dns=",
-		       word);
+		       item);
 }
 
-char **cloud_init_words(const Gantry__DomainSpec *spec, size_t *ret_n)
+char **cloud_init_to_items(const Gantry__DomainSpec *spec, size_t *ret_n)
 {
 	const Gantry__CloudInit *c = spec->cloud_init;
-	char **words = mem_alloc((ARRAY_SIZE(parts) + c->n_ssh_keys + c->n_dns) * sizeof(*words));
+	char **items = mem_alloc((ARRAY_SIZE(parts) + c->n_ssh_keys + c->n_dns) * sizeof(*items));
 
 	*ret_n = 0;
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
-		const ProtobufCFieldDescriptor *f = field_of(i);
+		const ProtobufCFieldDescriptor *f = find_field(i);
 		const char *at = (const char *)c + f->offset;
 		bool list = f->label == PROTOBUF_C_LABEL_REPEATED;
 		char *const *texts = list ? *(char *const *const *)at : (char *const *)at;
@@ -69,14 +69,14 @@ char **cloud_init_words(const Gantry__DomainSpec *spec, size_t *ret_n)
 
 		for (size_t k = 0; k < n; k++)
 			if (texts[k] != c->instance_id || strcmp(c->instance_id, spec->uuid) != 0)
-				words[(*ret_n)++] = str_printf("%s=%s", parts[i].word, texts[k]);
+				items[(*ret_n)++] = str_printf("%s=%s", parts[i].key, texts[k]);
 	}
-	return words;
+	return items;
 }
 
 /* ---- which instance it is ---- */
 
-void cloud_init_complete(Gantry__DomainSpec *spec)
+void cloud_init_fill_defaults(Gantry__DomainSpec *spec)
 {
 	Gantry__CloudInit *c = spec->cloud_init;
 
@@ -93,7 +93,7 @@ void cloud_init_complete(Gantry__DomainSpec *spec)
 			*p = '-';
 }
 
-void cloud_init_keep(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
+void cloud_init_inherit(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
 {
 	if (!was->cloud_init)
 		return;
@@ -103,7 +103,7 @@ void cloud_init_keep(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
 		pb_set_string(&spec->cloud_init->hostname, was->cloud_init->hostname);
 }
 
-void cloud_init_renew(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
+void cloud_init_renew_instance_id(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
 {
 	Gantry__CloudInit *c = spec->cloud_init;
 	size_t len = strlen(spec->uuid);
@@ -119,7 +119,7 @@ void cloud_init_renew(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
 		return;
 	if (strncmp(old, spec->uuid, len) == 0 && old[len] == '-') {
 		old += len + 1;
-		str_take_number(&old, &count);
+		str_parse_number(&old, &count);
 	}
 	_cleanup_free_ char *id = str_printf("%s-%" PRIu64, spec->uuid, count + 1);
 	pb_set_string(&c->instance_id, id);
@@ -140,12 +140,12 @@ void cloud_init_forget_identity(Gantry__DomainSpec *spec)
 
 /* ---- rules ---- */
 
-static bool is_made_of(const char *text, const char *allowed, size_t max)
+static bool has_only_chars(const char *text, const char *allowed, size_t max)
 {
 	return text[strspn(text, allowed)] == '\0' && strlen(text) <= max;
 }
 
-static bool is_line(const char *text)
+static bool is_single_line(const char *text)
 {
 	for (; *text != '\0'; text++)
 		if ((unsigned char)*text < 0x20 || *text == 0x7f)
@@ -158,7 +158,7 @@ static bool is_public_key(const char *line)
 {
 	static const char *const kinds[] = {"ssh-", "ecdsa-", "sk-"};
 
-	for (size_t i = 0; is_line(line) && i < ARRAY_SIZE(kinds); i++) {
+	for (size_t i = 0; is_single_line(line) && i < ARRAY_SIZE(kinds); i++) {
 		const char *at = strstr(line, kinds[i]);
 		if (at && (at == line || at[-1] == ' ') && strchr(at, ' '))
 			return true;
@@ -170,10 +170,10 @@ static int check_names(const Gantry__CloudInit *c, struct err *err)
 {
 	size_t len = strlen(c->hostname);
 
-	if (c->instance_id[0] == '\0' || !is_made_of(c->instance_id, LETTERS DIGITS "_.-", ID_CHARS_MAX))
+	if (c->instance_id[0] == '\0' || !has_only_chars(c->instance_id, LETTERS DIGITS "_.-", ID_CHARS_MAX))
 		return err_set(err, EINVAL, KEY "instance_id may have at most %d letters, digits and _ . -",
 			       ID_CHARS_MAX);
-	if (len == 0 || !is_made_of(c->hostname, LETTERS DIGITS ".-", HOSTNAME_CHARS_MAX) ||
+	if (len == 0 || !has_only_chars(c->hostname, LETTERS DIGITS ".-", HOSTNAME_CHARS_MAX) ||
 	    strchr(".-", c->hostname[0]) || strchr(".-", c->hostname[len - 1]))
 		return err_set(err, EINVAL,
 			       KEY "hostname '%.60s' may have letters, digits, . and -, and must begin and end with a "
@@ -186,12 +186,12 @@ static int check_names(const Gantry__CloudInit *c, struct err *err)
 				KEY
 				"ssh_key '%.20s...' is not a public key; copy it from a file such as id_ed25519.pub",
 				c->ssh_keys[i]);
-	if (!is_made_of(c->user, LETTERS DIGITS "_-", USER_CHARS_MAX) || strspn(c->user, "-" DIGITS) > 0)
+	if (!has_only_chars(c->user, LETTERS DIGITS "_-", USER_CHARS_MAX) || strspn(c->user, "-" DIGITS) > 0)
 		return err_set(err, EINVAL, KEY "user '%.40s' is not a user name", c->user);
 	/* cloud-init would take an unknown format for the password itself. */
 	if (c->password_hash[0] != '\0' &&
 	    ((strncmp(c->password_hash, "$5$", 3) != 0 && strncmp(c->password_hash, "$6$", 3) != 0) ||
-	     !is_line(c->password_hash)))
+	     !is_single_line(c->password_hash)))
 		return err_set(
 			err, EINVAL,
 			KEY "password must be a hash that begins with $6$ or $5$, as printed by 'openssl passwd -6'");
@@ -200,7 +200,7 @@ static int check_names(const Gantry__CloudInit *c, struct err *err)
 
 static bool is_address(const char *text)
 {
-	return !strchr(text, '/') && ip_prefix_ok(text);
+	return !strchr(text, '/') && ip_prefix_is_valid(text);
 }
 
 static int check_network(const Gantry__DomainSpec *spec, struct err *err)
@@ -211,13 +211,13 @@ static int check_network(const Gantry__DomainSpec *spec, struct err *err)
 		return c->gateway[0] == '\0' && c->n_dns == 0
 			       ? 0
 			       : err_set(err, EINVAL, KEY "gateway and dns need an ip; without ip the guest uses DHCP");
-	if (!strchr(c->address, '/') || !ip_prefix_ok(c->address))
+	if (!strchr(c->address, '/') || !ip_prefix_is_valid(c->address))
 		return err_set(err, EINVAL, KEY "ip '%.60s' must have the form 192.0.2.7/24", c->address);
 	if (spec->n_nics == 0)
-		return err_set(err, EINVAL, KEY "ip is for the first network card, but the domain has none: add a vif");
+		return err_set(err, EINVAL, KEY "ip is for the first NIC, but the domain has none: add a vif");
 	if (c->gateway[0] != '\0' && !is_address(c->gateway))
 		return err_set(err, EINVAL, KEY "gateway '%.60s' is not an IP address", c->gateway);
-	if (strchr(c->gateway, '.') && !ip_prefix_has(c->address, c->gateway))
+	if (strchr(c->gateway, '.') && !ip_prefix_contains(c->address, c->gateway))
 		return err_set(err, EINVAL, KEY "gateway %s is not in the network of %s", c->gateway, c->address);
 	for (size_t i = 0; i < c->n_dns; i++)
 		if (!is_address(c->dns[i]))

@@ -6,21 +6,22 @@
 #include "lib/base/limits.h"
 #include "proto/model.pb-c.h"
 
-static uint64_t factor(uint32_t given)
+static uint64_t clamp_topology_count(uint32_t given)
 {
 	return given == 0 ? 1 : given <= LIMIT_DOMAIN_VCPUS ? given : LIMIT_DOMAIN_VCPUS + 1;
 }
 
-uint32_t cpu_topology_least(const Gantry__DomainSpec *spec)
+uint32_t cpu_topology_min_vcpus(const Gantry__DomainSpec *spec)
 {
-	uint64_t product = factor(spec->sockets) * factor(spec->cores) * factor(spec->threads);
+	uint64_t product = clamp_topology_count(spec->sockets) * clamp_topology_count(spec->cores) *
+			   clamp_topology_count(spec->threads);
 
 	return product <= LIMIT_DOMAIN_VCPUS ? (uint32_t)product : LIMIT_DOMAIN_VCPUS + 1;
 }
 
 int cpu_topology_of(const Gantry__DomainSpec *spec, struct cpu_topology *ret, struct err *err)
 {
-	uint32_t most = spec->max_vcpus ?: spec->vcpus, least = cpu_topology_least(spec);
+	uint32_t most = spec->max_vcpus ?: spec->vcpus, least = cpu_topology_min_vcpus(spec);
 	const char *key = spec->cores ? "cores" : spec->sockets ? "sockets" : "threads";
 	bool fixed = spec->sockets && spec->cores;
 

@@ -18,4 +18,4 @@ struct cpu_topology {
  * xl.cfg. */
 int cpu_topology_of(const Gantry__DomainSpec *spec, struct cpu_topology *ret, struct err *err);
 /* Returns the fewest vCPUs that fit, for a file that does not give their number. */
-uint32_t cpu_topology_least(const Gantry__DomainSpec *spec);
+uint32_t cpu_topology_min_vcpus(const Gantry__DomainSpec *spec);

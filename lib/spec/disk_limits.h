@@ -12,6 +12,6 @@ bool disk_limits_is_key(const char *key);
  */
 int disk_limits_set(Gantry__DiskLimits **limits, const char *key, const char *value, struct err *err);
 /* Returns them as disk_limits_set() reads them, joined by commas; "" for NULL. Owner: caller. */
-char *disk_limits_text(const Gantry__DiskLimits *limits);
+char *disk_limits_to_string(const Gantry__DiskLimits *limits);
 /* Checks that QEMU takes the limits of this disk. -EINVAL: the text does not name the disk. */
 int disk_limits_check(const Gantry__Disk *disk, struct err *err);

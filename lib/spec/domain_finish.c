@@ -25,8 +25,8 @@ static int check_cloud_config(const char *name, const char *text, struct err *er
 		return rc;
 	root = yaml_tree_root(&tree);
 	if (root && root->type != YAML_MAPPING_NODE)
-		rc = yaml_tree_refuse(&tree, root, err,
-				      "a " CLOUD_CONFIG " consists of lines such as 'packages: [nginx]'");
+		rc = yaml_tree_fail_at(&tree, root, err,
+				       "a " CLOUD_CONFIG " consists of lines such as 'packages: [nginx]'");
 	yaml_tree_free(&tree);
 	return rc;
 }
@@ -46,9 +46,9 @@ int cloud_init_check_user_data(const char *name, const char *text, struct err *e
 
 /* ---- the whole ---- */
 
-/* Copies what the file leaves open: uuid, MAC addresses and the older model of network cards; and the formats of
+/* Copies what the file leaves open: uuid, MAC addresses and the older model of NICs; and the formats of
  * volumes, which the cluster decides. */
-static void take_identity(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like)
+static void inherit_identity(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like)
 {
 	if (spec->uuid[0] == '\0')
 		pb_set_string(&spec->uuid, like->uuid);
@@ -65,27 +65,27 @@ static void take_identity(Gantry__DomainSpec *spec, const Gantry__DomainSpec *li
 			    strcmp(spec->disks[i]->volume, like->disks[k]->volume) == 0 &&
 			    strcmp(spec->disks[i]->pool, like->disks[k]->pool) == 0)
 				spec->disks[i]->format = like->disks[k]->format;
-	cloud_init_keep(spec, like);
+	cloud_init_inherit(spec, like);
 }
 
-int domain_finish(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like, struct err *err)
+int domain_finish_spec(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like, struct err *err)
 {
 	uint8_t random[64];
 
 	if (getrandom(random, sizeof(random), 0) != sizeof(random))
 		return err_set(err, EIO, "the system has no random numbers for the uuid");
 	if (like)
-		take_identity(spec, like);
+		inherit_identity(spec, like);
 	/* A specification that is not from a file, and only names its system. */
 	if (spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS && spec->firmware[0] == '\0') {
 		spec->type = GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
 		pb_set_string(&spec->firmware, "uefi");
-		guest_os_windows(spec);
+		guest_os_set_windows_defaults(spec);
 	}
-	spec_choose_cards(spec, "virtio");
-	spec_complete(spec, random);
+	spec_choose_nic_models(spec, "virtio");
+	spec_fill_defaults(spec, random);
 	if (like)
-		cloud_init_renew(spec, like);
+		cloud_init_renew_instance_id(spec, like);
 	int rc = spec_check_edited(spec, like, err);
 	if (rc == 0 && spec->cloud_init)
 		rc = cloud_init_check_user_data("user-data", spec->cloud_init->user_data, err);

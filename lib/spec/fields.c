@@ -37,8 +37,8 @@ const struct spec_field spec_fields[] = {
 	{"uuid", FIELD(uuid), "unique ID of the domain", TEXT(36, form_uuid)},
 	{"gantry_notes", FIELD(notes), "notes for people", TEXT(LIMIT_DOMAIN_NOTES_BYTES, form_lines)},
 	{"gantry_protected", FIELD(protected_), "refuse to delete the domain and to detach its disks"},
-	{"type", FIELD(type), "hvm: a full PC; pv and pvh: a paravirtual guest", COMPOSED, .words = types},
-	{"os", FIELD(os), "the guest's operating system; windows sets what it needs", COMPOSED, .words = systems},
+	{"type", FIELD(type), "hvm: a full PC; pv and pvh: a paravirtual guest", COMPOSED, .choices = types},
+	{"os", FIELD(os), "the guest's operating system; windows sets what it needs", COMPOSED, .choices = systems},
 	{"memory", FIELD(memory_bytes), "memory at boot", RANGE(0, LIMIT_DOMAIN_MEMORY_BYTES / MIB)},
 	{"maxmem", FIELD(max_memory_bytes), "most memory while the guest runs",
 	 RANGE(0, LIMIT_DOMAIN_MEMORY_BYTES / MIB)},
@@ -59,7 +59,7 @@ const struct spec_field spec_fields[] = {
 	{"cmdline", FIELD(cmdline), "command line of the kernel", COMPOSED, TEXT(LIMIT_KERNEL_CMDLINE_CHARS, form_any)},
 	{"bootloader", FIELD(bootloader), "set: boot from the boot loader on the first disk",
 	 TEXT(LIMIT_PATH_CHARS, form_line)},
-	{"boot", FIELD(boot_order), "boot order: c disk, d CD-ROM, n network", HVM | COMPOSED, TEXT(3, form_word)},
+	{"boot", FIELD(boot_order), "boot order: c disk, d CD-ROM, n network", HVM | COMPOSED, TEXT(3, form_token)},
 	{"firmware", FIELD(firmware), "bios, uefi or a path on the hosts", HVM | COMPOSED,
 	 TEXT(LIMIT_PATH_CHARS, form_firmware)},
 	{"gantry_uefi_vars", FIELD(uefi_vars), "initial UEFI variables, a path on the hosts", HVM, PATH},
@@ -71,40 +71,41 @@ const struct spec_field spec_fields[] = {
 	{"hpet", FIELD(no_hpet), "no HPET timer", HVM | ON},
 	{"viridian", FIELD(viridian), "Hyper-V enlightenments for Windows guests; KVM only", HVM | COMPOSED},
 	{"vga", FIELD(vga), "graphics card: std, cirrus, qxl, virtio or none", HVM | COMPOSED,
-	 TEXT(LIMIT_WORD_CHARS, form_vga)},
+	 TEXT(LIMIT_KEYWORD_CHARS, form_vga)},
 	{"disk", FIELD(disks), "disks and CD-ROM drives", COMPOSED},
-	{"share", FIELD(shares), "folders of the host that the guest mounts with virtiofs", COMPOSED},
-	{"vif", FIELD(nics), "network cards", COMPOSED},
+	{"share", FIELD(shares), "directories of the host that the guest mounts with virtiofs", COMPOSED},
+	{"vif", FIELD(nics), "NICs", COMPOSED},
 	{"pci", FIELD(pci), "PCI devices of the host: names of the cluster's devices, or addresses", COMPOSED,
-	 TEXT(LIMIT_WORD_CHARS, form_pci)},
+	 TEXT(LIMIT_KEYWORD_CHARS, form_pci)},
 	{"usbdev", FIELD(usb), "USB devices of the host: names of the cluster's devices, or addresses", COMPOSED,
-	 TEXT(LIMIT_WORD_CHARS, form_usb)},
+	 TEXT(LIMIT_KEYWORD_CHARS, form_usb)},
 	{"gantry_device_host", FIELD(device_host), "the host that addresses in pci and usbdev refer to",
 	 TEXT(LIMIT_HOST_NAME_CHARS, form_line)},
-	{"vfb", FIELD(displays), "screen, shown over VNC", COMPOSED},
+	{"vfb", FIELD(displays), "display, shown over VNC", COMPOSED},
 	{"videoram", FIELD(video_memory_mib), "video memory in MiB", RANGE(0, 4096)},
-	{"on_poweroff", FIELD(on_poweroff), "action when the guest shuts down", .words = actions},
-	{"on_reboot", FIELD(on_reboot), "action when the guest reboots", .words = actions},
-	{"on_crash", FIELD(on_crash), "action when the guest crashes", .words = actions},
-	{"on_watchdog", FIELD(on_watchdog), "action when the guest's watchdog fires", .words = actions},
-	{"on_soft_reset", FIELD(on_soft_reset), "action on a soft reset of the guest", .words = actions},
+	{"on_poweroff", FIELD(on_poweroff), "action when the guest shuts down", .choices = actions},
+	{"on_reboot", FIELD(on_reboot), "action when the guest reboots", .choices = actions},
+	{"on_crash", FIELD(on_crash), "action when the guest crashes", .choices = actions},
+	{"on_watchdog", FIELD(on_watchdog), "action when the guest's watchdog fires", .choices = actions},
+	{"on_soft_reset", FIELD(on_soft_reset), "action on a soft reset of the guest", .choices = actions},
 	{"gantry_on_host_stop", FIELD(on_host_stop), "action when the host shuts down; default: as set for the cluster",
-	 .words = host_stops},
+	 .choices = host_stops},
 	{"localtime", FIELD(localtime), "hardware clock in local time instead of UTC"},
 	{"rtc_timeoffset", FIELD(rtc_offset_s), "offset of the hardware clock in seconds",
 	 RANGE(-2000000000, 2000000000)},
 	{"nomigrate", FIELD(nomigrate), "never migrate the domain"},
-	{"gantry_machine", FIELD(machine), "QEMU's machine type, with its version", TEXT(LIMIT_WORD_CHARS, form_word)},
-	{"gantry_accel", FIELD(accel), "QEMU's accelerator: auto, kvm or tcg", .max = LIMIT_WORD_CHARS,
-	 .words = accels},
+	{"gantry_machine", FIELD(machine), "QEMU's machine type, with its version",
+	 TEXT(LIMIT_KEYWORD_CHARS, form_token)},
+	{"gantry_accel", FIELD(accel), "QEMU's accelerator: auto, kvm or tcg", .max = LIMIT_KEYWORD_CHARS,
+	 .choices = accels},
 	{"gantry_cpu", FIELD(cpu_model), "QEMU's CPU model; default: as chosen for the cluster",
 	 TEXT(LIMIT_CPU_MODEL_CHARS, form_cpu)},
 	{"gantry_autostart", FIELD(autostart), "start the domain again when its host is back, even without HA"},
-	{"gantry_hugepages", FIELD(huge_pages), "size of the huge pages that back the memory", .words = page_sizes},
+	{"gantry_hugepages", FIELD(huge_pages), "size of the huge pages that back the memory", .choices = page_sizes},
 	{"gantry_mem_merge", FIELD(no_mem_merge), "do not merge memory pages with those of other domains (KSM)", ON},
 	{"gantry_io_threads", FIELD(io_threads),
 	 "give each virtio disk a thread; its disks cannot be copied while it runs"},
-	{"gantry_isolated", FIELD(isolated), "connect its network cards to nothing"},
+	{"gantry_isolated", FIELD(isolated), "connect its NICs to nothing"},
 	{"gantry_cloud_init", FIELD(cloud_init), "data for the guest's cloud-init", COMPOSED},
 	{NULL},
 };
@@ -122,27 +123,27 @@ static const struct {
 	struct spec_field field;
 } parts[] = {
 	PART(DomainSpec, domain_spec, uefi_vars_of, "gantry_uefi_vars", 36, form_uuid),
-	PART(Disk, disk, vdev, "disk: vdev", LIMIT_WORD_CHARS, form_word),
+	PART(Disk, disk, vdev, "disk: vdev", LIMIT_KEYWORD_CHARS, form_token),
 	PART(Disk, disk, pool, "disk: pool", LIMIT_NAME_CHARS, form_line),
 	PART(Disk, disk, volume, "disk: volume", LIMIT_NAME_CHARS, form_line),
 	PART(Disk, disk, path, "disk: target", LIMIT_PATH_CHARS, form_line),
-	PART(Disk, disk, backend, "disk: backend", LIMIT_WORD_CHARS, form_line),
-	PART(Disk, disk, backendtype, "disk: backendtype", LIMIT_WORD_CHARS, form_word),
+	PART(Disk, disk, backend, "disk: backend", LIMIT_KEYWORD_CHARS, form_line),
+	PART(Disk, disk, backendtype, "disk: backendtype", LIMIT_KEYWORD_CHARS, form_token),
 	PART(Disk, disk, script, "disk: script", LIMIT_PATH_CHARS, form_script),
-	PART(Share, share, tag, "share: tag", LIMIT_SHARE_TAG_CHARS, form_word),
+	PART(Share, share, tag, "share: tag", LIMIT_SHARE_TAG_CHARS, form_token),
 	PART(Share, share, path, "share: path", LIMIT_PATH_CHARS, form_path),
 	PART(Nic, nic, mac, "vif: mac", 17, form_mac),
 	PART(Nic, nic, bridge, "vif: bridge", INTERFACE_CHARS, form_interface),
-	PART(Nic, nic, model, "vif: model", LIMIT_WORD_CHARS, form_word),
+	PART(Nic, nic, model, "vif: model", LIMIT_KEYWORD_CHARS, form_token),
 	PART(Nic, nic, ip, "vif: ip", LIMIT_NIC_ADDRESSES_CHARS, form_addresses),
 	PART(Nic, nic, ifname, "vif: vifname", INTERFACE_CHARS, form_interface),
 	PART(Nic, nic, script, "vif: script", LIMIT_PATH_CHARS, form_script),
 	PART(Nic, nic, vlan, "vif: vlan", LIMIT_NAME_CHARS, form_vlan),
-	PART(Nic, nic, backend, "vif: backend", LIMIT_WORD_CHARS, form_line),
+	PART(Nic, nic, backend, "vif: backend", LIMIT_KEYWORD_CHARS, form_line),
 	PART(Nic, nic, gatewaydev, "vif: gatewaydev", INTERFACE_CHARS, form_interface),
-	PART(Display, display, vnc_listen, "vnclisten", LIMIT_WORD_CHARS, form_listen),
-	PART(Display, display, vnc_password, "vncpasswd", LIMIT_WORD_CHARS, form_line),
-	PART(Display, display, keymap, "keymap", LIMIT_WORD_CHARS, form_word),
+	PART(Display, display, vnc_listen, "vnclisten", LIMIT_KEYWORD_CHARS, form_listen),
+	PART(Display, display, vnc_password, "vncpasswd", LIMIT_KEYWORD_CHARS, form_line),
+	PART(Display, display, keymap, "keymap", LIMIT_KEYWORD_CHARS, form_token),
 };
 
 const struct spec_field *spec_field_of(const ProtobufCMessageDescriptor *of, size_t offset)
@@ -211,7 +212,7 @@ void spec_field_set(Gantry__DomainSpec *spec, const struct spec_field *f, int64_
 		*(int32_t *)at = (int32_t)(f->flags & FIELD_ON ? !value : value);
 }
 
-uint32_t spec_level(const Gantry__DomainSpec *spec)
+uint32_t spec_required_feature_level(const Gantry__DomainSpec *spec)
 {
 	static const Gantry__DomainSpec nothing = GANTRY__DOMAIN_SPEC__INIT;
 	uint32_t level = LEVEL_OLDEST;
@@ -224,34 +225,34 @@ uint32_t spec_level(const Gantry__DomainSpec *spec)
 
 /* ---- the check ----------------------------------------------------------------------- */
 
-char *spec_words_join(const char *const *words)
+char *spec_join_choices(const char *const *choices)
 {
 	struct buf all = {0};
 
-	for (words += !**words; *words; words++)
-		buf_printf(&all, "%s%s", !all.len ? "" : words[1] ? ", " : " or ", *words);
+	for (choices += !**choices; *choices; choices++)
+		buf_printf(&all, "%s%s", !all.len ? "" : choices[1] ? ", " : " or ", *choices);
 	char *text = str_dup(buf_str(&all));
 	buf_free(&all);
 	return text;
 }
 
-static bool is_among(const char *text, const char *const *words)
+static bool is_in_list(const char *text, const char *const *choices)
 {
-	while (*words && strcmp(*words, text) != 0)
-		words++;
-	return *words;
+	while (*choices && strcmp(*choices, text) != 0)
+		choices++;
+	return *choices;
 }
 
 static int check_text(const struct spec_field *f, const char *text, struct err *err)
 {
-	_cleanup_free_ char *words = f->words ? spec_words_join(f->words) : NULL;
+	_cleanup_free_ char *choices = f->choices ? spec_join_choices(f->choices) : NULL;
 
 	if (strlen(text) > (size_t)f->max)
 		return err_set_status(err, BAD_DATA, "%s: has %zu characters, the limit is %lld", f->key, strlen(text),
 				      (long long)f->max);
-	if (words ? *text && !is_among(text, f->words) : !f->form->is(text))
+	if (choices ? *text && !is_in_list(text, f->choices) : !f->form->is(text))
 		return err_set_status(err, BAD_DATA, "%s: '%.60s' is not %s", f->key, text,
-				      words ? words : f->form->says);
+				      choices ? choices : f->form->description);
 	return 0;
 }
 
@@ -267,7 +268,7 @@ static int check_field(const ProtobufCMessage *message, const ProtobufCFieldDesc
 		return err_set_status(err, BAD_DATA, "%s: %d is not a valid value", f->name, *(const int *)at);
 	if (f->type != PROTOBUF_C_TYPE_STRING)
 		return 0;
-	if (!field || (!field->form && !field->words))
+	if (!field || (!field->form && !field->choices))
 		return err_set_status(err, BAD_DATA, "%s: has no rule for what it may be", f->name);
 	for (size_t i = 0; rc == 0 && i < n; i++)
 		rc = check_text(field, repeated ? (*(char *const *const *)at)[i] : *(char *const *)at, err);

@@ -20,13 +20,13 @@ enum field_flags {
 
 struct spec_field {
 	const char *key;
-	size_t offset;	  /* in the message; the type that it has there decides how the key is read and written */
-	const char *says; /* what the field does when it is set */
+	size_t offset; /* in the message; the type that it has there decides how the key is read and written */
+	const char *description; /* what the field does when it is set */
 	unsigned flags;
 	int64_t min, max;	      /* of a number, as the key has it: memory in MiB; of a text: its characters */
 	const struct text_form *form; /* of a text */
-	const char *const *words; /* the only values of a text, or those of an enumeration in its order; "" is none */
-	uint32_t level;		  /* the feature level that brought it; 0: LEVEL_OLDEST */
+	const char *const *choices; /* the only values of a text, or those of an enumeration in its order; "" is none */
+	uint32_t level;		    /* the feature level that brought it; 0: LEVEL_OLDEST */
 };
 
 /* In the order in which xlcfg_write() writes them. The last one has no key. */
@@ -41,10 +41,10 @@ ProtobufCType spec_field_type(const struct spec_field *f);
 bool spec_field_get(const Gantry__DomainSpec *spec, const struct spec_field *f, int64_t *ret);
 void spec_field_set(Gantry__DomainSpec *spec, const struct spec_field *f, int64_t value);
 /* "a, b or c". Owner: caller. */
-char *spec_words_join(const char *const *words);
+char *spec_join_choices(const char *const *choices);
 
 /* The feature level that a cluster needs for this specification. */
-uint32_t spec_level(const Gantry__DomainSpec *spec);
+uint32_t spec_required_feature_level(const Gantry__DomainSpec *spec);
 
 /* Checks the form and length of every text in the message (DomainSpec, Disk, Nic or Display), that its enumerations
  * have known values, and that it has no fields that this release does not know. -EINVAL: the text begins with the key

@@ -23,14 +23,14 @@ static bool can_have_tpm(const Gantry__DomainSpec *spec)
 	return firmware_has_store(spec) && !spec->no_acpi;
 }
 
-bool guest_os_sets(const Gantry__DomainSpec *spec, const struct spec_field *f)
+bool guest_os_enables_flag(const Gantry__DomainSpec *spec, const struct spec_field *f)
 {
 	return is_windows(spec) &&
 	       (IS(viridian) || IS(localtime) || (IS(secure_boot) && guest_os_can_boot_securely(spec)) ||
 		(IS(tpm) && can_have_tpm(spec)));
 }
 
-void guest_os_add_drive(Gantry__DomainSpec *spec)
+void guest_os_add_cdrom(Gantry__DomainSpec *spec)
 {
 	Gantry__Disk *drive;
 
@@ -46,13 +46,13 @@ void guest_os_add_drive(Gantry__DomainSpec *spec)
 	PB_APPEND(spec, disks, drive);
 }
 
-void guest_os_windows(Gantry__DomainSpec *spec)
+void guest_os_set_windows_defaults(Gantry__DomainSpec *spec)
 {
 	spec->os = GANTRY__GUEST_OS__GUEST_OS_WINDOWS;
 	for (const struct spec_field *f = spec_fields; f->key; f++)
-		if (guest_os_sets(spec, f))
+		if (guest_os_enables_flag(spec, f))
 			spec_field_set(spec, f, 1);
-	guest_os_add_drive(spec);
+	guest_os_add_cdrom(spec);
 }
 
 const char *guest_os_import(Gantry__DomainSpec *spec, const struct guest_os_import *was)
@@ -63,7 +63,7 @@ const char *guest_os_import(Gantry__DomainSpec *spec, const struct guest_os_impo
 		/* Without a firmware, it would count as a new Windows and get UEFI. */
 		if (spec->firmware[0] == '\0')
 			pb_set_string(&spec->firmware, "bios");
-		guest_os_windows(spec);
+		guest_os_set_windows_defaults(spec);
 		spec->enroll_keys = spec->secure_boot && spec->uefi_vars[0] != '\0';
 	}
 	if (was->tpm && spec->tpm)

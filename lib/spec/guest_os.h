@@ -14,11 +14,11 @@
 bool guest_os_can_boot_securely(const Gantry__DomainSpec *spec);
 /* Returns whether the domain's system sets this flag, unless its file has the key. The firmware is known by now: a
  * Windows that boots from a BIOS gets neither Secure Boot nor a TPM. */
-bool guest_os_sets(const Gantry__DomainSpec *spec, const struct spec_field *f);
+bool guest_os_enables_flag(const Gantry__DomainSpec *spec, const struct spec_field *f);
 /* Adds an empty GUEST_OS_DRIVE to a Windows domain that has no disk of this name. */
-void guest_os_add_drive(Gantry__DomainSpec *spec);
+void guest_os_add_cdrom(Gantry__DomainSpec *spec);
 /* Makes it a Windows domain with all that belongs to one. It keeps its firmware, and gets the drive after its disks. */
-void guest_os_windows(Gantry__DomainSpec *spec);
+void guest_os_set_windows_defaults(Gantry__DomainSpec *spec);
 
 /* What the file of another platform says about a machine. */
 struct guest_os_import {

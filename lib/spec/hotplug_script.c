@@ -25,7 +25,7 @@ bool hotplug_script_is_built_in(const char *script)
 	return !strcmp(name, "vif-bridge") || !strcmp(name, "vif-openvswitch");
 }
 
-bool hotplug_script_takes_target(const char *target)
+bool hotplug_script_is_safe_target(const char *target)
 {
 	/* Scripts split a target at any of these. */
 	for (const char *dash = strchr(target, '-'); dash; dash = strchr(dash + 1, '-'))

@@ -6,7 +6,7 @@
 
 #define HOTPLUG_SCRIPTS "/etc/xen/scripts"
 
-/* Returns whether the text names a file directly in HOTPLUG_SCRIPTS, with or without that folder, or is empty. */
+/* Returns whether the text names a file directly in HOTPLUG_SCRIPTS, with or without that directory, or is empty. */
 bool hotplug_script_is_valid(const char *script);
 /* Returns the file's name: a part of `script`. */
 const char *hotplug_script_name(const char *script);
@@ -15,4 +15,4 @@ bool hotplug_script_is_built_in(const char *script);
 
 #define HOTPLUG_TARGET_MARKS "/._-:,=@+"
 /* Returns whether a disk's target has only letters, digits, spaces and those marks, and no word that is an option. */
-bool hotplug_script_takes_target(const char *target);
+bool hotplug_script_is_safe_target(const char *target);

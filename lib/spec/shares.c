@@ -7,8 +7,8 @@
 #include "lib/base/limits.h"
 #include "lib/spec/fields.h"
 
-/* Such a path is below a folder exactly if its text begins with that folder's. */
-static bool is_plain(const char *path)
+/* Such a path is below a directory exactly if its text begins with that directory's. */
+static bool is_normalized_path(const char *path)
 {
 	if (*path != '/')
 		return false;
@@ -25,12 +25,12 @@ int shares_check(const Gantry__DomainSpec *spec, size_t i, struct err *err)
 	const Gantry__Share *share = spec->shares[i];
 
 	if (i >= LIMIT_DOMAIN_SHARES)
-		return err_set(err, EINVAL, "share: more than %d folders", LIMIT_DOMAIN_SHARES);
+		return err_set(err, EINVAL, "share: more than %d directories", LIMIT_DOMAIN_SHARES);
 	if (spec_fields_check(&share->base, err) < 0)
 		return -EINVAL;
 	if (!*share->tag)
-		return err_set(err, EINVAL, "share: tag= is missing: the name by which the guest mounts the folder");
-	if (!is_plain(share->path))
+		return err_set(err, EINVAL, "share: tag= is missing: the name by which the guest mounts the directory");
+	if (!is_normalized_path(share->path))
 		return err_set(err, EINVAL,
 			       "share %s: path '%.120s' must be absolute, without '.', '..', '//' or a '/' at its end",
 			       share->tag, share->path);
@@ -38,15 +38,15 @@ int shares_check(const Gantry__DomainSpec *spec, size_t i, struct err *err)
 		return err_set(err, EINVAL, "share %s: its path must not have a comma", share->tag);
 	for (size_t k = 0; k < i; k++)
 		if (strcmp(spec->shares[k]->tag, share->tag) == 0)
-			return err_set(err, EINVAL, "share: two folders have the tag %s", share->tag);
+			return err_set(err, EINVAL, "share: two directories have the tag %s", share->tag);
 	return 0;
 }
 
-const char *shares_below(const char *folder, const char *path)
+const char *shares_relative_path(const char *directory, const char *path)
 {
-	size_t len = strlen(folder);
+	size_t len = strlen(directory);
 
-	while (len > 0 && folder[len - 1] == '/')
+	while (len > 0 && directory[len - 1] == '/')
 		len--;
-	return strncmp(folder, path, len) == 0 && path[len] == '/' && path[len + 1] ? path + len + 1 : NULL;
+	return strncmp(directory, path, len) == 0 && path[len] == '/' && path[len + 1] ? path + len + 1 : NULL;
 }

@@ -1,13 +1,13 @@
-/* Folders of the host that a guest mounts with virtiofs (docs/admin/shares.md). Pure. */
+/* Directories of the host that a guest mounts with virtiofs (docs/admin/shares.md). Pure. */
 #pragma once
 
 #include "lib/base/err.h"
 #include "proto/domain.pb-c.h"
 
 /* Continues "it cannot be migrated: " and the like. */
-#define SHARES_KEEP_IT "it shares folders of its host (share=), and QEMU cannot take the state of virtiofs along"
+#define SHARES_KEEP_IT "it shares directories of its host (share=), and QEMU cannot take the state of virtiofs along"
 
 /* Checks share i, also against those before it. -EINVAL: the text begins with "share". */
 int shares_check(const Gantry__DomainSpec *spec, size_t i, struct err *err);
-/* Returns the rest of path if it is below folder, otherwise NULL. Borrowed from path. */
-const char *shares_below(const char *folder, const char *path);
+/* Returns the rest of path if it is below directory, otherwise NULL. Borrowed from path. */
+const char *shares_relative_path(const char *directory, const char *path);

@@ -70,7 +70,7 @@ static void complete_macs(Gantry__DomainSpec *spec, const uint8_t random[64])
 }
 
 /* on_crash and on_watchdog stay at their defaults: these depend on whether the domain is highly available. */
-static void complete_ends(Gantry__DomainSpec *spec)
+static void default_lifecycle_actions(Gantry__DomainSpec *spec)
 {
 	if (spec->on_poweroff == GANTRY__LIFECYCLE_ACTION__LIFECYCLE_DEFAULT)
 		spec->on_poweroff = GANTRY__LIFECYCLE_ACTION__LIFECYCLE_DESTROY;
@@ -94,7 +94,7 @@ uint32_t spec_queues_at_boot(const Gantry__DomainSpec *spec)
 	return vcpus < LIMIT_NIC_QUEUES ? vcpus : LIMIT_NIC_QUEUES;
 }
 
-void spec_choose_cards(Gantry__DomainSpec *spec, const char *model)
+void spec_choose_nic_models(Gantry__DomainSpec *spec, const char *model)
 {
 	for (size_t i = 0; i < spec->n_nics; i++)
 		if (spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && spec->nics[i]->model[0] == '\0' &&
@@ -102,18 +102,18 @@ void spec_choose_cards(Gantry__DomainSpec *spec, const char *model)
 			pb_set_string(&spec->nics[i]->model, model);
 }
 
-static bool is_own_cpu(const Gantry__DomainSpec *spec)
+static bool is_host_cpu_model(const Gantry__DomainSpec *spec)
 {
 	return strcmp(spec->cpu_model, "host") == 0 || strncmp(spec->cpu_model, "host,", 5) == 0;
 }
 
 void spec_choose_accel(Gantry__DomainSpec *spec)
 {
-	if (is_own_cpu(spec) && (spec->accel[0] == '\0' || strcmp(spec->accel, "auto") == 0))
+	if (is_host_cpu_model(spec) && (spec->accel[0] == '\0' || strcmp(spec->accel, "auto") == 0))
 		pb_set_string(&spec->accel, "kvm");
 }
 
-void spec_complete(Gantry__DomainSpec *spec, const uint8_t random[64])
+void spec_fill_defaults(Gantry__DomainSpec *spec, const uint8_t random[64])
 {
 	complete_uuid(spec, random);
 	complete_macs(spec, random);
@@ -129,8 +129,8 @@ void spec_complete(Gantry__DomainSpec *spec, const uint8_t random[64])
 		spec->max_memory_bytes = spec->memory_bytes;
 	if (spec->cpu_weight == 0)
 		spec->cpu_weight = SPEC_DEFAULT_WEIGHT;
-	complete_ends(spec);
-	cloud_init_complete(spec);
+	default_lifecycle_actions(spec);
+	cloud_init_fill_defaults(spec);
 }
 
 struct check {
@@ -140,8 +140,8 @@ struct check {
 };
 
 /* Each text begins with the key of xl.cfg. */
-static int fail(struct check *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-static int fail(struct check *c, const char *fmt, ...)
+static int fail_invalid_spec(struct check *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+static int fail_invalid_spec(struct check *c, const char *fmt, ...)
 {
 	char text[ERR_TEXT_MAX];
 	va_list args;
@@ -165,16 +165,17 @@ static int check_name(struct check *c)
 	const Gantry__DomainSpec *spec = c->spec;
 
 	if (spec->name[0] == '\0')
-		return fail(c, "name: is missing");
+		return fail_invalid_spec(c, "name: is missing");
 	if (!is_name(spec->name))
-		return fail(c,
-			    "name: may have letters, digits and _ . + -, must not begin with . or -, and may have at "
-			    "most %d characters",
-			    LIMIT_NAME_CHARS);
+		return fail_invalid_spec(
+			c,
+			"name: may have letters, digits and _ . + -, must not begin with . or -, and may have at "
+			"most %d characters",
+			LIMIT_NAME_CHARS);
 	if (spec->name[strspn(spec->name, "0123456789")] == '\0')
-		return fail(c, "name: is a number, which would be read as a domain ID; add a letter");
-	if (uuid_is(spec->name))
-		return fail(c, "name: looks like a uuid, and would be read as one");
+		return fail_invalid_spec(c, "name: is a number, which would be read as a domain ID; add a letter");
+	if (uuid_is_valid(spec->name))
+		return fail_invalid_spec(c, "name: looks like a uuid, and would be read as one");
 	return 0;
 }
 
@@ -184,55 +185,59 @@ static int check_identity(struct check *c)
 
 	if ((!c->was || strcmp(c->was->name, spec->name) != 0) && check_name(c) < 0)
 		return -EINVAL;
-	if (!uuid_is(spec->uuid))
-		return fail(c, "uuid: '%.60s' is not of the form 01234567-89ab-cdef-0123-456789abcdef", spec->uuid);
+	if (!uuid_is_valid(spec->uuid))
+		return fail_invalid_spec(c, "uuid: '%.60s' is not of the form 01234567-89ab-cdef-0123-456789abcdef",
+					 spec->uuid);
 	return 0;
 }
 
-static int check_huge(struct check *c)
+static int check_huge_pages(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 	uint64_t page = huge_page_bytes(spec->huge_pages);
 
 	if (page == 0)
-		return fail(c, "gantry_hugepages: must be 2M or 1G");
+		return fail_invalid_spec(c, "gantry_hugepages: must be 2M or 1G");
 	if (spec->memory_bytes % page != 0)
-		return fail(c, "memory: %" PRIu64 " MiB are no whole number of huge pages of %" PRIu64 " MiB",
-			    (uint64_t)(spec->memory_bytes / MIB), (uint64_t)(page / MIB));
+		return fail_invalid_spec(c,
+					 "memory: %" PRIu64 " MiB are no whole number of huge pages of %" PRIu64 " MiB",
+					 (uint64_t)(spec->memory_bytes / MIB), (uint64_t)(page / MIB));
 	if (spec->max_memory_bytes && spec->max_memory_bytes != spec->memory_bytes)
-		return fail(c, "maxmem: must equal memory with huge pages: a balloon cannot free them");
+		return fail_invalid_spec(c, "maxmem: must equal memory with huge pages: a balloon cannot free them");
 	return 0;
 }
 
-static int check_sizes(struct check *c)
+static int check_memory_and_vcpus(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 
 	if (spec->memory_bytes == 0)
-		return fail(c, "memory: is missing; add a line like memory = 1024 (MiB)");
+		return fail_invalid_spec(c, "memory: is missing; add a line like memory = 1024 (MiB)");
 	if (spec->memory_bytes < MIB || spec->memory_bytes % MIB != 0)
-		return fail(c, "memory: %" PRIu64 " bytes is not a whole number of MiB", spec->memory_bytes);
+		return fail_invalid_spec(c, "memory: %" PRIu64 " bytes is not a whole number of MiB",
+					 spec->memory_bytes);
 	if (spec->memory_bytes < MEMORY_MIN_MIB * MIB)
-		return fail(c,
-			    "memory: %" PRIu64 " MiB are too little for any guest: at least %d; for 4 GiB write 4096",
-			    (uint64_t)(spec->memory_bytes / MIB), MEMORY_MIN_MIB);
+		return fail_invalid_spec(
+			c, "memory: %" PRIu64 " MiB are too little for any guest: at least %d; for 4 GiB write 4096",
+			(uint64_t)(spec->memory_bytes / MIB), MEMORY_MIN_MIB);
 	if (spec->memory_bytes > LIMIT_DOMAIN_MEMORY_BYTES || spec->max_memory_bytes > LIMIT_DOMAIN_MEMORY_BYTES)
-		return fail(c, "memory: more than %llu MiB", LIMIT_DOMAIN_MEMORY_BYTES / MIB);
+		return fail_invalid_spec(c, "memory: more than %llu MiB", LIMIT_DOMAIN_MEMORY_BYTES / MIB);
 	/* 0: the maximum is the current value. */
 	if (spec->max_memory_bytes && spec->max_memory_bytes < spec->memory_bytes)
-		return fail(c, "maxmem: %" PRIu64 " MiB are less than memory, %" PRIu64 " MiB",
-			    (uint64_t)(spec->max_memory_bytes / MIB), (uint64_t)(spec->memory_bytes / MIB));
-	if (spec->huge_pages && check_huge(c) < 0)
+		return fail_invalid_spec(c, "maxmem: %" PRIu64 " MiB are less than memory, %" PRIu64 " MiB",
+					 (uint64_t)(spec->max_memory_bytes / MIB),
+					 (uint64_t)(spec->memory_bytes / MIB));
+	if (spec->huge_pages && check_huge_pages(c) < 0)
 		return -EINVAL;
 	if (spec->vcpus == 0 || spec->vcpus > LIMIT_DOMAIN_VCPUS || spec->max_vcpus > LIMIT_DOMAIN_VCPUS)
-		return fail(c, "vcpus: must be between 1 and %d", LIMIT_DOMAIN_VCPUS);
+		return fail_invalid_spec(c, "vcpus: must be between 1 and %d", LIMIT_DOMAIN_VCPUS);
 	if (spec->max_vcpus && spec->max_vcpus < spec->vcpus)
-		return fail(c, "maxvcpus: %u is less than vcpus, %u", spec->max_vcpus, spec->vcpus);
+		return fail_invalid_spec(c, "maxvcpus: %u is less than vcpus, %u", spec->max_vcpus, spec->vcpus);
 	return 0;
 }
 
 /* Paths may have spaces, quotes, commas and UTF-8, but no line ends. */
-static bool has_control(const char *text)
+static bool has_control_chars(const char *text)
 {
 	for (; *text != '\0'; text++)
 		if ((unsigned char)*text < 0x20 || *text == 0x7f)
@@ -249,15 +254,17 @@ static int check_boot(struct check *c)
 
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
 		if (files[i].path[0] != '\0' && files[i].path[0] != '/')
-			return fail(c, "%s: '%.120s' is not an absolute path", files[i].key, files[i].path);
-		if (has_control(files[i].path))
-			return fail(c, "%s: the path has a line break or another control character", files[i].key);
+			return fail_invalid_spec(c, "%s: '%.120s' is not an absolute path", files[i].key,
+						 files[i].path);
+		if (has_control_chars(files[i].path))
+			return fail_invalid_spec(c, "%s: the path has a line break or another control character",
+						 files[i].key);
 	}
-	if (is_own_cpu(spec) && strcmp(spec->accel, "tcg") == 0)
-		return fail(c,
-			    "gantry_cpu: 'host' does not work with gantry_accel = \"tcg\": use 'max', or leave it out");
+	if (is_host_cpu_model(spec) && strcmp(spec->accel, "tcg") == 0)
+		return fail_invalid_spec(
+			c, "gantry_cpu: 'host' does not work with gantry_accel = \"tcg\": use 'max', or leave it out");
 	if (spec->boot_order[strspn(spec->boot_order, "cdn")] != '\0')
-		return fail(c, "boot: '%.20s' must consist of the letters c, d and n", spec->boot_order);
+		return fail_invalid_spec(c, "boot: '%.20s' must consist of the letters c, d and n", spec->boot_order);
 	return 0;
 }
 
@@ -266,7 +273,7 @@ static int check_topology(struct check *c)
 	struct cpu_topology layout;
 	struct err why;
 
-	return cpu_topology_of(c->spec, &layout, &why) < 0 ? fail(c, "%s", why.text) : 0;
+	return cpu_topology_of(c->spec, &layout, &why) < 0 ? fail_invalid_spec(c, "%s", why.text) : 0;
 }
 
 static int check_firmware(struct check *c)
@@ -274,28 +281,31 @@ static int check_firmware(struct check *c)
 	const Gantry__DomainSpec *spec = c->spec;
 
 	if (spec->os != GANTRY__GUEST_OS__GUEST_OS_OTHER && spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM)
-		return fail(c, "os: Windows needs type = \"hvm\"");
+		return fail_invalid_spec(c, "os: Windows needs type = \"hvm\"");
 	if ((spec->secure_boot || spec->tpm) && !firmware_has_store(spec))
-		return fail(c, "%s: needs firmware = \"uefi\"", spec->tpm ? "tpm" : "secure_boot");
+		return fail_invalid_spec(c, "%s: needs firmware = \"uefi\"", spec->tpm ? "tpm" : "secure_boot");
 	if (spec->secure_boot && spec->machine[0] != '\0' && !strstr(spec->machine, "q35"))
-		return fail(c, "secure_boot: needs a q35 machine, and gantry_machine is '%.60s'", spec->machine);
+		return fail_invalid_spec(c, "secure_boot: needs a q35 machine, and gantry_machine is '%.60s'",
+					 spec->machine);
 	if (spec->tpm && spec->no_acpi)
-		return fail(c, "tpm: the guest finds it by ACPI: remove acpi = 0");
+		return fail_invalid_spec(c, "tpm: the guest finds it by ACPI: remove acpi = 0");
 	if (spec->tpm_key.len != 0 && !firmware_tpm_has_keys(spec))
-		return fail(c, "tpm: its key has %zu bytes instead of %d", spec->tpm_key.len, FIRMWARE_TPM_KEY_BYTES);
+		return fail_invalid_spec(c, "tpm: its key has %zu bytes instead of %d", spec->tpm_key.len,
+					 FIRMWARE_TPM_KEY_BYTES);
 	return 0;
 }
 
 static int check_scripted_disk(struct check *c, const Gantry__Disk *disk)
 {
 	if (disk->pool[0] != '\0' || disk->cdrom)
-		return fail(c, "disk %s: a %s cannot have a script: remove script=", disk->vdev,
-			    disk->cdrom ? "cdrom" : "volume of a pool");
-	if (!hotplug_script_takes_target(disk->path))
-		return fail(c,
-			    "disk %s: its script cannot be given '%.120s': a target may have letters, digits, spaces "
-			    "and " HOTPLUG_TARGET_MARKS ", and no part of it may begin with '-'",
-			    disk->vdev, disk->path);
+		return fail_invalid_spec(c, "disk %s: a %s cannot have a script: remove script=", disk->vdev,
+					 disk->cdrom ? "cdrom" : "volume of a pool");
+	if (!hotplug_script_is_safe_target(disk->path))
+		return fail_invalid_spec(
+			c,
+			"disk %s: its script cannot be given '%.120s': a target may have letters, digits, spaces "
+			"and " HOTPLUG_TARGET_MARKS ", and no part of it may begin with '-'",
+			disk->vdev, disk->path);
 	return 0;
 }
 
@@ -304,29 +314,33 @@ static int check_disk(struct check *c, const Gantry__Disk *disk)
 	struct vdev vdev;
 
 	if (vdev_parse(disk->vdev, &vdev) < 0)
-		return fail(c, "disk: vdev '%.60s' is not a disk name, such as xvda, sdb1 or hdc", disk->vdev);
+		return fail_invalid_spec(c, "disk: vdev '%.60s' is not a disk name, such as xvda, sdb1 or hdc",
+					 disk->vdev);
 	if (disk->empty ? !disk->cdrom : disk->pool[0] == '\0' && disk->path[0] == '\0')
-		return fail(c, "disk %s: has no target; only a cdrom may be empty", disk->vdev);
+		return fail_invalid_spec(c, "disk %s: has no target; only a cdrom may be empty", disk->vdev);
 	if ((disk->pool[0] == '\0') != (disk->volume[0] == '\0'))
-		return fail(c, "disk %s: needs both pool and volume", disk->vdev);
+		return fail_invalid_spec(c, "disk %s: needs both pool and volume", disk->vdev);
 	if (disk->pool[0] != '\0' && (!is_name(disk->pool) || !is_name(disk->volume)))
-		return fail(c, "disk %s: '%.60s/%.60s' is not a volume name", disk->vdev, disk->pool, disk->volume);
-	if (has_control(disk->path))
-		return fail(c, "disk %s: its target has a line break or another control character", disk->vdev);
+		return fail_invalid_spec(c, "disk %s: '%.60s/%.60s' is not a volume name", disk->vdev, disk->pool,
+					 disk->volume);
+	if (has_control_chars(disk->path))
+		return fail_invalid_spec(c, "disk %s: its target has a line break or another control character",
+					 disk->vdev);
 	if (disk->script[0] != '\0')
 		return check_scripted_disk(c, disk);
 	if (disk->path[0] != '\0' && disk->path[0] != '/' && !strchr(disk->path, ':'))
-		return fail(c, "disk %s: '%.120s' is not an absolute path", disk->vdev, disk->path);
+		return fail_invalid_spec(c, "disk %s: '%.120s' is not an absolute path", disk->vdev, disk->path);
 	if (disk->path[0] != '\0' && disk->path[0] != '/')
-		return fail(c,
-			    "disk %s: '%.120s' is not a file or device: use the host's device (/dev/...), name a "
-			    "script that provides one (script=), or put the image into a pool",
-			    disk->vdev, disk->path);
+		return fail_invalid_spec(
+			c,
+			"disk %s: '%.120s' is not a file or device: use the host's device (/dev/...), name a "
+			"script that provides one (script=), or put the image into a pool",
+			disk->vdev, disk->path);
 	return 0;
 }
 
 /* Refuses two disks with the same name, and two with the same target unless both are read-only. */
-static int check_disk_pair(struct check *c, const Gantry__Disk *a, const Gantry__Disk *b)
+static int check_duplicate_disk(struct check *c, const Gantry__Disk *a, const Gantry__Disk *b)
 {
 	struct vdev vdev_a, vdev_b;
 	bool same_store;
@@ -334,11 +348,12 @@ static int check_disk_pair(struct check *c, const Gantry__Disk *a, const Gantry_
 	vdev_parse(a->vdev, &vdev_a);
 	vdev_parse(b->vdev, &vdev_b);
 	if (vdev_compare(&vdev_a, &vdev_b) == 0)
-		return fail(c, "disk: two disks are called %s", a->vdev);
+		return fail_invalid_spec(c, "disk: two disks are called %s", a->vdev);
 	same_store = a->pool[0] != '\0' ? !strcmp(a->pool, b->pool) && !strcmp(a->volume, b->volume)
 					: a->path[0] != '\0' && !strcmp(a->path, b->path);
 	if (same_store && (!a->readonly || !b->readonly))
-		return fail(c, "disk: %s and %s have the same target, and one of them is writable", a->vdev, b->vdev);
+		return fail_invalid_spec(c, "disk: %s and %s have the same target, and one of them is writable",
+					 a->vdev, b->vdev);
 	return 0;
 }
 
@@ -348,12 +363,12 @@ static int check_disks(struct check *c)
 	int rc = 0;
 
 	if (spec->n_disks > LIMIT_DOMAIN_DISKS)
-		return fail(c, "disk: more than %d disks", LIMIT_DOMAIN_DISKS);
+		return fail_invalid_spec(c, "disk: more than %d disks", LIMIT_DOMAIN_DISKS);
 	for (size_t i = 0; rc == 0 && i < spec->n_disks; i++) {
 		c->place.item = i;
 		rc = check_disk(c, spec->disks[i]);
 		for (size_t j = 0; rc == 0 && j < i; j++)
-			rc = check_disk_pair(c, spec->disks[j], spec->disks[i]);
+			rc = check_duplicate_disk(c, spec->disks[j], spec->disks[i]);
 	}
 	return rc;
 }
@@ -369,7 +384,7 @@ static bool is_mac(const char *p)
 /* Returns whether the text is a valid name of a bridge or tap, or empty. 15: IFNAMSIZ without the end. */
 static bool is_interface(const char *name)
 {
-	return strlen(name) <= 15 && !strpbrk(name, "/ ") && !has_control(name);
+	return strlen(name) <= 15 && !strpbrk(name, "/ ") && !has_control_chars(name);
 }
 
 static int check_nics(struct check *c)
@@ -377,22 +392,23 @@ static int check_nics(struct check *c)
 	const Gantry__DomainSpec *spec = c->spec;
 
 	if (spec->n_nics > LIMIT_DOMAIN_NICS)
-		return fail(c, "vif: more than %d network cards", LIMIT_DOMAIN_NICS);
+		return fail_invalid_spec(c, "vif: more than %d NICs", LIMIT_DOMAIN_NICS);
 	for (size_t i = 0; i < spec->n_nics; i++) {
 		const Gantry__Nic *nic = spec->nics[i];
 		c->place.item = i;
 		if (!is_mac(nic->mac))
-			return fail(c, "vif: mac '%.40s' must have the form 00:16:3e:01:02:03", nic->mac);
+			return fail_invalid_spec(c, "vif: mac '%.40s' must have the form 00:16:3e:01:02:03", nic->mac);
 		if (!is_interface(nic->bridge) || !is_interface(nic->ifname))
-			return fail(c,
-				    "vif: '%.60s' is not an interface name: Linux allows 15 characters, without '/', "
-				    "spaces and control characters",
-				    is_interface(nic->bridge) ? nic->ifname : nic->bridge);
+			return fail_invalid_spec(
+				c,
+				"vif: '%.60s' is not an interface name: Linux allows 15 characters, without '/', "
+				"spaces and control characters",
+				is_interface(nic->bridge) ? nic->ifname : nic->bridge);
 		for (size_t j = 0; j < i; j++) {
 			if (strcmp(spec->nics[j]->mac, nic->mac) == 0)
-				return fail(c, "vif: two network cards have the mac %s", nic->mac);
+				return fail_invalid_spec(c, "vif: two NICs have the mac %s", nic->mac);
 			if (nic->ifname[0] != '\0' && strcmp(spec->nics[j]->ifname, nic->ifname) == 0)
-				return fail(c, "vif: two network cards have the vifname %s", nic->ifname);
+				return fail_invalid_spec(c, "vif: two NICs have the vifname %s", nic->ifname);
 		}
 	}
 	return 0;
@@ -405,19 +421,20 @@ static int check_io(struct check *c)
 
 	for (c->place.item = 0; c->place.item < spec->n_disks; c->place.item++)
 		if (disk_limits_check(spec->disks[c->place.item], &why) < 0)
-			return fail(c, "disk %s: %s", spec->disks[c->place.item]->vdev, why.text);
+			return fail_invalid_spec(c, "disk %s: %s", spec->disks[c->place.item]->vdev, why.text);
 	for (c->place.item = 0; c->place.item < spec->n_shares; c->place.item++)
 		if (shares_check(spec, c->place.item, &why) < 0)
-			return fail(c, "%s", why.text);
+			return fail_invalid_spec(c, "%s", why.text);
 	c->place.item = 0;
-	return spec->nic_queues > LIMIT_NIC_QUEUES ? fail(c, "vif: more than %d queues", LIMIT_NIC_QUEUES) : 0;
+	return spec->nic_queues > LIMIT_NIC_QUEUES ? fail_invalid_spec(c, "vif: more than %d queues", LIMIT_NIC_QUEUES)
+						   : 0;
 }
 
 static int check_cloud_init(struct check *c)
 {
 	struct err why;
 
-	return cloud_init_check(c->spec, &why) < 0 ? fail(c, "%s", why.text) : 0;
+	return cloud_init_check(c->spec, &why) < 0 ? fail_invalid_spec(c, "%s", why.text) : 0;
 }
 
 static int check_numbers(struct check *c)
@@ -427,16 +444,16 @@ static int check_numbers(struct check *c)
 
 	for (const struct spec_field *f = spec_fields; f->key; f++)
 		if (f->max && spec_field_get(spec, f, &value) && value && (value < f->min || value > f->max))
-			return fail(c, "%s: %" PRId64 " must be between %" PRId64 " and %" PRId64, f->key, value,
-				    f->min, f->max);
+			return fail_invalid_spec(c, "%s: %" PRId64 " must be between %" PRId64 " and %" PRId64, f->key,
+						 value, f->min, f->max);
 	for (size_t i = 0; i < spec->n_nics; i++)
 		if (spec->nics[i]->mtu && (spec->nics[i]->mtu < MTU_MIN || spec->nics[i]->mtu > UINT16_MAX))
-			return fail(c, "vif: mtu %u must be a number from %d to %d", spec->nics[i]->mtu, MTU_MIN,
-				    UINT16_MAX);
+			return fail_invalid_spec(c, "vif: mtu %u must be a number from %d to %d", spec->nics[i]->mtu,
+						 MTU_MIN, UINT16_MAX);
 	for (size_t i = 0; i < spec->n_displays; i++)
 		if (spec->displays[i]->vnc_display > UINT16_MAX - VNC_PORT_FIRST)
-			return fail(c, "vncdisplay: %u is more than %d", spec->displays[i]->vnc_display,
-				    UINT16_MAX - VNC_PORT_FIRST);
+			return fail_invalid_spec(c, "vncdisplay: %u is more than %d", spec->displays[i]->vnc_display,
+						 UINT16_MAX - VNC_PORT_FIRST);
 	return 0;
 }
 
@@ -457,31 +474,33 @@ static int check_texts(struct check *c)
 {
 	struct err why;
 
-	return spec_check_texts(c->spec, &why) < 0 ? fail(c, "%s", why.text) : 0;
+	return spec_check_texts(c->spec, &why) < 0 ? fail_invalid_spec(c, "%s", why.text) : 0;
 }
 
-static int check_whole(struct check *c)
+static int check_packed_size(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 	size_t size = protobuf_c_message_get_packed_size(&spec->base);
 
 	if (spec->n_cpus > LIMIT_DOMAIN_VCPUS || spec->n_cpus_soft > LIMIT_DOMAIN_VCPUS)
-		return fail(c, "cpus: more than %d entries", LIMIT_DOMAIN_VCPUS);
+		return fail_invalid_spec(c, "cpus: more than %d entries", LIMIT_DOMAIN_VCPUS);
 	if (spec->n_displays > LIMIT_DOMAIN_DISPLAYS)
-		return fail(c, "vfb: more than %d screens", LIMIT_DOMAIN_DISPLAYS);
+		return fail_invalid_spec(c, "vfb: more than %d displays", LIMIT_DOMAIN_DISPLAYS);
 	if (spec->n_pci + spec->n_usb > LIMIT_DOMAIN_DEVICES)
-		return fail(c, "pci: more than %d devices, together with those of usbdev", LIMIT_DOMAIN_DEVICES);
+		return fail_invalid_spec(c, "pci: more than %d devices, together with those of usbdev",
+					 LIMIT_DOMAIN_DEVICES);
 	if (size > LIMIT_SPEC_BYTES)
-		return fail(c, "specification: it has %zu bytes, the limit is %u", size, LIMIT_SPEC_BYTES);
+		return fail_invalid_spec(c, "specification: it has %zu bytes, the limit is %u", size, LIMIT_SPEC_BYTES);
 	return 0;
 }
 
-static int find_fault(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *was, struct spec_place *ret,
-		      struct err *err)
+static int find_spec_error(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *was, struct spec_place *ret,
+			   struct err *err)
 {
 	static int (*const parts[])(struct check *) = {
-		check_identity, check_sizes, check_boot,    check_disks, check_nics,	 check_cloud_init,
-		check_whole,	check_texts, check_numbers, check_io,	 check_topology, check_firmware};
+		check_identity,	  check_memory_and_vcpus, check_boot,  check_disks,   check_nics,
+		check_cloud_init, check_packed_size,	  check_texts, check_numbers, check_io,
+		check_topology,	  check_firmware};
 	struct check c = {.spec = spec, .was = was, .err = err};
 	int rc = 0;
 
@@ -491,9 +510,9 @@ static int find_fault(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *
 	return rc;
 }
 
-int spec_find_fault(const Gantry__DomainSpec *spec, struct spec_place *ret, struct err *err)
+int spec_locate_error(const Gantry__DomainSpec *spec, struct spec_place *ret, struct err *err)
 {
-	return find_fault(spec, NULL, ret, err);
+	return find_spec_error(spec, NULL, ret, err);
 }
 
 int spec_check(const Gantry__DomainSpec *spec, struct err *err)
@@ -506,7 +525,7 @@ int spec_check_edited(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *
 	struct spec_place place;
 	struct err why = {0};
 
-	if (find_fault(spec, was, &place, &why) == 0)
+	if (find_spec_error(spec, was, &place, &why) == 0)
 		return 0;
 	return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "domain '%.64s': %s", spec->name, why.text);
 }

@@ -11,11 +11,11 @@
 
 /* Fills in what is missing: uuid, MACs (00:16:3e), machine, max_memory, max_vcpus, boot order, cloud-init's instance.
  * `random`: 64 random bytes from the caller. */
-void spec_complete(Gantry__DomainSpec *spec, const uint8_t random[64]);
-/* Returns the model of a network card. Without one it is e1000e in an hvm domain (type=ioemu). */
+void spec_fill_defaults(Gantry__DomainSpec *spec, const uint8_t random[64]);
+/* Returns the model of a NIC. Without one it is e1000e in an hvm domain (type=ioemu). */
 const char *spec_nic_model(const Gantry__DomainSpec *spec, const Gantry__Nic *nic);
-/* Sets the model of an hvm domain's network cards that have neither a model nor type=ioemu. New domains get virtio. */
-void spec_choose_cards(Gantry__DomainSpec *spec, const char *model);
+/* Sets the model of an hvm domain's NICs that have neither a model nor type=ioemu. New domains get virtio. */
+void spec_choose_nic_models(Gantry__DomainSpec *spec, const char *model);
 /* Requires KVM for a domain with the host's own CPU (cpu_model "host"), so that it is placed on a host with KVM. */
 void spec_choose_accel(Gantry__DomainSpec *spec);
 /* Checks everything that does not depend on a host: names, uuid, memory, vCPUs, duplicate vdevs and MACs, the form and
@@ -34,10 +34,10 @@ struct spec_place {
 	size_t item;
 };
 /* As spec_check(), with the place of the fault. -EINVAL: the text begins with the key, and does not name the domain. */
-int spec_find_fault(const Gantry__DomainSpec *spec, struct spec_place *ret, struct err *err);
+int spec_locate_error(const Gantry__DomainSpec *spec, struct spec_place *ret, struct err *err);
 /* Returns whether QEMU loads the specification's kernel. A pv or pvh domain with a boot loader (pygrub, pv-grub) boots
  * from its disk. */
-bool spec_boots_kernel(const Gantry__DomainSpec *spec);
+bool spec_is_direct_kernel_boot(const Gantry__DomainSpec *spec);
 /* Returns the kernel's command line with the names of disks and console on QEMU: in a pv or pvh domain root=/dev/xvda1
  * becomes root=/dev/vda1, and console=hvc0 or no console becomes console=ttyS0. Owner: caller. */
 char *spec_guest_cmdline(const Gantry__DomainSpec *spec);

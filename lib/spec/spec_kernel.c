@@ -16,7 +16,7 @@ static bool is_hvm(const Gantry__DomainSpec *spec)
 	return spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
 }
 
-bool spec_boots_kernel(const Gantry__DomainSpec *spec)
+bool spec_is_direct_kernel_boot(const Gantry__DomainSpec *spec)
 {
 	static const char *const loaders[] = {"pv-grub", "pvgrub", "grub-x86_64-xen", "grub-i386-xen",
 					      "grub-i386-xen_pvh"};
@@ -31,7 +31,7 @@ bool spec_boots_kernel(const Gantry__DomainSpec *spec)
 }
 
 /* Returns the place of a disk among the virtio disks, which gives its name in the guest. CD-ROM drives do not count. */
-static size_t virtio_place(const Gantry__DomainSpec *spec, const struct vdev *wanted)
+static size_t virtio_disk_index(const Gantry__DomainSpec *spec, const struct vdev *wanted)
 {
 	struct vdev vdev;
 	size_t before = 0;
@@ -55,7 +55,7 @@ static bool find_disk(const Gantry__DomainSpec *spec, const char *name, size_t *
 			    have.disk != wanted.disk || have.family != wanted.family ||
 			    have.partition != (exact ? wanted.partition : 0))
 				continue;
-			*ret_place = virtio_place(spec, &have);
+			*ret_place = virtio_disk_index(spec, &have);
 			/* A vdev such as xvda1 is a whole disk to the guest, without a partition table. */
 			*ret_partition = exact ? 0 : wanted.partition;
 			return *ret_place < VIRTIO_LETTERS;
@@ -65,10 +65,10 @@ static bool find_disk(const Gantry__DomainSpec *spec, const char *name, size_t *
 }
 
 /* Appends a word of the command line, translated for the guest. */
-static void append_word(const Gantry__DomainSpec *spec, const char *word, size_t len, struct buf *out)
+static void append_cmdline_arg(const Gantry__DomainSpec *spec, const char *arg, size_t len, struct buf *out)
 {
 	static const char root[] = "root=/dev/";
-	_cleanup_free_ char *text = str_printf("%.*s", (int)len, word);
+	_cleanup_free_ char *text = str_printf("%.*s", (int)len, arg);
 	uint32_t partition;
 	size_t place;
 
@@ -79,7 +79,7 @@ static void append_word(const Gantry__DomainSpec *spec, const char *word, size_t
 	} else if (strcmp(text, "console=hvc0") == 0 || strcmp(text, "console=xvc0") == 0) {
 		buf_printf(out, "%s", SPEC_CONSOLE);
 	} else {
-		buf_append(out, word, len);
+		buf_append(out, arg, len);
 	}
 }
 
@@ -91,12 +91,12 @@ char *spec_guest_cmdline(const Gantry__DomainSpec *spec)
 	if (is_hvm(spec))
 		return str_dup(spec->cmdline);
 	while (*p != '\0') {
-		size_t blank = strspn(p, " \t"), word = strcspn(p + blank, " \t");
+		size_t blank = strspn(p, " \t"), arg = strcspn(p + blank, " \t");
 		buf_append(&out, p, blank);
-		append_word(spec, p + blank, word, &out);
-		p += blank + word;
+		append_cmdline_arg(spec, p + blank, arg, &out);
+		p += blank + arg;
 	}
-	/* On Xen a guest without a screen uses its console by default. */
+	/* On Xen a guest without a display uses its console by default. */
 	if (spec->n_displays == 0 && !strstr(spec->cmdline, "console="))
 		buf_printf(&out, "%s%s", out.len > 0 ? " " : "", SPEC_CONSOLE);
 	char *text = str_dup(buf_str(&out));

@@ -20,15 +20,15 @@
 #define ALNUM "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" DIGITS
 #define VLAN_MAX 4094
 
-static bool is_among(const char *text, const char *const *words)
+static bool is_in_list(const char *text, const char *const *choices)
 {
-	while (*words && strcmp(*words, text) != 0)
-		words++;
-	return *words;
+	while (*choices && strcmp(*choices, text) != 0)
+		choices++;
+	return *choices;
 }
 
 /* File names and command lines may have spaces, quotes, commas and UTF-8. */
-static bool is_line(const char *text)
+static bool is_single_line(const char *text)
 {
 	for (; *text; text++)
 		if ((unsigned char)*text < 0x20 || *text == 0x7f)
@@ -37,7 +37,7 @@ static bool is_line(const char *text)
 }
 
 /* Terminals would carry out the other control characters, which include U+0080 to U+009F. */
-static bool is_lines(const char *text)
+static bool is_multiline_text(const char *text)
 {
 	for (const unsigned char *p = (const unsigned char *)text; *p; p++)
 		if ((*p < 0x20 && *p != '\n' && *p != '\t') || *p == 0x7f || (*p == 0xc2 && p[1] < 0xa0))
@@ -46,12 +46,12 @@ static bool is_lines(const char *text)
 }
 
 /* Any text is valid: it is only passed to QEMU, as one argument. */
-static bool is_any(const char *text)
+static bool accept_any_text(const char *text)
 {
 	return true;
 }
 
-static bool is_word(const char *text)
+static bool is_valid_token(const char *text)
 {
 	return *text != '-' && text[strspn(text, ALNUM "._-")] == '\0';
 }
@@ -63,21 +63,21 @@ static bool is_interface(const char *text)
 
 static bool is_path(const char *text)
 {
-	return (!*text || *text == '/') && is_line(text);
+	return (!*text || *text == '/') && is_single_line(text);
 }
 
 static bool is_firmware(const char *text)
 {
-	static const char *const words[] = {"", "bios", "seabios", "uefi", "ovmf", NULL};
+	static const char *const choices[] = {"", "bios", "seabios", "uefi", "ovmf", NULL};
 
-	return is_among(text, words) || is_path(text);
+	return is_in_list(text, choices) || is_path(text);
 }
 
 static bool is_vga(const char *text)
 {
-	static const char *const words[] = {"", "none", "std", "stdvga", "cirrus", "qxl", "virtio", NULL};
+	static const char *const choices[] = {"", "none", "std", "stdvga", "cirrus", "qxl", "virtio", NULL};
 
-	return is_among(text, words);
+	return is_in_list(text, choices);
 }
 
 /* A model with features: "host,-vmx", "Skylake-Client-v1,+aes". */
@@ -88,7 +88,7 @@ static bool is_cpu(const char *text)
 
 static bool is_cpu_set(const char *text)
 {
-	return !cpu_mask_read(text, NULL, NULL);
+	return !cpu_mask_parse(text, NULL, NULL);
 }
 
 static bool is_mac(const char *text)
@@ -98,12 +98,12 @@ static bool is_mac(const char *text)
 
 static bool is_uuid(const char *text)
 {
-	return !*text || uuid_is(text);
+	return !*text || uuid_is_valid(text);
 }
 
 static bool is_listen_address(const char *text)
 {
-	return !*text || strcmp(text, "localhost") == 0 || (!strchr(text, '/') && ip_prefix_ok(text));
+	return !*text || strcmp(text, "localhost") == 0 || (!strchr(text, '/') && ip_prefix_is_valid(text));
 }
 
 bool spec_text_is_addresses(const char *list)
@@ -111,36 +111,36 @@ bool spec_text_is_addresses(const char *list)
 	for (const char *at = list + strspn(list, " "); *at; at += strspn(at, " ")) {
 		_cleanup_free_ char *one = str_printf("%.*s", (int)strcspn(at, " "), at);
 
-		if (strchr(one, '/') || !ip_prefix_ok(one))
+		if (strchr(one, '/') || !ip_prefix_is_valid(one))
 			return false;
 		at += strlen(one);
 	}
 	return true;
 }
 
-static bool take_vlan_id(const char **p)
+static bool parse_vlan_id(const char **p)
 {
 	uint64_t value;
 
-	return str_take_number(p, &value) && value >= 1 && value <= VLAN_MAX;
+	return str_parse_number(p, &value) && value >= 1 && value <= VLAN_MAX;
 }
 
 /* Reads one part of the list and moves *p after it. */
-static bool take_vlans(const char **p)
+static bool parse_vlans(const char **p)
 {
 	uint64_t first = strtoul(*p, NULL, 10), offset, count;
 	const char *last;
 
-	if (!take_vlan_id(p))
+	if (!parse_vlan_id(p))
 		return false;
 	if (**p == '-') {
 		last = ++*p;
-		if (!take_vlan_id(p) || strtoul(last, NULL, 10) < first)
+		if (!parse_vlan_id(p) || strtoul(last, NULL, 10) < first)
 			return false;
 		*p += **p == 'u';
 	} else if (**p == '+') {
 		++*p;
-		if (!str_take_number(p, &offset) || *(*p)++ != 'x' || !str_take_number(p, &count) || !offset ||
+		if (!str_parse_number(p, &offset) || *(*p)++ != 'x' || !str_parse_number(p, &count) || !offset ||
 		    !count || offset > VLAN_MAX || count > VLAN_MAX || first + offset * (count - 1) > VLAN_MAX)
 			return false;
 		*p += **p == 'u';
@@ -152,7 +152,7 @@ static bool take_vlans(const char **p)
 
 bool spec_text_is_vlan(const char *text)
 {
-	for (const char *p = text; take_vlans(&p); p++)
+	for (const char *p = text; parse_vlans(&p); p++)
 		if (*p != '/')
 			return !*p;
 	return false;
@@ -163,10 +163,11 @@ static bool is_vlan(const char *text)
 	return !*text || spec_text_is_vlan(text);
 }
 
-const struct text_form form_any = {is_any, "a text"},
-		       form_line = {is_line, "a text without line breaks and other control characters"},
-		       form_lines = {is_lines, "a text without control characters other than line feeds and tabs"},
-		       form_word = {is_word, "a word of letters, digits and . _ -"},
+const struct text_form form_any = {accept_any_text, "a text"},
+		       form_line = {is_single_line, "a text without line breaks and other control characters"},
+		       form_lines = {is_multiline_text,
+				     "a text without control characters other than line feeds and tabs"},
+		       form_token = {is_valid_token, "a word of letters, digits and . _ -"},
 		       form_path = {is_path, "an absolute path without control characters"},
 		       form_firmware = {is_firmware, "bios, uefi or an absolute path"},
 		       form_vga = {is_vga, "stdvga, cirrus, qxl, virtio or none"},
@@ -181,12 +182,12 @@ const struct text_form form_any = {is_any, "a text"},
 
 static bool is_pci(const char *text)
 {
-	return device_item_ok(DEVICE(PCI), text);
+	return device_item_is_valid(DEVICE(PCI), text);
 }
 
 static bool is_usb(const char *text)
 {
-	return device_item_ok(DEVICE(USB), text);
+	return device_item_is_valid(DEVICE(USB), text);
 }
 
 const struct text_form form_pci = {is_pci, "the name of a device, or an address such as 0000:03:00.0"};

@@ -5,10 +5,10 @@
 
 struct text_form {
 	bool (*is)(const char *text); /* "" is valid in each form: the field is not set */
-	const char *says;	      /* continues "'x' is not ..." */
+	const char *description;      /* continues "'x' is not ..." */
 };
 
-extern const struct text_form form_any, form_line, form_lines, form_word, form_path, form_firmware, form_vga, form_cpu,
+extern const struct text_form form_any, form_line, form_lines, form_token, form_path, form_firmware, form_vga, form_cpu,
 	form_cpu_set, form_uuid, form_interface, form_mac, form_listen, form_addresses, form_vlan, form_script,
 	form_pci, form_usb;
 

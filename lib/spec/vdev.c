@@ -23,7 +23,7 @@ static int64_t read_digits(const char **p, uint32_t max)
 }
 
 /* LETTERS[PART] behind xvd, sd or hd: a..z, aa..zz and so on. */
-static int read_lettered(const char *p, enum vdev_family family, struct vdev *ret)
+static int parse_lettered_vdev(const char *p, enum vdev_family family, struct vdev *ret)
 {
 	uint64_t number = 0;
 	int64_t partition = 0;
@@ -45,7 +45,7 @@ static int read_lettered(const char *p, enum vdev_family family, struct vdev *re
 }
 
 /* dN[pM] */
-static int read_plain(const char *p, struct vdev *ret)
+static int parse_disk_partition_vdev(const char *p, struct vdev *ret)
 {
 	int64_t disk = read_digits(&p, VDEV_DISKS_MAX - 1), partition = 0;
 
@@ -64,7 +64,7 @@ static int read_plain(const char *p, struct vdev *ret)
 }
 
 /* The number in XenStore: extended form, or the major and minor numbers of Linux's xvd, sd and hd. */
-static int read_number(const char *p, struct vdev *ret)
+static int parse_numeric_vdev(const char *p, struct vdev *ret)
 {
 	char *end;
 
@@ -95,15 +95,15 @@ static int read_number(const char *p, struct vdev *ret)
 int vdev_parse(const char *text, struct vdev *ret)
 {
 	if (strncmp(text, "xvd", 3) == 0)
-		return read_lettered(text + 3, VDEV_XVD, ret);
+		return parse_lettered_vdev(text + 3, VDEV_XVD, ret);
 	if (strncmp(text, "sd", 2) == 0)
-		return read_lettered(text + 2, VDEV_SD, ret);
+		return parse_lettered_vdev(text + 2, VDEV_SD, ret);
 	if (strncmp(text, "hd", 2) == 0)
-		return read_lettered(text + 2, VDEV_HD, ret);
+		return parse_lettered_vdev(text + 2, VDEV_HD, ret);
 	if (text[0] == 'd')
-		return read_plain(text + 1, ret);
+		return parse_disk_partition_vdev(text + 1, ret);
 	if (text[0] >= '0' && text[0] <= '9')
-		return read_number(text, ret);
+		return parse_numeric_vdev(text, ret);
 	return -EINVAL;
 }
 

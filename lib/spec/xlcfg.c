@@ -16,14 +16,14 @@
 #include "lib/spec/xm_settings.h"
 
 /* Warns if the kernel of a pv guest gets another command line than the file has. */
-static void warn_of_names(struct xlcfg_reader *r)
+static void warn_of_renamed_devices(struct xlcfg_reader *r)
 {
 	static const char *const keys[] = {"cmdline", "root", "extra"};
 	_cleanup_free_ char *cmdline = spec_guest_cmdline(r->spec);
 	const struct xlcfg_setting *setting = NULL;
 
 	/* An added console needs no warning. */
-	if (!spec_boots_kernel(r->spec) || strncmp(cmdline, r->spec->cmdline, strlen(r->spec->cmdline)) == 0)
+	if (!spec_is_direct_kernel_boot(r->spec) || strncmp(cmdline, r->spec->cmdline, strlen(r->spec->cmdline)) == 0)
 		return;
 	for (size_t i = 0; i < ARRAY_SIZE(keys) && !setting; i++)
 		setting = xlcfg__find(r, keys[i]);
@@ -45,7 +45,7 @@ static void warn_of_partition(struct xlcfg_reader *r)
 		first = r->spec->disks[i];
 		least = vdev;
 	}
-	if (r->spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && !spec_boots_kernel(r->spec) && first &&
+	if (r->spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && !spec_is_direct_kernel_boot(r->spec) && first &&
 	    least.partition != 0)
 		xlcfg__warn(r, &xlcfg__find(r, "disk")->pos,
 			    "%s is a single partition, and only boots with its own boot loader; copy the guest's "
@@ -75,8 +75,8 @@ static int check_spec(struct xlcfg_reader *r)
 	for (size_t i = 0; i < whole->n_disks; i++)
 		if (strncmp(whole->disks[i]->path, XLCFG_HERE, strlen(XLCFG_HERE)) == 0)
 			make_absolute(&whole->disks[i]->path);
-	spec_complete(whole, zeros);
-	int rc = spec_find_fault(whole, &place, &why);
+	spec_fill_defaults(whole, zeros);
+	int rc = spec_locate_error(whole, &place, &why);
 	gantry__domain_spec__free_unpacked(whole, NULL);
 	if (rc == 0)
 		return 0;
@@ -88,13 +88,13 @@ static int check_spec(struct xlcfg_reader *r)
 			      "%s", why.text);
 }
 
-static int read_all(struct xlcfg_reader *r)
+static int read_all_keys(struct xlcfg_reader *r)
 {
 	static int (*const parts[])(struct xlcfg_reader *) = {
-		xlcfg__read_type,   xlcfg__check_keys,	 xlcfg__read_fields, xlcfg__complete_sizes,
-		xlcfg__read_cpus,   xlcfg__read_boot,	 xlcfg__read_parts,  xlcfg__read_display,
-		xlcfg__read_usb,    xlcfg__read_disks,	 xlcfg__read_nics,   xlcfg__read_cloud_init,
-		xlcfg__read_shares, xlcfg__read_devices, xlcfg__complete_os,
+		xlcfg__read_type,   xlcfg__check_keys,	 xlcfg__read_fields,	   xlcfg__default_memory_vcpus,
+		xlcfg__read_cpus,   xlcfg__read_boot,	 xlcfg__read_hvm_features, xlcfg__read_display,
+		xlcfg__read_usb,    xlcfg__read_disks,	 xlcfg__read_nics,	   xlcfg__read_cloud_init,
+		xlcfg__read_shares, xlcfg__read_devices, xlcfg__apply_os_defaults,
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
@@ -103,14 +103,14 @@ static int read_all(struct xlcfg_reader *r)
 			return rc;
 	}
 	spec_choose_accel(r->spec);
-	warn_of_names(r);
+	warn_of_renamed_devices(r);
 	warn_of_partition(r);
 	return 0;
 }
 
 /* Turns an argument into a line of the file. The shell removes quotes, so they are added to a value that can only be a
  * text. xl refuses such arguments. */
-static char *argument_line(const char *argument)
+static char *argument_to_config_line(const char *argument)
 {
 	size_t key = strcspn(argument, "=");
 	const char *value = argument[key] ? argument + key + 1 : "";
@@ -123,13 +123,13 @@ static char *argument_line(const char *argument)
 static int add_argument(struct xlcfg_file *file, const char *argument, struct err *err)
 {
 	_cleanup_free_ char *source = str_printf("argument '%.80s'", argument);
-	_cleanup_free_ char *line = argument_line(argument);
+	_cleanup_free_ char *line = argument_to_config_line(argument);
 
-	return xlcfg__file_add(file, source, line, strlen(line), err);
+	return xlcfg__file_parse_text(file, source, line, strlen(line), err);
 }
 
 /* The program's output has the lines of the file but other columns. */
-static void forget_columns(struct xlcfg_file *file)
+static void clear_column_numbers(struct xlcfg_file *file)
 {
 	for (size_t i = 0; i < file->n_settings; i++) {
 		file->settings[i].pos.column = 0;
@@ -151,21 +151,21 @@ static bool is_item(const struct xlcfg_setting *list, const char *text)
 static void drop_variables(struct xlcfg_file *file, const struct xlcfg_setting *variables)
 {
 	for (size_t i = 0; i < variables->n_items; i++)
-		if (variables->items[i].text && !xlcfg__key_matters(variables->items[i].text))
+		if (variables->items[i].text && !xlcfg__key_has_effect(variables->items[i].text))
 			xlcfg__file_drop(file, variables->items[i].text);
 }
 
 static int read_xm(struct xlcfg_reader *r, const char *name, const char *text, size_t len, const char *const *extra,
 		   size_t n_extra)
 {
-	int rc = xlcfg__file_add(&r->file, name, text, len, r->err);
+	int rc = xlcfg__file_parse_text(&r->file, name, text, len, r->err);
 	struct xlcfg_setting read = xlcfg__file_take(&r->file, "xm_read");
 
 	drop_variables(&r->file, &read);
-	forget_columns(&r->file);
+	clear_column_numbers(&r->file);
 	for (size_t i = 0; rc == 0 && i < n_extra; i++) {
 		_cleanup_free_ char *key = str_printf("%.*s", (int)strcspn(extra[i], "+= "), extra[i]);
-		if (xlcfg__key_matters(key) || !is_item(&read, key))
+		if (xlcfg__key_has_effect(key) || !is_item(&read, key))
 			rc = add_argument(&r->file, extra[i], r->err);
 	}
 	xlcfg__setting_clear(&read);
@@ -175,7 +175,7 @@ static int read_xm(struct xlcfg_reader *r, const char *name, const char *text, s
 static int read_xl(struct xlcfg_reader *r, const char *name, const char *text, size_t len, const char *const *extra,
 		   size_t n_extra)
 {
-	int rc = xlcfg__file_add(&r->file, name, text, len, r->err);
+	int rc = xlcfg__file_parse_text(&r->file, name, text, len, r->err);
 
 	for (size_t i = 0; rc == 0 && i < n_extra; i++)
 		rc = add_argument(&r->file, extra[i], r->err);
@@ -192,15 +192,15 @@ struct source {
 	bool exists; /* an existing domain, which is not checked */
 };
 
-static int parse(const struct source *source, Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings,
-		 struct err *err)
+static int parse_config(const struct source *source, Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings,
+			struct err *err)
 {
 	struct xlcfg_reader r = {.warnings = warnings, .err = err};
 	int rc = source->read(&r, source->name, source->text, source->len, source->extra, source->n_extra);
 
 	if (rc == 0) {
 		r.spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
-		rc = read_all(&r);
+		rc = read_all_keys(&r);
 	}
 	if (rc == 0 && !source->exists)
 		rc = check_spec(&r);
@@ -219,16 +219,16 @@ static int parse(const struct source *source, Gantry__DomainSpec **ret, struct x
 int xlcfg_parse(const char *name, const char *text, size_t len, const char *const *extra, size_t n_extra,
 		Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings, struct err *err)
 {
-	return parse(&(struct source){read_xl, name, text, len, extra, n_extra, false}, ret, warnings, err);
+	return parse_config(&(struct source){read_xl, name, text, len, extra, n_extra, false}, ret, warnings, err);
 }
 
 int xlcfg_parse_xm(const char *name, const char *text, size_t len, const char *const *extra, size_t n_extra,
 		   Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings, struct err *err)
 {
-	return parse(&(struct source){read_xm, name, text, len, extra, n_extra, false}, ret, warnings, err);
+	return parse_config(&(struct source){read_xm, name, text, len, extra, n_extra, false}, ret, warnings, err);
 }
 
-int xlcfg_read_back(const char *name, const char *text, Gantry__DomainSpec **ret, struct err *err)
+int xlcfg_parse_existing(const char *name, const char *text, Gantry__DomainSpec **ret, struct err *err)
 {
-	return parse(&(struct source){read_xl, name, text, strlen(text), NULL, 0, true}, ret, NULL, err);
+	return parse_config(&(struct source){read_xl, name, text, strlen(text), NULL, 0, true}, ret, NULL, err);
 }

@@ -35,7 +35,7 @@ static int read_items(struct xlcfg_reader *r, Gantry__DeviceKind kind, const cha
 	return rc;
 }
 
-/* "host:BUS.NUMBER" and "host:VENDOR:PRODUCT" are devices of the host. A domain with a screen always has a tablet. */
+/* "host:BUS.NUMBER" and "host:VENDOR:PRODUCT" are devices of the host. A domain with a display always has a tablet. */
 static int read_old_usb(struct xlcfg_reader *r, const struct xlcfg_item *item)
 {
 	const char *device = strncmp(item->text, "host:", 5) ? NULL : item->text + 5;

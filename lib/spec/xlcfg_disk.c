@@ -31,8 +31,8 @@ struct disk_state {
 	struct err *err;
 };
 
-static int fail(struct disk_state *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-static int fail(struct disk_state *s, const char *fmt, ...)
+static int fail_parse(struct disk_state *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+static int fail_parse(struct disk_state *s, const char *fmt, ...)
 {
 	char text[ERR_TEXT_MAX];
 	va_list args;
@@ -43,7 +43,7 @@ static int fail(struct disk_state *s, const char *fmt, ...)
 	return err_set_status(s->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "disk: %s", text);
 }
 
-static void note(struct disk_state *s, const char *text)
+static void emit_warning(struct disk_state *s, const char *text)
 {
 	if (s->note)
 		s->note(s->data, (size_t)(s->at - s->text), text);
@@ -53,8 +53,8 @@ static void note(struct disk_state *s, const char *text)
 static int set_string(struct disk_state *s, const char *what, char **field, const char *value, size_t len)
 {
 	if (*field && **field != '\0')
-		return fail(s, "'%s' is given twice: '%.60s' and '%.*s'", what, *field, (int)(len > 60 ? 60 : len),
-			    value);
+		return fail_parse(s, "'%s' is given twice: '%.60s' and '%.*s'", what, *field,
+				  (int)(len > 60 ? 60 : len), value);
 	free(*field);
 	*field = str_printf("%.*s", (int)len, value);
 	return 0;
@@ -63,26 +63,27 @@ static int set_string(struct disk_state *s, const char *what, char **field, cons
 static int set_format(struct disk_state *s, const char *value)
 {
 	static const struct {
-		const char *word;
+		const char *name;
 		Gantry__DiskFormat format;
-	} words[] = {{"raw", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW},	{"", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW},
+	} names[] = {{"raw", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW},	{"", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW},
 		     {"qcow2", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2}, {"qcow", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW},
 		     {"vhd", GANTRY__DISK_FORMAT__DISK_FORMAT_VHD},	{"qed", GANTRY__DISK_FORMAT__DISK_FORMAT_QED},
 		     {"empty", GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY}};
 
-	for (size_t i = 0; i < ARRAY_SIZE(words); i++) {
-		if (strcmp(words[i].word, value) != 0)
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		if (strcmp(names[i].name, value) != 0)
 			continue;
-		if (s->have_format && s->format != words[i].format)
-			return fail(s, "the format is given twice, with different meanings");
+		if (s->have_format && s->format != names[i].format)
+			return fail_parse(s, "the format is given twice, with different meanings");
 		s->have_format = true;
-		s->format = words[i].format;
+		s->format = names[i].format;
 		return 0;
 	}
 	struct vdev vdev;
 	if (vdev_parse(value, &vdev) == 0)
-		return fail(s, "'%.60s' is in the place of the format: the order is TARGET,raw,%.60s", value, value);
-	return fail(s, "unknown format '%.60s'; known are raw, qcow2, qcow, vhd, qed, empty", value);
+		return fail_parse(s, "'%.60s' is in the place of the format: the order is TARGET,raw,%.60s", value,
+				  value);
+	return fail_parse(s, "unknown format '%.60s'; known are raw, qcow2, qcow, vhd, qed, empty", value);
 }
 
 static int set_access(struct disk_state *s, const char *value)
@@ -90,7 +91,7 @@ static int set_access(struct disk_state *s, const char *value)
 	bool readonly = strcmp(value, "r") == 0 || strcmp(value, "ro") == 0;
 
 	if (!readonly && strcmp(value, "") != 0 && strcmp(value, "w") != 0 && strcmp(value, "rw") != 0)
-		return fail(s, "unknown access '%.60s'; known are r, ro, w, rw", value);
+		return fail_parse(s, "unknown access '%.60s'; known are r, ro, w, rw", value);
 	s->readonly = readonly;
 	return 0;
 }
@@ -100,21 +101,21 @@ static int set_devtype(struct disk_state *s, const char *value)
 	bool cdrom = strcmp(value, "cdrom") == 0;
 
 	if (!cdrom && strcmp(value, "disk") != 0)
-		return fail(s, "unknown devtype '%.60s'; known are cdrom, disk", value);
+		return fail_parse(s, "unknown devtype '%.60s'; known are cdrom, disk", value);
 	s->cdrom = cdrom;
 	return 0;
 }
 
 static int set_backendtype(struct disk_state *s, const char *value)
 {
-	static const char *const words[] = {"phy", "tap", "qdisk", "standalone"};
+	static const char *const names[] = {"phy", "tap", "qdisk", "standalone"};
 
 	if (s->backendtype && strcmp(s->backendtype, value) == 0)
 		return 0;
-	for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-		if (strcmp(words[i], value) == 0)
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (strcmp(names[i], value) == 0)
 			return set_string(s, "backendtype", &s->backendtype, value, strlen(value));
-	return fail(s, "unknown backendtype '%.60s'; known are phy, tap, qdisk", value);
+	return fail_parse(s, "unknown backendtype '%.60s'; known are phy, tap, qdisk", value);
 }
 
 static int set_script(struct disk_state *s, const char *value)
@@ -126,11 +127,11 @@ static int set_limit(struct disk_state *s, const char *key, const char *value)
 {
 	struct err why;
 
-	return disk_limits_set(&s->limits, key, value, &why) < 0 ? fail(s, "%s", why.text) : 0;
+	return disk_limits_set(&s->limits, key, value, &why) < 0 ? fail_parse(s, "%s", why.text) : 0;
 }
 
 /* key=value up to the comma. */
-static int take_keyed(struct disk_state *s, const char *key, const char *value)
+static int parse_key_value(struct disk_state *s, const char *key, const char *value)
 {
 	static const char *const idle[] = {"colo-host",	  "colo-port",	 "colo-export",
 					   "active-disk", "hidden-disk", "grant_usage"};
@@ -151,87 +152,87 @@ static int take_keyed(struct disk_state *s, const char *key, const char *value)
 		return set_string(s, "vdev", &s->vdev, value, strlen(value));
 	if (strcmp(key, "backend") == 0) {
 		if (strcmp(value, "0") != 0 && strcmp(value, "Domain-0") != 0)
-			note(s, "'backend' has no effect: each host serves its own disks");
+			emit_warning(s, "'backend' has no effect: each host serves its own disks");
 		return set_string(s, "backend", &s->backend, value, strlen(value));
 	}
 	if (strcmp(key, "specification") == 0) {
 		if (strcmp(value, "xen") != 0 && strcmp(value, "virtio") != 0)
-			return fail(s, "unknown specification '%.60s'; known are xen, virtio", value);
-		note(s, "'specification' has no effect: 'type' and 'vdev' decide what the guest sees");
+			return fail_parse(s, "unknown specification '%.60s'; known are xen, virtio", value);
+		emit_warning(s, "'specification' has no effect: 'type' and 'vdev' decide what the guest sees");
 		return 0;
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(idle); i++) {
 		if (strcmp(key, idle[i]) == 0) {
-			note(s, "replication (colo) and grant_usage are Xen's own, and have no effect here");
+			emit_warning(s, "replication (colo) and grant_usage are Xen's own, and have no effect here");
 			return 0;
 		}
 	}
-	return fail(s, "unknown parameter '%.60s'; a target with '=' in it is written last, as target=...", key);
+	return fail_parse(s, "unknown parameter '%.60s'; a target with '=' in it is written last, as target=...", key);
 }
 
 /* Reads a word without a value. *ret_taken: whether it was one. */
-static int take_flag(struct disk_state *s, const char *word, bool *ret_taken)
+static int parse_flag(struct disk_state *s, const char *token, bool *ret_taken)
 {
 	*ret_taken = true;
-	if (strcmp(word, "cdrom") == 0)
+	if (strcmp(token, "cdrom") == 0)
 		return set_devtype(s, "cdrom");
-	if (strcmp(word, "discard") == 0 || strcmp(word, "no-discard") == 0)
-		s->have_discard = true, s->discard = word[0] == 'd';
-	else if (strcmp(word, "direct-io-safe") == 0)
+	if (strcmp(token, "discard") == 0 || strcmp(token, "no-discard") == 0)
+		s->have_discard = true, s->discard = token[0] == 'd';
+	else if (strcmp(token, "direct-io-safe") == 0)
 		s->direct_io_safe = true;
-	else if (strcmp(word, "colo") == 0)
-		note(s, "replication (colo) has no effect on this platform");
-	else if (strcmp(word, "no-colo") != 0 && strcmp(word, "trusted") != 0 && strcmp(word, "untrusted") != 0)
+	else if (strcmp(token, "colo") == 0)
+		emit_warning(s, "replication (colo) has no effect on this platform");
+	else if (strcmp(token, "no-colo") != 0 && strcmp(token, "trusted") != 0 && strcmp(token, "untrusted") != 0)
 		*ret_taken = false;
 	return 0;
 }
 
 /* Outdated prefixes of the older tools: "file:", "tap:aio:", "phy:", "qcow2:", "iscsi:". Returns how many bytes
  * were taken, 0 if there is none. */
-static int take_prefix(struct disk_state *s)
+static int parse_prefix(struct disk_state *s)
 {
 	static const char *const formats[] = {"raw", "qcow", "qcow2", "vhd"};
 	static const char *const scripts[] = {"iscsi", "nbd", "enbd", "drbd"};
 	static const char *const dropped[] = {"tap", "tap2", "tapdisk", "aio", "ioemu", "file", "phy"};
 	size_t len = strspn(s->at, "abcdefghijklmnopqrstuvwxyz0123456789");
-	char word[16] = "";
+	char token[16] = "";
 	int rc;
 
 	if (len == 0 || s->at[len] != ':' || s->at[0] < 'a')
 		return 0;
-	if (len < sizeof(word))
-		memcpy(word, s->at, len);
+	if (len < sizeof(token))
+		memcpy(token, s->at, len);
 	for (size_t i = 0; i < ARRAY_SIZE(formats); i++) {
-		if (strcmp(word, formats[i]) == 0) {
+		if (strcmp(token, formats[i]) == 0) {
 			s->had_prefix = true;
-			rc = set_format(s, word);
+			rc = set_format(s, token);
 			return rc < 0 ? rc : (int)len + 1;
 		}
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(scripts); i++) {
-		if (strcmp(word, scripts[i]) == 0) {
-			_cleanup_free_ char *script = str_printf("block-%s", word);
+		if (strcmp(token, scripts[i]) == 0) {
+			_cleanup_free_ char *script = str_printf("block-%s", token);
 			s->had_prefix = true;
 			rc = set_script(s, script);
 			return rc < 0 ? rc : (int)len + 1;
 		}
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(dropped); i++) {
-		if (strcmp(word, dropped[i]) == 0) {
+		if (strcmp(token, dropped[i]) == 0) {
 			s->had_prefix = true;
-			s->is_device |= strcmp(word, "phy") == 0;
+			s->is_device |= strcmp(token, "phy") == 0;
 			return (int)len + 1;
 		}
 	}
 	char next = s->at[len + 1];
 	if ((next >= 'a' && next <= 'z') || (next >= '0' && next <= '9'))
 		return 0;
-	return fail(s, "unknown prefix '%.*s:'; a volume of a pool is written as POOL/VOLUME",
-		    (int)(len > 40 ? 40 : len), s->at);
+	return fail_parse(s, "unknown prefix '%.*s:'; a volume of a pool is written as POOL/VOLUME",
+			  (int)(len > 40 ? 40 : len), s->at);
 }
 
 /* Reads "vdev", "vdev:cdrom" or "vdev:disk". */
-static int take_vdev(struct disk_state *s, const char *value)
+static int parse_vdev(struct disk_state *s, const char *value)
 {
 	const char *colon = strchr(value, ':');
 	size_t len = colon ? (size_t)(colon - value) : strlen(value);
@@ -241,7 +242,7 @@ static int take_vdev(struct disk_state *s, const char *value)
 }
 
 /* Reads a positional parameter. The order is target, format, vdev, access, without those that are set. */
-static int take_positional(struct disk_state *s, const char *value)
+static int parse_positional(struct disk_state *s, const char *value)
 {
 	if (!s->target)
 		return set_string(s, "target", &s->target, value, strlen(value));
@@ -250,22 +251,22 @@ static int take_positional(struct disk_state *s, const char *value)
 			return set_format(s, value);
 		/* ",hdc:cdrom,r": an empty drive, written by the older tools without its format. */
 		int rc = set_format(s, "empty");
-		return rc < 0 ? rc : take_vdev(s, value);
+		return rc < 0 ? rc : parse_vdev(s, value);
 	}
 	if (!s->vdev)
-		return take_vdev(s, value);
+		return parse_vdev(s, value);
 	if (!s->have_access) {
 		s->have_access = true;
 		return set_access(s, value);
 	}
-	return fail(s, "'%.60s' is too much: the fields are target, format, vdev, access", value);
+	return fail_parse(s, "'%.60s' is too much: the fields are target, format, vdev, access", value);
 }
 
 /* Reads the parameter at s->at and moves after its comma. */
-static int take_parameter(struct disk_state *s)
+static int parse_parameter(struct disk_state *s)
 {
 	bool taken = false;
-	int rc = take_prefix(s);
+	int rc = parse_prefix(s);
 
 	if (rc != 0) {
 		s->at += rc > 0 ? rc : 0;
@@ -280,15 +281,15 @@ static int take_parameter(struct disk_state *s)
 		return rc;
 	}
 	size_t len = strcspn(s->at, ",");
-	_cleanup_free_ char *word = str_printf("%.*s", (int)len, s->at);
-	char *equals = strchr(word, '=');
+	_cleanup_free_ char *token = str_printf("%.*s", (int)len, s->at);
+	char *equals = strchr(token, '=');
 	if (equals) {
 		*equals = '\0';
-		rc = take_keyed(s, word, equals + 1);
+		rc = parse_key_value(s, token, equals + 1);
 	} else {
-		rc = take_flag(s, word, &taken);
+		rc = parse_flag(s, token, &taken);
 		if (rc == 0 && !taken)
-			rc = take_positional(s, word);
+			rc = parse_positional(s, token);
 	}
 	if (rc == 0)
 		s->at += len + (s->at[len] == ',');
@@ -304,7 +305,7 @@ static bool is_name(const char *p, size_t len)
 
 /* Interprets the target: POOL/VOLUME, a path, an address with a scheme, a relative path after "file:", or, as in xl, a
  * name below /dev. */
-static void place_target(struct disk_state *s, Gantry__Disk *disk)
+static void resolve_disk_target(struct disk_state *s, Gantry__Disk *disk)
 {
 	const char *target = s->target;
 	const char *slash = strchr(target, '/');
@@ -327,7 +328,7 @@ static void place_target(struct disk_state *s, Gantry__Disk *disk)
 		_cleanup_free_ char *text = str_printf("a target that does not begin with '/' is in /dev: '%s'", path);
 		s->at = s->text;
 		if (!s->had_prefix)
-			note(s, text);
+			emit_warning(s, text);
 		pb_set_string(&disk->path, path);
 	}
 }
@@ -339,14 +340,14 @@ static int disk_finish(struct disk_state *s, Gantry__Disk **ret)
 	bool empty = s->have_format && s->format == GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
 
 	if (!s->vdev || s->vdev[0] == '\0')
-		return fail(s, "vdev is missing: name the disk as the guest sees it, e.g. vdev=xvda");
+		return fail_parse(s, "vdev is missing: name the disk as the guest sees it, e.g. vdev=xvda");
 	if (vdev_parse(s->vdev, &vdev) < 0)
-		return fail(s, "vdev '%.60s' is not a disk name, such as xvda, sdb1 or hdc", s->vdev);
+		return fail_parse(s, "vdev '%.60s' is not a disk name, such as xvda, sdb1 or hdc", s->vdev);
 	if (!has_target && !s->cdrom)
-		return fail(s, "'%.60s' has no target; only a cdrom may be empty", s->vdev);
+		return fail_parse(s, "'%.60s' has no target; only a cdrom may be empty", s->vdev);
 	if (has_target && empty)
-		return fail(s, "'%.60s' has format empty and the target '%.60s'; remove one of them", s->vdev,
-			    s->target);
+		return fail_parse(s, "'%.60s' has format empty and the target '%.60s'; remove one of them", s->vdev,
+				  s->target);
 	Gantry__Disk *disk = PB_NEW(Gantry__Disk, gantry__disk__init);
 	pb_set_string(&disk->vdev, s->vdev);
 	pb_set_string(&disk->script, s->script);
@@ -361,7 +362,7 @@ static int disk_finish(struct disk_state *s, Gantry__Disk **ret)
 	disk->empty = !has_target;
 	disk->format = has_target ? s->format : GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
 	if (has_target)
-		place_target(s, disk);
+		resolve_disk_target(s, disk);
 	*ret = disk;
 	return 0;
 }
@@ -374,7 +375,7 @@ int xlcfg_disk_parse(const char *text, Gantry__Disk **ret, size_t *ret_offset, x
 
 	s.at += strspn(s.at, " \t\n");
 	while (rc == 0 && *s.at != '\0') {
-		rc = take_parameter(&s);
+		rc = parse_parameter(&s);
 		if (rc == 0)
 			s.at += strspn(s.at, " \t\n");
 	}
@@ -398,10 +399,10 @@ struct disk_note {
 	const struct xlcfg_item *item;
 };
 
-static void warn_of_note(void *data, size_t offset, const char *text)
+static void on_parse_warning(void *data, size_t offset, const char *text)
 {
 	struct disk_note *n = data;
-	struct xlcfg_pos pos = xlcfg__pos_inside(n->item, offset);
+	struct xlcfg_pos pos = xlcfg__pos_in_string(n->item, offset);
 
 	xlcfg__warn(n->reader, &pos, "disk: %s", text);
 }
@@ -417,9 +418,9 @@ int xlcfg__read_disks(struct xlcfg_reader *r)
 		struct err err = {0};
 		size_t offset = 0;
 
-		rc = xlcfg_disk_parse(setting->items[i].text, &disk, &offset, warn_of_note, &n, &err);
+		rc = xlcfg_disk_parse(setting->items[i].text, &disk, &offset, on_parse_warning, &n, &err);
 		if (rc < 0) {
-			struct xlcfg_pos pos = xlcfg__pos_inside(n.item, offset);
+			struct xlcfg_pos pos = xlcfg__pos_in_string(n.item, offset);
 			return xlcfg__fail_at(&pos, r->err, "%s", err.text);
 		}
 		PB_APPEND(r->spec, disks, disk);

@@ -1,4 +1,4 @@
-/* xl.cfg: the domain's screen: vfb=[], or the top-level keys of a full PC. */
+/* xl.cfg: the domain's display: vfb=[], or the top-level keys of a full PC. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,7 +12,7 @@
 
 static const char *const top_keys[] = {"vnc", "vnclisten", "vncdisplay", "vncunused", "vncpasswd", "keymap"};
 
-struct screen {
+struct display {
 	Gantry__Display *display;
 	bool vnc;
 	bool listen_has_display; /* vnclisten is ADDRESS:N */
@@ -35,7 +35,7 @@ static int fail_two_displays(struct xlcfg_reader *r, const struct xlcfg_pos *pos
 }
 
 /* ADDRESS[:N]; an IPv6 address has brackets when N follows. */
-static int set_listen(struct xlcfg_reader *r, const struct xlcfg_pos *pos, struct screen *screen, const char *value)
+static int set_listen(struct xlcfg_reader *r, const struct xlcfg_pos *pos, struct display *display, const char *value)
 {
 	const char *colon = strrchr(value, ':');
 	bool bracket = value[0] == '[';
@@ -45,42 +45,42 @@ static int set_listen(struct xlcfg_reader *r, const struct xlcfg_pos *pos, struc
 		int rc = set_number(r, pos, "vnclisten", colon + 1, VNC_DISPLAY_MAX, &number);
 		if (rc < 0)
 			return rc;
-		if (screen->display->vnc_display != 0)
+		if (display->display->vnc_display != 0)
 			return fail_two_displays(r, pos);
-		screen->display->vnc_display = (uint32_t)number;
-		screen->listen_has_display = true;
+		display->display->vnc_display = (uint32_t)number;
+		display->listen_has_display = true;
 	} else {
 		colon = value + strlen(value);
 	}
 	_cleanup_free_ char *address =
 		str_printf("%.*s", (int)(colon - value - 2 * bracket * (colon > value + 1)), value + bracket);
-	pb_set_string(&screen->display->vnc_listen, address);
+	pb_set_string(&display->display->vnc_listen, address);
 	return 0;
 }
 
-/* Sets one key of a screen. *ret_known: whether the key exists. */
-static int set_key(struct xlcfg_reader *r, const struct xlcfg_pos *pos, struct screen *screen, const char *key,
+/* Sets one key of a display. *ret_known: whether the key exists. */
+static int set_key(struct xlcfg_reader *r, const struct xlcfg_pos *pos, struct display *display, const char *key,
 		   const char *value, bool *ret_known)
 {
-	Gantry__Display *d = screen->display;
+	Gantry__Display *d = display->display;
 	int64_t number = 0;
 	int rc = 0;
 
 	*ret_known = true;
 	if (strcmp(key, "vnc") == 0) {
 		rc = set_number(r, pos, key, value, INT32_MAX, &number);
-		screen->vnc = number != 0;
+		display->vnc = number != 0;
 	} else if (strcmp(key, "vncdisplay") == 0) {
 		rc = set_number(r, pos, key, value, VNC_DISPLAY_MAX, &number);
-		if (rc == 0 && number != 0 && screen->listen_has_display)
+		if (rc == 0 && number != 0 && display->listen_has_display)
 			return fail_two_displays(r, pos);
-		if (number != 0 || !screen->listen_has_display)
+		if (number != 0 || !display->listen_has_display)
 			d->vnc_display = (uint32_t)number;
 	} else if (strcmp(key, "vncunused") == 0) {
 		rc = set_number(r, pos, key, value, INT32_MAX, &number);
 		d->vnc_unused = number != 0;
 	} else if (strcmp(key, "vnclisten") == 0) {
-		rc = set_listen(r, pos, screen, value);
+		rc = set_listen(r, pos, display, value);
 	} else if (strcmp(key, "vncpasswd") == 0) {
 		pb_set_string(&d->vnc_password, value);
 	} else if (strcmp(key, "keymap") == 0) {
@@ -91,30 +91,30 @@ static int set_key(struct xlcfg_reader *r, const struct xlcfg_pos *pos, struct s
 	return rc;
 }
 
-static struct screen screen_new(bool vnc)
+static struct display display_new(bool vnc)
 {
-	struct screen screen = {.display = PB_NEW(Gantry__Display, gantry__display__init), .vnc = vnc};
+	struct display display = {.display = PB_NEW(Gantry__Display, gantry__display__init), .vnc = vnc};
 
-	screen.display->vnc_unused = true; /* xl's default */
-	return screen;
+	display.display->vnc_unused = true; /* xl's default */
+	return display;
 }
 
-/* Adds the screen to the domain if VNC is on. Takes the display over. */
-static void screen_keep(struct xlcfg_reader *r, struct screen *screen)
+/* Adds the display to the domain if VNC is on. Takes the display over. */
+static void add_display_if_enabled(struct xlcfg_reader *r, struct display *display)
 {
-	if (!screen->vnc) {
-		gantry__display__free_unpacked(screen->display, NULL);
+	if (!display->vnc) {
+		gantry__display__free_unpacked(display->display, NULL);
 		return;
 	}
-	screen->display->vnc = true;
-	PB_APPEND(r->spec, displays, screen->display);
+	display->display->vnc = true;
+	PB_APPEND(r->spec, displays, display->display);
 }
 
 /* Reads one `k=v` of a vfb item. offset: its place in the item. */
-static int vfb_pair(struct xlcfg_reader *r, struct screen *screen, const struct xlcfg_item *item, size_t offset,
-		    char *pair)
+static int read_vfb_option(struct xlcfg_reader *r, struct display *display, const struct xlcfg_item *item,
+			   size_t offset, char *pair)
 {
-	struct xlcfg_pos pos = xlcfg__pos_inside(item, offset);
+	struct xlcfg_pos pos = xlcfg__pos_in_string(item, offset);
 	char *value = strchr(pair, '=');
 	bool known;
 
@@ -124,7 +124,7 @@ static int vfb_pair(struct xlcfg_reader *r, struct screen *screen, const struct 
 	/* xl ignores blanks after numbers here. */
 	for (size_t n = strlen(value); n > 0 && value[n - 1] == ' '; n--)
 		value[n - 1] = '\0';
-	int rc = set_key(r, &pos, screen, pair, value, &known);
+	int rc = set_key(r, &pos, display, pair, value, &known);
 	/* xm wrote type=vnc for vnc=1. */
 	if (rc == 0 && !known && strcmp(value, "0") != 0 && (strcmp(pair, "type") != 0 || strcmp(value, "vnc") != 0))
 		xlcfg__warn(r, &pos, "vfb: '%.60s' has no effect on this platform", pair);
@@ -133,7 +133,7 @@ static int vfb_pair(struct xlcfg_reader *r, struct screen *screen, const struct 
 
 static int read_vfb(struct xlcfg_reader *r, const struct xlcfg_item *item)
 {
-	struct screen screen = screen_new(true);
+	struct display display = display_new(true);
 	_cleanup_free_ char *copy = str_dup(item->text);
 	char *p = copy;
 
@@ -142,53 +142,53 @@ static int read_vfb(struct xlcfg_reader *r, const struct xlcfg_item *item)
 		char *next = p + strcspn(p, ",");
 		bool last = *next == '\0';
 		*next = '\0';
-		int rc = *p == '\0' ? 0 : vfb_pair(r, &screen, item, (size_t)(p - copy), p);
+		int rc = *p == '\0' ? 0 : read_vfb_option(r, &display, item, (size_t)(p - copy), p);
 		if (rc < 0) {
-			gantry__display__free_unpacked(screen.display, NULL);
+			gantry__display__free_unpacked(display.display, NULL);
 			return rc;
 		}
 		p = last ? next : next + 1;
 	}
-	screen_keep(r, &screen);
+	add_display_if_enabled(r, &display);
 	return 0;
 }
 
-/* An hvm domain has a screen unless vnc=0; a pv domain only with vnc=1. */
-static int read_top(struct xlcfg_reader *r, bool hvm)
+/* An hvm domain has a display unless vnc=0; a pv domain only with vnc=1. */
+static int read_top_level_vnc(struct xlcfg_reader *r, bool hvm)
 {
-	struct screen screen = screen_new(hvm);
+	struct display display = display_new(hvm);
 
 	for (size_t i = 0; i < ARRAY_SIZE(top_keys); i++) {
 		const char *value = NULL;
 		bool known;
 		int rc = xlcfg__read_string(r, top_keys[i], &value);
 		if (rc == 0 && value)
-			rc = set_key(r, &xlcfg__find(r, top_keys[i])->items[0].pos, &screen, top_keys[i], value,
+			rc = set_key(r, &xlcfg__find(r, top_keys[i])->items[0].pos, &display, top_keys[i], value,
 				     &known);
 		if (rc < 0) {
-			gantry__display__free_unpacked(screen.display, NULL);
+			gantry__display__free_unpacked(display.display, NULL);
 			return rc;
 		}
 	}
-	screen_keep(r, &screen);
+	add_display_if_enabled(r, &display);
 	return 0;
 }
 
 static int read_vga(struct xlcfg_reader *r)
 {
-	static const char *const words[] = {"none", "stdvga", "cirrus", "qxl", "virtio", NULL};
-	static const char *const qemu_words[] = {"none", "std", "cirrus", "qxl", "virtio"};
-	int64_t word = -1, stdvga = 0;
-	int rc = xlcfg__read_word(r, "vga", words, &word);
+	static const char *const names[] = {"none", "stdvga", "cirrus", "qxl", "virtio", NULL};
+	static const char *const qemu_names[] = {"none", "std", "cirrus", "qxl", "virtio"};
+	int64_t choice = -1, stdvga = 0;
+	int rc = xlcfg__read_choice(r, "vga", names, &choice);
 
 	if (rc == 0)
 		rc = xlcfg__read_bool(r, "stdvga", &stdvga);
-	if (rc == 0 && (word >= 0 || xlcfg__find(r, "stdvga")))
-		pb_set_string(&r->spec->vga, word >= 0 ? qemu_words[word] : stdvga ? "std" : "cirrus");
+	if (rc == 0 && (choice >= 0 || xlcfg__find(r, "stdvga")))
+		pb_set_string(&r->spec->vga, choice >= 0 ? qemu_names[choice] : stdvga ? "std" : "cirrus");
 	return rc;
 }
 
-/* As with xl: a full PC has the one screen of the top-level keys, other domains have those of vfb. Only a pv domain
+/* As with xl: a full PC has the one display of the top-level keys, other domains have those of vfb. Only a pv domain
  * without vfb takes the top-level keys too, if vnc is on. */
 int xlcfg__read_display(struct xlcfg_reader *r)
 {
@@ -208,12 +208,12 @@ int xlcfg__read_display(struct xlcfg_reader *r)
 			    "'vfb' has no effect with type=\"hvm\"; write its keys on separate lines, such as "
 			    "vnclisten = \"0.0.0.0\"");
 	if (hvm || (!has_vfb && r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV))
-		return read_top(r, hvm);
+		return read_top_level_vnc(r, hvm);
 	if (top)
 		xlcfg__warn(r, &top->pos, "'%s' has no effect %s", top->key,
 			    has_vfb ? "beside 'vfb'" : "with type=\"pvh\"; write vfb = [ 'vnc=1' ]");
 	if (has_vfb && vfb->n_items > 1)
-		xlcfg__warn(r, &vfb->items[1].pos, "only the first vfb is shown: the domain has one screen");
+		xlcfg__warn(r, &vfb->items[1].pos, "only the first vfb is shown: the domain has one display");
 	for (size_t i = 0; rc == 0 && has_vfb && i < vfb->n_items; i++)
 		rc = read_vfb(r, &vfb->items[i]);
 	return rc;
@@ -222,12 +222,12 @@ int xlcfg__read_display(struct xlcfg_reader *r)
 int xlcfg__read_usb(struct xlcfg_reader *r)
 {
 	const struct xlcfg_setting *setting = xlcfg__find(r, "usb");
-	bool has_screen = r->spec->n_displays > 0 || (r->spec->vga[0] != '\0' && strcmp(r->spec->vga, "none") != 0);
-	int64_t usb = has_screen;
+	bool has_display = r->spec->n_displays > 0 || (r->spec->vga[0] != '\0' && strcmp(r->spec->vga, "none") != 0);
+	int64_t usb = has_display;
 	int rc = xlcfg__read_bool(r, "usb", &usb);
 
-	if (rc == 0 && usb != has_screen && r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM)
+	if (rc == 0 && usb != has_display && r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM)
 		xlcfg__warn(r, &setting->pos,
-			    "'usb' has no effect: domains with a screen have USB for the tablet, others have none");
+			    "'usb' has no effect: domains with a display have USB for the tablet, others have none");
 	return rc;
 }

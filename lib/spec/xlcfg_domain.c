@@ -31,15 +31,15 @@ static int fail_at_key(struct xlcfg_reader *r, const char *key, const char *text
 int xlcfg__read_type(struct xlcfg_reader *r)
 {
 	static const char *const builders[] = {"hvm", "generic", "linux", NULL};
-	const char *const *types = spec_field_find("type")->words;
+	const char *const *types = spec_field_find("type")->choices;
 	int64_t type = -1, builder = -1;
 	int64_t os = GANTRY__GUEST_OS__GUEST_OS_OTHER;
-	int rc = xlcfg__read_word(r, "type", types, &type);
+	int rc = xlcfg__read_choice(r, "type", types, &type);
 
 	if (rc == 0)
-		rc = xlcfg__read_word(r, "os", spec_field_find("os")->words, &os);
+		rc = xlcfg__read_choice(r, "os", spec_field_find("os")->choices, &os);
 	if (rc == 0)
-		rc = xlcfg__read_word(r, "builder", builders, &builder);
+		rc = xlcfg__read_choice(r, "builder", builders, &builder);
 	if (rc < 0)
 		return rc;
 	if (builder >= 0) {
@@ -69,8 +69,8 @@ static int read_field(struct xlcfg_reader *r, const struct spec_field *f)
 
 	if (!xlcfg__find(r, f->key))
 		return 0;
-	if (f->words)
-		rc = xlcfg__read_word(r, f->key, f->words, &number);
+	if (f->choices)
+		rc = xlcfg__read_choice(r, f->key, f->choices, &number);
 	else if (type == PROTOBUF_C_TYPE_STRING)
 		rc = xlcfg__read_string(r, f->key, &text);
 	else if (type == PROTOBUF_C_TYPE_BOOL)
@@ -78,7 +78,7 @@ static int read_field(struct xlcfg_reader *r, const struct spec_field *f)
 	else
 		rc = xlcfg__read_number(r, f->key, f->min, f->max, &number);
 	if (rc == 0 && type == PROTOBUF_C_TYPE_STRING)
-		pb_set_string((char **)((char *)r->spec + f->offset), text ? text : f->words[number]);
+		pb_set_string((char **)((char *)r->spec + f->offset), text ? text : f->choices[number]);
 	else if (rc == 0)
 		spec_field_set(r->spec, f, number);
 	return rc;
@@ -105,7 +105,7 @@ int xlcfg__read_fields(struct xlcfg_reader *r)
 	return 0;
 }
 
-int xlcfg__complete_sizes(struct xlcfg_reader *r)
+int xlcfg__default_memory_vcpus(struct xlcfg_reader *r)
 {
 	Gantry__DomainSpec *s = r->spec;
 
@@ -123,7 +123,7 @@ int xlcfg__complete_sizes(struct xlcfg_reader *r)
 	if (s->max_memory_bytes == 0)
 		s->max_memory_bytes = s->memory_bytes;
 	if (s->vcpus == 0)
-		s->vcpus = s->max_vcpus == 0 ? cpu_topology_least(s) : 1;
+		s->vcpus = s->max_vcpus == 0 ? cpu_topology_min_vcpus(s) : 1;
 	if (s->max_vcpus == 0)
 		s->max_vcpus = s->vcpus;
 	return 0;
@@ -148,7 +148,7 @@ static int read_affinity(struct xlcfg_reader *r, const char *key, char ***array,
 	}
 	for (size_t i = 0; i < setting->n_items; i++) {
 		const struct xlcfg_item *item = &setting->items[i];
-		const char *mistake = item->text ? cpu_mask_read(item->text, NULL, NULL) : "a list inside the list";
+		const char *mistake = item->text ? cpu_mask_parse(item->text, NULL, NULL) : "a list inside the list";
 		if (mistake)
 			return xlcfg__fail_at(&item->pos, r->err, "'%s': '%.60s': %s", key,
 					      item->text ? item->text : "[", mistake);
@@ -197,16 +197,16 @@ static int read_cmdline(struct xlcfg_reader *r)
 static int read_pc_firmware(struct xlcfg_reader *r)
 {
 	static const struct {
-		const char *word, *meaning;
-	} words[] = {{"bios", "bios"}, {"seabios", "bios"}, {"rombios", "bios"}, {"uefi", "uefi"}, {"ovmf", "uefi"}};
+		const char *name, *meaning;
+	} names[] = {{"bios", "bios"}, {"seabios", "bios"}, {"rombios", "bios"}, {"uefi", "uefi"}, {"ovmf", "uefi"}};
 	const char *key = xlcfg__find(r, "firmware") ? "firmware" : "bios", *value = NULL;
 	int rc = xlcfg__read_string(r, key, &value);
 
 	if (rc < 0 || !value)
 		return rc;
-	for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-		if (strcmp(words[i].word, value) == 0)
-			pb_set_string(&r->spec->firmware, words[i].meaning);
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (strcmp(names[i].name, value) == 0)
+			pb_set_string(&r->spec->firmware, names[i].meaning);
 	if (strcmp(value, "rombios") == 0)
 		xlcfg__warn(r, &xlcfg__find(r, key)->pos, "the BIOS is SeaBIOS, not ROMBIOS");
 	if (value[0] == '/')
@@ -273,13 +273,13 @@ static void drop_hvmloader(struct xlcfg_reader *r)
 }
 
 /* Warns of keys that have no effect because the domain boots from its disk or network. */
-static void warn_of_idle_kernel(struct xlcfg_reader *r)
+static void warn_of_unused_kernel_keys(struct xlcfg_reader *r)
 {
 	static const char *const keys[] = {"cmdline", "root", "extra", "ramdisk"};
 	const struct xlcfg_setting *loader = xlcfg__find(r, "bootloader");
 	const struct xlcfg_setting *kernel = xlcfg__find(r, "kernel");
 
-	if (spec_boots_kernel(r->spec)) {
+	if (spec_is_direct_kernel_boot(r->spec)) {
 		if (loader)
 			xlcfg__warn(r, &loader->pos, "'bootloader' has no effect with type=\"hvm\"");
 		return;
@@ -323,7 +323,7 @@ int xlcfg__read_boot(struct xlcfg_reader *r)
 				      "disk write type = \"hvm\"",
 				      r->file.sources[0],
 				      r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV ? "pv" : "pvh");
-	warn_of_idle_kernel(r);
+	warn_of_unused_kernel_keys(r);
 	return 0;
 }
 
@@ -341,17 +341,17 @@ static int read_viridian(struct xlcfg_reader *r)
 	return 0;
 }
 
-int xlcfg__read_parts(struct xlcfg_reader *r)
+int xlcfg__read_hvm_features(struct xlcfg_reader *r)
 {
 	return is_hvm(r) ? read_viridian(r) : 0;
 }
 
 /* Keys of the file come before what the operating system asks for. */
-int xlcfg__complete_os(struct xlcfg_reader *r)
+int xlcfg__apply_os_defaults(struct xlcfg_reader *r)
 {
 	for (const struct spec_field *f = spec_fields; f->key; f++)
-		if (guest_os_sets(r->spec, f) && !xlcfg__find(r, f->key))
+		if (guest_os_enables_flag(r->spec, f) && !xlcfg__find(r, f->key))
 			spec_field_set(r->spec, f, 1);
-	guest_os_add_drive(r->spec);
+	guest_os_add_cdrom(r->spec);
 	return 0;
 }

@@ -51,7 +51,7 @@ int xlcfg__item_append(struct xlcfg_setting *setting, const struct xlcfg_pos *po
 	return 0;
 }
 
-static const char *token_word(const struct xlcfg_lexeme *lexeme)
+static const char *token_to_string(const struct xlcfg_lexeme *lexeme)
 {
 	switch (lexeme->token) {
 	case XLCFG_END:
@@ -79,49 +79,50 @@ static int fail_value(const struct xlcfg_lexeme *lexeme, struct err *err)
 		return xlcfg__fail_at(&lexeme->pos, err,
 				      "'%.60s' is not a value: text must be quoted, true and false are 1 and 0",
 				      lexeme->text);
-	return xlcfg__fail_at(&lexeme->pos, err, "a value is missing before %s", token_word(lexeme));
+	return xlcfg__fail_at(&lexeme->pos, err, "a value is missing before %s", token_to_string(lexeme));
 }
 
 /* What is expected next inside a list. */
 enum list_want { WANT_VALUE_OR_CLOSE, WANT_COMMA_OR_CLOSE };
 
 /* Reads a lexeme inside a list. Nested lists are only counted: the grammar allows them, but no key does. */
-static int list_word(struct xlcfg_setting *setting, struct xlcfg_lexeme *word, unsigned *depth, enum list_want *want,
-		     struct err *err)
+static int read_list_token(struct xlcfg_setting *setting, struct xlcfg_lexeme *lexeme, unsigned *depth,
+			   enum list_want *want, struct err *err)
 {
 	enum list_want wanted = *want;
 
-	if (word->token == XLCFG_NEWLINE && !word->semicolon)
+	if (lexeme->token == XLCFG_NEWLINE && !lexeme->semicolon)
 		return 0;
-	if (word->token == XLCFG_CLOSE) {
+	if (lexeme->token == XLCFG_CLOSE) {
 		(*depth)--;
 		*want = WANT_COMMA_OR_CLOSE;
 		return 0;
 	}
 	if (wanted == WANT_COMMA_OR_CLOSE) {
-		if (word->token != XLCFG_COMMA)
-			return xlcfg__fail_at(&word->pos, err, "',' or ']' is missing in the list before %.60s",
-					      token_word(word));
+		if (lexeme->token != XLCFG_COMMA)
+			return xlcfg__fail_at(&lexeme->pos, err, "',' or ']' is missing in the list before %.60s",
+					      token_to_string(lexeme));
 		*want = WANT_VALUE_OR_CLOSE;
 		return 0;
 	}
-	if (word->token == XLCFG_OPEN) {
+	if (lexeme->token == XLCFG_OPEN) {
 		if (++*depth > LIMIT_XLCFG_DEPTH)
-			return xlcfg__fail_at(&word->pos, err, "lists are nested more than %u deep", LIMIT_XLCFG_DEPTH);
-		return *depth == 2 ? xlcfg__item_append(setting, &word->pos, NULL, err) : 0;
+			return xlcfg__fail_at(&lexeme->pos, err, "lists are nested more than %u deep",
+					      LIMIT_XLCFG_DEPTH);
+		return *depth == 2 ? xlcfg__item_append(setting, &lexeme->pos, NULL, err) : 0;
 	}
-	if (word->token == XLCFG_IDENT)
-		return xlcfg__fail_at(&word->pos, err,
-				      "'%.60s' is in the list that begins at line %u: is its ']' missing?", word->text,
-				      setting->pos.line);
-	if (word->token != XLCFG_STRING && word->token != XLCFG_NUMBER)
-		return fail_value(word, err);
+	if (lexeme->token == XLCFG_IDENT)
+		return xlcfg__fail_at(&lexeme->pos, err,
+				      "'%.60s' is in the list that begins at line %u: is its ']' missing?",
+				      lexeme->text, setting->pos.line);
+	if (lexeme->token != XLCFG_STRING && lexeme->token != XLCFG_NUMBER)
+		return fail_value(lexeme, err);
 	*want = WANT_COMMA_OR_CLOSE;
 	if (*depth > 1)
 		return 0;
-	char *text = word->text;
-	word->text = NULL;
-	return xlcfg__item_append(setting, &word->pos, text, err);
+	char *text = lexeme->text;
+	lexeme->text = NULL;
+	return xlcfg__item_append(setting, &lexeme->pos, text, err);
 }
 
 static int read_list(struct xlcfg_lexer *lexer, struct xlcfg_setting *setting, const struct xlcfg_pos *open,
@@ -132,13 +133,13 @@ static int read_list(struct xlcfg_lexer *lexer, struct xlcfg_setting *setting, c
 
 	setting->is_list = true;
 	while (depth > 0) {
-		struct xlcfg_lexeme word;
-		int rc = xlcfg__lex_next(lexer, &word, err);
-		if (rc == 0 && word.token == XLCFG_END)
+		struct xlcfg_lexeme lexeme;
+		int rc = xlcfg__lex_next(lexer, &lexeme, err);
+		if (rc == 0 && lexeme.token == XLCFG_END)
 			rc = xlcfg__fail_at(open, err, "the list has no closing ']'");
 		if (rc == 0)
-			rc = list_word(setting, &word, &depth, &want, err);
-		free(word.text);
+			rc = read_list_token(setting, &lexeme, &depth, &want, err);
+		free(lexeme.text);
 		if (rc < 0)
 			return rc;
 	}
@@ -146,7 +147,7 @@ static int read_list(struct xlcfg_lexer *lexer, struct xlcfg_setting *setting, c
 }
 
 /* Replaces the older setting of the same key, or joins them for `+=`. Takes *fresh over. */
-static int file_store(struct xlcfg_file *file, struct xlcfg_setting *fresh, bool add, struct err *err)
+static int store_setting(struct xlcfg_file *file, struct xlcfg_setting *fresh, bool add, struct err *err)
 {
 	struct xlcfg_setting *old = (struct xlcfg_setting *)xlcfg__file_find(file, fresh->key);
 	int rc = 0;
@@ -190,7 +191,7 @@ static int file_store(struct xlcfg_file *file, struct xlcfg_setting *fresh, bool
 
 int xlcfg__file_put(struct xlcfg_file *file, struct xlcfg_setting *fresh, struct err *err)
 {
-	int rc = file_store(file, fresh, false, err);
+	int rc = store_setting(file, fresh, false, err);
 
 	xlcfg__setting_clear(fresh);
 	return rc;
@@ -214,7 +215,7 @@ void xlcfg__file_drop(struct xlcfg_file *file, const char *key)
 	xlcfg__setting_clear(&old);
 }
 
-const char *xlcfg__file_source(struct xlcfg_file *file, const char *name)
+const char *xlcfg__file_add_source_name(struct xlcfg_file *file, const char *name)
 {
 	file->sources = mem_realloc(file->sources, (file->n_sources + 1) * sizeof(*file->sources));
 	file->sources[file->n_sources] = str_dup(name);
@@ -223,17 +224,17 @@ const char *xlcfg__file_source(struct xlcfg_file *file, const char *name)
 
 static int read_value(struct xlcfg_lexer *lexer, struct xlcfg_setting *setting, struct err *err)
 {
-	struct xlcfg_lexeme word;
-	int rc = xlcfg__lex_next(lexer, &word, err);
+	struct xlcfg_lexeme lexeme;
+	int rc = xlcfg__lex_next(lexer, &lexeme, err);
 
 	if (rc < 0)
 		return rc;
-	if (word.token == XLCFG_OPEN)
-		return read_list(lexer, setting, &word.pos, err);
-	if (word.token == XLCFG_STRING || word.token == XLCFG_NUMBER)
-		return xlcfg__item_append(setting, &word.pos, word.text, err);
-	rc = fail_value(&word, err);
-	free(word.text);
+	if (lexeme.token == XLCFG_OPEN)
+		return read_list(lexer, setting, &lexeme.pos, err);
+	if (lexeme.token == XLCFG_STRING || lexeme.token == XLCFG_NUMBER)
+		return xlcfg__item_append(setting, &lexeme.pos, lexeme.text, err);
+	rc = fail_value(&lexeme, err);
+	free(lexeme.text);
 	return rc;
 }
 
@@ -242,23 +243,23 @@ static int read_assignment(struct xlcfg_file *file, struct xlcfg_lexer *lexer, s
 			   struct err *err)
 {
 	struct xlcfg_setting fresh = {.key = key->text, .pos = key->pos};
-	struct xlcfg_lexeme word;
+	struct xlcfg_lexeme lexeme;
 	bool add = false;
 	int rc;
 
 	key->text = NULL;
-	rc = xlcfg__lex_next(lexer, &word, err);
+	rc = xlcfg__lex_next(lexer, &lexeme, err);
 	if (rc == 0) {
-		add = word.token == XLCFG_ADD;
-		if (word.token != XLCFG_ASSIGN && !add)
-			rc = xlcfg__fail_at(&word.pos, err, "'=' is missing after '%.60s', before %.60s", fresh.key,
-					    token_word(&word));
-		free(word.text);
+		add = lexeme.token == XLCFG_ADD;
+		if (lexeme.token != XLCFG_ASSIGN && !add)
+			rc = xlcfg__fail_at(&lexeme.pos, err, "'=' is missing after '%.60s', before %.60s", fresh.key,
+					    token_to_string(&lexeme));
+		free(lexeme.text);
 	}
 	if (rc == 0)
 		rc = read_value(lexer, &fresh, err);
 	if (rc == 0)
-		rc = file_store(file, &fresh, add, err);
+		rc = store_setting(file, &fresh, add, err);
 	xlcfg__setting_clear(&fresh);
 	return rc;
 }
@@ -266,33 +267,35 @@ static int read_assignment(struct xlcfg_file *file, struct xlcfg_lexer *lexer, s
 /* Reads one line, which is empty or an assignment. *ret_end: it was the last one. */
 static int read_line(struct xlcfg_file *file, struct xlcfg_lexer *lexer, bool *ret_end, struct err *err)
 {
-	struct xlcfg_lexeme word;
-	int rc = xlcfg__lex_next(lexer, &word, err);
+	struct xlcfg_lexeme lexeme;
+	int rc = xlcfg__lex_next(lexer, &lexeme, err);
 
 	if (rc < 0)
 		return rc;
-	if (word.token == XLCFG_IDENT) {
-		rc = read_assignment(file, lexer, &word, err);
+	if (lexeme.token == XLCFG_IDENT) {
+		rc = read_assignment(file, lexer, &lexeme, err);
 		if (rc == 0)
-			rc = xlcfg__lex_next(lexer, &word, err);
+			rc = xlcfg__lex_next(lexer, &lexeme, err);
 		if (rc < 0)
 			return rc;
-		if (word.token != XLCFG_NEWLINE && word.token != XLCFG_END)
-			rc = xlcfg__fail_at(&word.pos, err, "the line should end before %.60s", token_word(&word));
-	} else if (word.token != XLCFG_NEWLINE && word.token != XLCFG_END) {
-		rc = xlcfg__fail_at(&word.pos, err, "a line begins with a key, not with %.60s", token_word(&word));
+		if (lexeme.token != XLCFG_NEWLINE && lexeme.token != XLCFG_END)
+			rc = xlcfg__fail_at(&lexeme.pos, err, "the line should end before %.60s",
+					    token_to_string(&lexeme));
+	} else if (lexeme.token != XLCFG_NEWLINE && lexeme.token != XLCFG_END) {
+		rc = xlcfg__fail_at(&lexeme.pos, err, "a line begins with a key, not with %.60s",
+				    token_to_string(&lexeme));
 	}
-	*ret_end = word.token == XLCFG_END;
-	free(word.text);
+	*ret_end = lexeme.token == XLCFG_END;
+	free(lexeme.text);
 	return rc;
 }
 
-int xlcfg__file_add(struct xlcfg_file *file, const char *source, const char *text, size_t len, struct err *err)
+int xlcfg__file_parse_text(struct xlcfg_file *file, const char *source, const char *text, size_t len, struct err *err)
 {
 	struct xlcfg_lexer lexer;
 	bool end = false;
 
-	xlcfg__lex_init(&lexer, xlcfg__file_source(file, source), text, len);
+	xlcfg__lex_init(&lexer, xlcfg__file_add_source_name(file, source), text, len);
 	if (len > LIMIT_XLCFG_BYTES)
 		return xlcfg__fail_at(&(struct xlcfg_pos){source, 1, 1}, err, "the file has %zu bytes, the limit is %u",
 				      len, LIMIT_XLCFG_BYTES);

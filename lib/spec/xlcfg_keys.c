@@ -86,17 +86,19 @@ static const char of_xm[] =
 static struct key key_find(const char *name)
 {
 	const struct spec_field *field = spec_field_find(name);
-	_cleanup_free_ char *word = str_printf(" %s ", name);
+	_cleanup_free_ char *token = str_printf(" %s ", name);
 
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
 		if (strcmp(keys[i].name, name) == 0)
 			return keys[i];
 	if (field)
 		return (struct key){name, field->flags & FIELD_HVM ? KEY_HVM : KEY_READ};
-	return (struct key){name, strstr(no_effect, word) ? KEY_NO_EFFECT : strstr(of_xm, word) ? KEY_XM : KEY_UNKNOWN};
+	return (struct key){name, strstr(no_effect, token) ? KEY_NO_EFFECT
+				  : strstr(of_xm, token)   ? KEY_XM
+							   : KEY_UNKNOWN};
 }
 
-bool xlcfg__key_matters(const char *name)
+bool xlcfg__key_has_effect(const char *name)
 {
 	enum key_class class = key_find(name).class;
 
@@ -104,25 +106,25 @@ bool xlcfg__key_matters(const char *name)
 }
 
 /* Returns the key with an effect that differs from the name by one slip, or NULL. */
-static const char *nearest(const char *name)
+static const char *find_similar_key(const char *name)
 {
 	for (const struct spec_field *f = spec_fields; f->key; f++)
-		if (str_is_one_slip(name, f->key))
+		if (str_is_typo_of(name, f->key))
 			return f->key;
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
-		if (keys[i].class != KEY_DEFAULT && str_is_one_slip(name, keys[i].name))
+		if (keys[i].class != KEY_DEFAULT && str_is_typo_of(name, keys[i].name))
 			return keys[i].name;
 	return NULL;
 }
 
 /* Refuses a probable misspelling of a key that has an effect: the guest could lack its disk. Others give a warning. */
-static int take_unknown(struct xlcfg_reader *r, const struct xlcfg_setting *setting)
+static int handle_unknown_key(struct xlcfg_reader *r, const struct xlcfg_setting *setting)
 {
 	if (strcmp(setting->key, "gantry_ha") == 0) {
 		xlcfg__warn(r, &setting->pos, "key 'gantry_ha' has no effect in a file; use 'create --no-ha'");
 		return 0;
 	}
-	const char *meant = strlen(setting->key) > 2 ? nearest(setting->key) : NULL;
+	const char *meant = strlen(setting->key) > 2 ? find_similar_key(setting->key) : NULL;
 	if (meant)
 		return xlcfg__fail_at(&setting->pos, r->err, "unknown key '%.60s'; did you mean '%s'?", setting->key,
 				      meant);
@@ -131,7 +133,7 @@ static int take_unknown(struct xlcfg_reader *r, const struct xlcfg_setting *sett
 }
 
 /* Returns whether all values of the setting equal the fixed one. Numbers are compared as numbers. */
-static bool is_fixed(const struct xlcfg_setting *setting, const char *fixed)
+static bool has_fixed_value(const struct xlcfg_setting *setting, const char *fixed)
 {
 	for (size_t i = 0; i < setting->n_items; i++) {
 		int64_t have, want;
@@ -154,7 +156,7 @@ int xlcfg__check_keys(struct xlcfg_reader *r)
 		struct key key = key_find(setting->key);
 
 		if (key.class == KEY_UNKNOWN)
-			rc = take_unknown(r, setting);
+			rc = handle_unknown_key(r, setting);
 		else if (key.class == KEY_XM)
 			xlcfg__warn(r, &setting->pos,
 				    "key '%s' belongs to xm's files and has no effect in xl's; 'create --python' reads "
@@ -162,7 +164,7 @@ int xlcfg__check_keys(struct xlcfg_reader *r)
 				    key.name);
 		else if (key.class == KEY_NO_EFFECT)
 			xlcfg__warn(r, &setting->pos, "key '%s' has no effect on this platform", key.name);
-		else if (key.class == KEY_DEFAULT && !is_fixed(setting, key.fixed))
+		else if (key.class == KEY_DEFAULT && !has_fixed_value(setting, key.fixed))
 			xlcfg__warn(r, &setting->pos, "key '%s' has no effect on this platform: it is always %s",
 				    key.name, key.fixed);
 		else if (key.class == KEY_HVM && r->spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM)

@@ -10,7 +10,7 @@
 #include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
 
-char *xlcfg__place(const struct xlcfg_pos *pos)
+char *xlcfg__pos_to_string(const struct xlcfg_pos *pos)
 {
 	return pos->column > 0 ? str_printf("%s:%u:%u", pos->source, pos->line, pos->column)
 			       : str_printf("%s:%u", pos->source, pos->line);
@@ -24,7 +24,7 @@ int xlcfg__fail_at(const struct xlcfg_pos *pos, struct err *err, const char *fmt
 	va_start(args, fmt);
 	vsnprintf(text, sizeof(text), fmt, args);
 	va_end(args);
-	_cleanup_free_ char *place = xlcfg__place(pos);
+	_cleanup_free_ char *place = xlcfg__pos_to_string(pos);
 	return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "%s: %s", place, text);
 }
 
@@ -53,7 +53,7 @@ static bool is_number(char c)
 	return is_digit(c) || (c >= 'a' && c <= 'f') || c == 'x';
 }
 
-static size_t span(const struct xlcfg_lexer *lexer, bool (*member)(char))
+static size_t count_matching_chars(const struct xlcfg_lexer *lexer, bool (*member)(char))
 {
 	const char *p = lexer->at;
 
@@ -63,7 +63,7 @@ static size_t span(const struct xlcfg_lexer *lexer, bool (*member)(char))
 }
 
 /* Returns whether one of these characters comes next. */
-static bool is_next(const char *p, const char *end, const char *marks)
+static bool is_next_char(const char *p, const char *end, const char *marks)
 {
 	while (p < end && (*p == ' ' || *p == '\t'))
 		p++;
@@ -72,9 +72,9 @@ static bool is_next(const char *p, const char *end, const char *marks)
 
 bool xlcfg__lex_is_python(const struct xlcfg_lexer *lexer)
 {
-	static const char *const words[] = {"def",   "import", "from",	"if",	  "else",  "elif",  "for",    "while",
-					    "del",   "with",   "print", "return", "try",   "class", "global", "pass",
-					    "raise", "assert", "exec",	"True",	  "False", "None"};
+	static const char *const keywords[] = {
+		"def",	  "import", "from",  "if",     "else", "elif",	"for",	  "while", "del",  "with",  "print",
+		"return", "try",    "class", "global", "pass", "raise", "assert", "exec",  "True", "False", "None"};
 	const char *starts[] = {lexer->line_start, lexer->at};
 
 	for (size_t k = 0; k < ARRAY_SIZE(starts); k++) {
@@ -84,14 +84,14 @@ bool xlcfg__lex_is_python(const struct xlcfg_lexer *lexer)
 			p++;
 		while (p + n < lexer->end && (is_ident(p[n]) || (p[n] >= 'A' && p[n] <= 'Z')))
 			n++;
-		for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-			if (n == strlen(words[i]) && memcmp(p, words[i], n) == 0)
+		for (size_t i = 0; i < ARRAY_SIZE(keywords); i++)
+			if (n == strlen(keywords[i]) && memcmp(p, keywords[i], n) == 0)
 				return true;
 		if (k == 0 && n > 0 && !is_digit(*p) &&
-		    is_next(p + n, lexer->end, "([,:")) /* a call, an index, several names */
+		    is_next_char(p + n, lexer->end, "([,:")) /* a call, an index, several names */
 			return true;
 	}
-	return is_next(lexer->at, lexer->end, "%+*/(");
+	return is_next_char(lexer->at, lexer->end, "%+*/(");
 }
 
 /* Texts have to be UTF-8 because they end up in JSON. */
@@ -264,10 +264,10 @@ int xlcfg__lex_next(struct xlcfg_lexer *lexer, struct xlcfg_lexeme *ret, struct 
 	if (*lexer->at == '\'' || *lexer->at == '"')
 		return lex_string(lexer, ret, err);
 	if (is_lower(*lexer->at)) {
-		n = span(lexer, is_ident);
+		n = count_matching_chars(lexer, is_ident);
 		ret->token = XLCFG_IDENT;
 	} else if (is_digit(*lexer->at)) {
-		n = span(lexer, is_number);
+		n = count_matching_chars(lexer, is_number);
 		ret->token = XLCFG_NUMBER;
 		if (check_number_end(lexer, n, &ret->pos, err) < 0)
 			return -EINVAL;

@@ -46,7 +46,7 @@ size_t xlcfg__utf8_length(const char *p, const char *end);
 /* Returns whether the current line looks like Python, as in files of xm. */
 bool xlcfg__lex_is_python(const struct xlcfg_lexer *lexer);
 /* "source:line:column". Owner: caller. */
-char *xlcfg__place(const struct xlcfg_pos *pos);
+char *xlcfg__pos_to_string(const struct xlcfg_pos *pos);
 /* Sets err to "source:line:column: text" with status 65; returns -EINVAL. */
 int xlcfg__fail_at(const struct xlcfg_pos *pos, struct err *err, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));

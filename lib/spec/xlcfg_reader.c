@@ -12,7 +12,7 @@
 #include "lib/base/limits.h"
 #include "lib/spec/fields.h"
 
-struct xlcfg_pos xlcfg__pos_inside(const struct xlcfg_item *item, size_t offset)
+struct xlcfg_pos xlcfg__pos_in_string(const struct xlcfg_item *item, size_t offset)
 {
 	struct xlcfg_pos pos = item->pos;
 
@@ -34,7 +34,7 @@ void xlcfg__warn(struct xlcfg_reader *r, const struct xlcfg_pos *pos, const char
 	va_start(args, fmt);
 	vsnprintf(text, sizeof(text), fmt, args);
 	va_end(args);
-	_cleanup_free_ char *place = xlcfg__place(pos);
+	_cleanup_free_ char *place = xlcfg__pos_to_string(pos);
 	xlcfg_warnings_add(r->warnings, str_printf("%s: %s", place, text));
 }
 
@@ -43,7 +43,7 @@ const struct xlcfg_setting *xlcfg__find(const struct xlcfg_reader *r, const char
 	return xlcfg__file_find(&r->file, key);
 }
 
-static int read_single(struct xlcfg_reader *r, const char *key, const struct xlcfg_item **ret)
+static int read_scalar(struct xlcfg_reader *r, const char *key, const struct xlcfg_item **ret)
 {
 	const struct xlcfg_setting *setting = xlcfg__find(r, key);
 
@@ -58,7 +58,7 @@ static int read_single(struct xlcfg_reader *r, const char *key, const struct xlc
 int xlcfg__read_string(struct xlcfg_reader *r, const char *key, const char **ret)
 {
 	const struct xlcfg_item *item = NULL;
-	int rc = read_single(r, key, &item);
+	int rc = read_scalar(r, key, &item);
 
 	if (rc == 0 && item)
 		*ret = item->text;
@@ -81,7 +81,7 @@ bool xlcfg__is_number(const char *text, int64_t *ret)
 static int read_number(struct xlcfg_reader *r, const char *key, const char *what, const struct xlcfg_item **ret_item,
 		       int64_t *ret)
 {
-	int rc = read_single(r, key, ret_item);
+	int rc = read_scalar(r, key, ret_item);
 
 	if (rc < 0 || !*ret_item)
 		return rc;
@@ -138,19 +138,19 @@ int xlcfg__read_list(struct xlcfg_reader *r, const char *key, const struct xlcfg
 	return 0;
 }
 
-int xlcfg__read_word(struct xlcfg_reader *r, const char *key, const char *const *words, int64_t *ret)
+int xlcfg__read_choice(struct xlcfg_reader *r, const char *key, const char *const *choices, int64_t *ret)
 {
 	const struct xlcfg_item *item = NULL;
-	int rc = read_single(r, key, &item);
+	int rc = read_scalar(r, key, &item);
 
 	if (rc < 0 || !item)
 		return rc;
-	for (size_t i = 0; words[i]; i++) {
-		if (*words[i] && strcmp(words[i], item->text) == 0) {
+	for (size_t i = 0; choices[i]; i++) {
+		if (*choices[i] && strcmp(choices[i], item->text) == 0) {
 			*ret = (int64_t)i;
 			return 0;
 		}
 	}
-	_cleanup_free_ char *all = spec_words_join(words);
+	_cleanup_free_ char *all = spec_join_choices(choices);
 	return xlcfg__fail_at(&item->pos, r->err, "'%s' is '%.60s', but must be %s", key, item->text, all);
 }

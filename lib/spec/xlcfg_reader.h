@@ -19,7 +19,7 @@ struct xlcfg_reader {
 };
 
 /* Returns the position offset bytes after the opening quote of an item. */
-struct xlcfg_pos xlcfg__pos_inside(const struct xlcfg_item *item, size_t offset);
+struct xlcfg_pos xlcfg__pos_in_string(const struct xlcfg_item *item, size_t offset);
 void xlcfg__warn(struct xlcfg_reader *r, const struct xlcfg_pos *pos, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 const struct xlcfg_setting *xlcfg__find(const struct xlcfg_reader *r, const char *key);
@@ -33,23 +33,23 @@ int xlcfg__read_bool(struct xlcfg_reader *r, const char *key, int64_t *ret);
 /* Reads a list of texts; a single value is an error. */
 int xlcfg__read_list(struct xlcfg_reader *r, const char *key, const struct xlcfg_setting **ret);
 /* Sets *ret to the index of the value in words, which end with NULL; "" is not one of them. The error lists them. */
-int xlcfg__read_word(struct xlcfg_reader *r, const char *key, const char *const *words, int64_t *ret);
+int xlcfg__read_choice(struct xlcfg_reader *r, const char *key, const char *const *choices, int64_t *ret);
 /* Returns whether the whole text is a number, as strtoll() reads it with base 0. */
 bool xlcfg__is_number(const char *text, int64_t *ret);
 
 /* ---- the parts, in the order in which they are called ---- */
 int xlcfg__read_type(struct xlcfg_reader *r);
 /* Whether the key has an effect on the domain. */
-bool xlcfg__key_matters(const char *name);
+bool xlcfg__key_has_effect(const char *name);
 /* Warns of keys that are unknown or have no effect. A probable misspelling is an error. */
 int xlcfg__check_keys(struct xlcfg_reader *r);
 /* Reads the fields that are one flag, number, word or text (fields.h). */
 int xlcfg__read_fields(struct xlcfg_reader *r);
-int xlcfg__complete_sizes(struct xlcfg_reader *r);
+int xlcfg__default_memory_vcpus(struct xlcfg_reader *r);
 int xlcfg__read_cpus(struct xlcfg_reader *r);
 int xlcfg__read_boot(struct xlcfg_reader *r);
 /* viridian. */
-int xlcfg__read_parts(struct xlcfg_reader *r);
+int xlcfg__read_hvm_features(struct xlcfg_reader *r);
 int xlcfg__read_display(struct xlcfg_reader *r);
 /* Reads `usb`. Call it after the display, on which it depends. */
 int xlcfg__read_usb(struct xlcfg_reader *r);
@@ -60,4 +60,4 @@ int xlcfg__read_cloud_init(struct xlcfg_reader *r);
 /* pci, usbdev, usbctrl and usbdevice. */
 int xlcfg__read_devices(struct xlcfg_reader *r);
 /* Applies the defaults of the guest's operating system, after the firmware and the disks. */
-int xlcfg__complete_os(struct xlcfg_reader *r);
+int xlcfg__apply_os_defaults(struct xlcfg_reader *r);

@@ -1,4 +1,4 @@
-/* xl.cfg: share = [ 'tag=NAME,access=ro,path=/FOLDER' ]. */
+/* xl.cfg: share = [ 'tag=NAME,access=ro,path=/DIRECTORY' ]. */
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -7,14 +7,14 @@
 #include "lib/spec/shares.h"
 #include "lib/spec/xlcfg_reader.h"
 
-static bool take(Gantry__Share *share, const char *word)
+static bool parse_share_option(Gantry__Share *share, const char *option)
 {
-	if (strncmp(word, "tag=", 4) == 0)
-		pb_set_string(&share->tag, word + 4);
-	else if (strncmp(word, "path=", 5) == 0)
-		pb_set_string(&share->path, word + 5);
-	else if (strcmp(word, "access=ro") == 0 || strcmp(word, "access=rw") == 0)
-		share->readonly = strcmp(word, "access=ro") == 0;
+	if (strncmp(option, "tag=", 4) == 0)
+		pb_set_string(&share->tag, option + 4);
+	else if (strncmp(option, "path=", 5) == 0)
+		pb_set_string(&share->path, option + 5);
+	else if (strcmp(option, "access=ro") == 0 || strcmp(option, "access=rw") == 0)
+		share->readonly = strcmp(option, "access=ro") == 0;
 	else
 		return false;
 	return true;
@@ -27,15 +27,15 @@ static int read_share(struct xlcfg_reader *r, const struct xlcfg_item *item)
 
 	PB_APPEND(r->spec, shares, share);
 	while (*(at += strspn(at, ", \t\n"))) {
-		struct xlcfg_pos pos = xlcfg__pos_inside(item, (size_t)(at - item->text));
-		_cleanup_free_ char *word = str_printf("%.*s", (int)strcspn(at, ","), at);
+		struct xlcfg_pos pos = xlcfg__pos_in_string(item, (size_t)(at - item->text));
+		_cleanup_free_ char *option = str_printf("%.*s", (int)strcspn(at, ","), at);
 
-		if (!take(share, word))
+		if (!parse_share_option(share, option))
 			return xlcfg__fail_at(&pos, r->err,
-					      "share: unknown parameter '%.60s'; known are tag=NAME, path=/FOLDER, "
+					      "share: unknown parameter '%.60s'; known are tag=NAME, path=/DIRECTORY, "
 					      "access=ro and access=rw",
-					      word);
-		at += strlen(word);
+					      option);
+		at += strlen(option);
 	}
 	return 0;
 }

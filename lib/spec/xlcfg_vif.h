@@ -1,4 +1,4 @@
-/* One network card as xl writes it: "mac=00:16:3e:01:02:03,bridge=gbr0,rate=10Mb/s". Pure. Owner of *ret: caller. */
+/* One NIC as xl writes it: "mac=00:16:3e:01:02:03,bridge=gbr0,rate=10Mb/s". Pure. Owner of *ret: caller. */
 #pragma once
 
 #include <stddef.h>

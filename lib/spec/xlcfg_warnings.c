@@ -13,7 +13,7 @@ void xlcfg_warnings_add(struct xlcfg_warnings *w, char *line)
 	w->lines[w->n++] = line;
 }
 
-void xlcfg_warnings_at(struct xlcfg_warnings *w, const char *name, long line, const char *fmt, va_list args)
+void xlcfg_warnings_add_at_line(struct xlcfg_warnings *w, const char *name, long line, const char *fmt, va_list args)
 {
 	char text[ERR_TEXT_MAX];
 

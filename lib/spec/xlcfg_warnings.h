@@ -11,6 +11,6 @@ struct xlcfg_warnings {
 /* Takes the line over. */
 void xlcfg_warnings_add(struct xlcfg_warnings *w, char *line);
 /* Adds "NAME:LINE: ..." unless there are LIMIT_XLCFG_WARNINGS of them. w may be NULL. */
-void xlcfg_warnings_at(struct xlcfg_warnings *w, const char *name, long line, const char *fmt, va_list args)
+void xlcfg_warnings_add_at_line(struct xlcfg_warnings *w, const char *name, long line, const char *fmt, va_list args)
 	__attribute__((format(printf, 4, 0)));
 void xlcfg_warnings_free(struct xlcfg_warnings *w);

@@ -79,7 +79,7 @@ static void add_number(struct buf *out, const char *key, uint64_t value)
 		buf_printf(out, "%s%s=%" PRIu64, out->len > 0 ? "," : "", key, value);
 }
 
-static char *finish(struct buf *b)
+static char *finish_string(struct buf *b)
 {
 	char *text = str_dup(buf_str(b));
 
@@ -87,7 +87,7 @@ static char *finish(struct buf *b)
 	return text;
 }
 
-static char *disk_text(const Gantry__Disk *d)
+static char *disk_to_string(const Gantry__Disk *d)
 {
 	static const char *const formats[] = {"raw", "qcow2", "qcow", "vhd", "qed", "empty"};
 	struct buf out = {0};
@@ -102,7 +102,7 @@ static char *disk_text(const Gantry__Disk *d)
 	add_pair(&out, "backend", d->backend);
 	add_pair(&out, "backendtype", d->backendtype);
 	add_pair(&out, "script", d->script);
-	_cleanup_free_ char *limits = disk_limits_text(d->limits);
+	_cleanup_free_ char *limits = disk_limits_to_string(d->limits);
 	buf_printf(&out, "%s%s", *limits ? "," : "", limits);
 	/* The target is last because it may contain commas. The reader drops one comma at the end. */
 	const char *path = d->path;
@@ -110,10 +110,10 @@ static char *disk_text(const Gantry__Disk *d)
 		buf_printf(&out, ",target=%s/%s", d->pool, d->volume);
 	else if (path[0] != '\0')
 		buf_printf(&out, ",target=%s%s", path, path[strlen(path) - 1] == ',' ? "," : "");
-	return finish(&out);
+	return finish_string(&out);
 }
 
-static char *nic_text(const Gantry__DomainSpec *s, const Gantry__Nic *n)
+static char *nic_to_string(const Gantry__DomainSpec *s, const Gantry__Nic *n)
 {
 	struct buf out = {0};
 
@@ -136,10 +136,10 @@ static char *nic_text(const Gantry__DomainSpec *s, const Gantry__Nic *n)
 		buf_printf(&out, ",rate=%" PRIu64 "B/s@%uus", (uint64_t)(scaled / n->rate_interval_us),
 			   n->rate_interval_us);
 	}
-	return finish(&out);
+	return finish_string(&out);
 }
 
-static char *display_text(const Gantry__Display *d)
+static char *display_to_string(const Gantry__Display *d)
 {
 	struct buf out = {0};
 
@@ -148,12 +148,12 @@ static char *display_text(const Gantry__Display *d)
 	add_number(&out, "vncdisplay", d->vnc_display);
 	add_pair(&out, "vncpasswd", d->vnc_password);
 	add_pair(&out, "keymap", d->keymap);
-	return finish(&out);
+	return finish_string(&out);
 }
 
-/* Returns whether the screen is written as keys of its own (vnc, vnclisten, ...). A full PC has no others; for a pv
- * domain with one screen they are preferred because a password in vfb cannot contain a comma. */
-static bool has_screen_keys(const Gantry__DomainSpec *s)
+/* Returns whether the display is written as keys of its own (vnc, vnclisten, ...). A full PC has no others; for a pv
+ * domain with one display they are preferred because a password in vfb cannot contain a comma. */
+static bool has_display_keys(const Gantry__DomainSpec *s)
 {
 	return s->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM ||
 	       (s->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV && s->n_displays == 1 && s->displays[0]->vnc);
@@ -162,7 +162,7 @@ static bool has_screen_keys(const Gantry__DomainSpec *s)
 static void put_disks(struct buf *out, const Gantry__DomainSpec *s)
 {
 	for (size_t i = 0; i < s->n_disks; i++)
-		put_item(out, "disk", i, s->n_disks, disk_text(s->disks[i]));
+		put_item(out, "disk", i, s->n_disks, disk_to_string(s->disks[i]));
 }
 
 static void put_shares(struct buf *out, const Gantry__DomainSpec *s)
@@ -176,7 +176,7 @@ static void put_shares(struct buf *out, const Gantry__DomainSpec *s)
 static void put_nics(struct buf *out, const Gantry__DomainSpec *s)
 {
 	for (size_t i = 0; i < s->n_nics; i++)
-		put_item(out, "vif", i, s->n_nics, nic_text(s, s->nics[i]));
+		put_item(out, "vif", i, s->n_nics, nic_to_string(s, s->nics[i]));
 }
 
 static void put_pci(struct buf *out, const Gantry__DomainSpec *s)
@@ -191,14 +191,14 @@ static void put_usb(struct buf *out, const Gantry__DomainSpec *s)
 		put_item(out, "usbdev", i, s->n_usb, str_dup(s->usb[i]));
 }
 
-/* vnc is always written: by default a full PC has a screen. */
+/* vnc is always written: by default a full PC has a display. */
 static void put_displays(struct buf *out, const Gantry__DomainSpec *s)
 {
 	const Gantry__Display *d = s->n_displays > 0 ? s->displays[0] : NULL;
 
-	for (size_t i = 0; !has_screen_keys(s) && i < s->n_displays; i++)
-		put_item(out, "vfb", i, s->n_displays, display_text(s->displays[i]));
-	if (!has_screen_keys(s))
+	for (size_t i = 0; !has_display_keys(s) && i < s->n_displays; i++)
+		put_item(out, "vfb", i, s->n_displays, display_to_string(s->displays[i]));
+	if (!has_display_keys(s))
 		return;
 	buf_printf(out, "vnc = %d\n", d && d->vnc);
 	if (!d)
@@ -216,11 +216,11 @@ static void put_cloud_init(struct buf *out, const Gantry__DomainSpec *s)
 {
 	const char *user_data = s->cloud_init ? s->cloud_init->user_data : "";
 	size_t n = 0;
-	char **words = s->cloud_init ? cloud_init_words(s, &n) : NULL;
+	char **items = s->cloud_init ? cloud_init_to_items(s, &n) : NULL;
 
 	for (size_t i = 0; i < n; i++)
-		put_item(out, "gantry_cloud_init", i, n, words[i]);
-	free(words);
+		put_item(out, "gantry_cloud_init", i, n, items[i]);
+	free(items);
 	for (const char *line = user_data, *end; *line != '\0'; line = end) {
 		end = line + strcspn(line, "\n");
 		end += *end == '\n';
@@ -234,7 +234,7 @@ static void put_cloud_init(struct buf *out, const Gantry__DomainSpec *s)
 static void put_type(struct buf *out, const Gantry__DomainSpec *s)
 {
 	put_text(out, "type",
-		 spec_field_find("type")->words[s->type <= GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PVH ? s->type : 0]);
+		 spec_field_find("type")->choices[s->type <= GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PVH ? s->type : 0]);
 }
 
 static void put_vga(struct buf *out, const Gantry__DomainSpec *s)
@@ -254,7 +254,7 @@ static const struct {
 
 static void put_field(struct buf *out, const Gantry__DomainSpec *s, const struct spec_field *f)
 {
-	const char *const *word = f->words;
+	const char *const *choice = f->choices;
 	int64_t value;
 
 	for (size_t i = 0; i < ARRAY_SIZE(composed); i++)
@@ -264,12 +264,12 @@ static void put_field(struct buf *out, const Gantry__DomainSpec *s, const struct
 		}
 	if (!spec_field_get(s, f, &value)) {
 		put_text(out, f->key, *(char *const *)((const char *)s + f->offset));
-	} else if (value == (f->flags & FIELD_ON || guest_os_sets(s, f) ? 1 : 0)) { /* as without the key */
+	} else if (value == (f->flags & FIELD_ON || guest_os_enables_flag(s, f) ? 1 : 0)) { /* as without the key */
 		return;
-	} else if (word) {
-		while (*word && value--)
-			word++;
-		put_text(out, f->key, *word ? *word : "");
+	} else if (choice) {
+		while (*choice && value--)
+			choice++;
+		put_text(out, f->key, *choice ? *choice : "");
 	} else {
 		/* Negative numbers have to be quoted. */
 		buf_printf(out, f->min < 0 ? "%s = \"%" PRId64 "\"\n" : "%s = %" PRId64 "\n", f->key, value);
@@ -283,5 +283,5 @@ char *xlcfg_write(const Gantry__DomainSpec *s)
 	for (const struct spec_field *f = spec_fields; f->key; f++)
 		if (s->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM || !(f->flags & FIELD_HVM))
 			put_field(&out, s, f);
-	return finish(&out);
+	return finish_string(&out);
 }

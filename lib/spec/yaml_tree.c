@@ -9,7 +9,7 @@
 
 #define BAD_DATA GANTRY__STATUS__STATUS_BAD_DATA
 
-static int refuse_text(const yaml_parser_t *parser, const char *path, struct err *err)
+static int fail_syntax(const yaml_parser_t *parser, const char *path, struct err *err)
 {
 	/* The parser has no line for bytes that are not UTF-8. */
 	if (parser->error == YAML_READER_ERROR)
@@ -32,15 +32,15 @@ int yaml_tree_read(struct yaml_tree *t, const char *path, const char *text, size
 	yaml_parser_set_input_string(&parser, (const unsigned char *)text, len);
 	t->path = path;
 	if (!yaml_parser_load(&parser, &t->document)) {
-		rc = refuse_text(&parser, path, err);
+		rc = fail_syntax(&parser, path, err);
 	} else if (yaml_tree_root(t)) {
 		if (!yaml_parser_load(&parser, &second)) {
-			rc = refuse_text(&parser, path, err);
+			rc = fail_syntax(&parser, path, err);
 		} else {
 			const yaml_node_t *root = yaml_document_get_root_node(&second);
 			if (root)
-				rc = yaml_tree_refuse(t, root, err,
-						      "a second document begins here; only one is allowed");
+				rc = yaml_tree_fail_at(t, root, err,
+						       "a second document begins here; only one is allowed");
 			yaml_document_delete(&second);
 		}
 		if (rc < 0)
@@ -60,7 +60,7 @@ const yaml_node_t *yaml_tree_root(struct yaml_tree *t)
 	return yaml_document_get_root_node(&t->document);
 }
 
-int yaml_tree_refuse(const struct yaml_tree *t, const yaml_node_t *at, struct err *err, const char *fmt, ...)
+int yaml_tree_fail_at(const struct yaml_tree *t, const yaml_node_t *at, struct err *err, const char *fmt, ...)
 {
 	char text[ERR_TEXT_MAX];
 	va_list args;
@@ -72,16 +72,16 @@ int yaml_tree_refuse(const struct yaml_tree *t, const yaml_node_t *at, struct er
 			      at->start_mark.column + 1, text);
 }
 
-const char *yaml_tree_text(const yaml_node_t *node)
+const char *yaml_tree_scalar(const yaml_node_t *node)
 {
 	const char *text = node->type == YAML_SCALAR_NODE ? (const char *)node->data.scalar.value : NULL;
 
 	return text && strlen(text) == node->data.scalar.length ? text : NULL;
 }
 
-bool yaml_tree_is_nothing(const yaml_node_t *node)
+bool yaml_tree_is_null(const yaml_node_t *node)
 {
-	const char *text = yaml_tree_text(node);
+	const char *text = yaml_tree_scalar(node);
 
 	return text && node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE &&
 	       (text[0] == '\0' || strcmp(text, "null") == 0 || strcmp(text, "~") == 0);

@@ -6,7 +6,7 @@
 
 char *actor_view_origin(const Gantry__Actor *by)
 {
-	const char *way = pbjson_enum_word(&gantry__way__descriptor, by->via);
+	const char *way = pbjson_enum_to_string(&gantry__way__descriptor, by->via);
 
 	if (by->via != GANTRY__WAY__WAY_CLI)
 		return str_printf("%s %s", way, by->address);

@@ -10,7 +10,7 @@
 char *async_replica_view_text(const Gantry__Domain *d, uint64_t now_ms)
 {
 	const Gantry__AsyncReplica *c = d->replica;
-	_cleanup_free_ char *age = units_format_ms(async_replica_lacks_ms(d, now_ms)),
+	_cleanup_free_ char *age = units_format_ms(async_replica_lag_ms(d, now_ms)),
 			    *limit = units_format_seconds(c->rpo_s);
 	struct buf text = {0};
 	char *ret;
@@ -22,7 +22,7 @@ char *async_replica_view_text(const Gantry__Domain *d, uint64_t now_ms)
 		buf_printf(&text, *d->host ? "%s old" : "lacks the last %s", age);
 	if (c->time_ms && !c->rpo_s)
 		buf_printf(&text, ", used only by an administrator");
-	else if (c->time_ms && !async_replica_is_allowed(d, now_ms))
+	else if (c->time_ms && !async_replica_can_fail_over(d, now_ms))
 		buf_printf(&text, ", more than --rpo %s", limit);
 	if (*c->reason)
 		buf_printf(&text, "; the last try failed: %s", c->reason);
@@ -38,25 +38,26 @@ json_t *async_replica_view_json(const Gantry__Domain *d, uint64_t now_ms)
 	return json_pack("{s:s, s:s, s:s, s:I, s:I, s:b, s:I, s:o, s:b, s:I, s:I, s:s}", "domain", d->spec->name,
 			 "from", c->from, "to", c->host, "every_s", (json_int_t)c->every_s, "rpo_s",
 			 (json_int_t)c->rpo_s, "complete", c->time_ms != 0, "time_ms", (json_int_t)c->time_ms, "age_ms",
-			 c->time_ms ? json_integer((json_int_t)async_replica_lacks_ms(d, now_ms)) : json_null(),
-			 "failover", async_replica_is_allowed(d, now_ms), "read_bytes", (json_int_t)c->read_bytes,
+			 c->time_ms ? json_integer((json_int_t)async_replica_lag_ms(d, now_ms)) : json_null(),
+			 "failover", async_replica_can_fail_over(d, now_ms), "read_bytes", (json_int_t)c->read_bytes,
 			 "sent_bytes", (json_int_t)c->sent_bytes, "reason", c->reason);
 }
 
 /* Returns a volume of the domain that has one of its two synchronous replicas on the host, or NULL. */
-static const Gantry__Volume *paired_with(const Gantry__ClusterModel *s, const Gantry__Domain *d, const char *host)
+static const Gantry__Volume *find_volume_replicated_on(const Gantry__ClusterModel *s, const Gantry__Domain *d,
+						       const char *host)
 {
 	for (size_t i = 0; i < s->n_volumes; i++) {
 		const Gantry__Volume *v = s->volumes[i];
 
 		if (v->replica && (!strcmp(v->host, host) || !strcmp(v->replica->host, host)) &&
-		    derived_disk_of(d->spec, v))
+		    derived_disk_of_volume(d->spec, v))
 			return v;
 	}
 	return NULL;
 }
 
-static void say_pair(const Gantry__Domain *d, const Gantry__Volume *v, const char *host, struct buf *out)
+static void append_replica_warning(const Gantry__Domain *d, const Gantry__Volume *v, const char *host, struct buf *out)
 {
 	bool first = strcmp(v->host, host) == 0;
 
@@ -68,15 +69,15 @@ static void say_pair(const Gantry__Domain *d, const Gantry__Volume *v, const cha
 			   first ? v->replica->host : v->host);
 }
 
-void async_replica_view_without(const Gantry__CtlModel *m, const char *host, uint64_t now_ms, struct buf *ret_lines)
+void async_replica_view_host_loss(const Gantry__CtlModel *m, const char *host, uint64_t now_ms, struct buf *ret_lines)
 {
 	for (size_t i = 0; i < m->model->n_domains; i++) {
 		const Gantry__Domain *d = m->model->domains[i];
-		const Gantry__Volume *v = paired_with(m->model, d, host);
+		const Gantry__Volume *v = find_volume_replicated_on(m->model, d, host);
 		_cleanup_free_ char *text = d->replica ? async_replica_view_text(d, now_ms) : NULL;
 
 		if (v)
-			say_pair(d, v, host, ret_lines);
+			append_replica_warning(d, v, host, ret_lines);
 		else if (d->replica && strcmp(d->replica->host, host) == 0)
 			buf_printf(ret_lines, "%s has one replica left while %s is away, on %s (%s)\n", d->spec->name,
 				   host, d->replica->from, text);

@@ -23,7 +23,7 @@
 #include "lib/view/host_view.h"
 #include "lib/view/async_replica_view.h"
 #include "lib/view/plan_view.h"
-#include "lib/view/pool_room.h"
+#include "lib/view/pool_capacity.h"
 
 #define add findings_add
 #define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
@@ -58,7 +58,7 @@ void findings_free(struct findings *f)
 	*f = (struct findings){0};
 }
 
-json_t *findings_json(const struct findings *f)
+json_t *findings_to_json(const struct findings *f)
 {
 	json_t *list = json_array();
 
@@ -67,7 +67,7 @@ json_t *findings_json(const struct findings *f)
 
 		json_array_append_new(
 			list, json_pack("{s:s, s:s, s:s, s:s, s:s}", "severity",
-					pbjson_enum_word(&gantry__event_severity__descriptor, x->severity), "kind",
+					pbjson_enum_to_string(&gantry__event_severity__descriptor, x->severity), "kind",
 					x->kind, "subject", x->subject, "text", x->text, "remedy", x->remedy));
 	}
 	return json_pack("{s:o}", "findings", list);
@@ -85,7 +85,7 @@ static char *cluster_subject(const struct verify_input *in)
 
 /* ---- hosts */
 
-static void check_mode(const Gantry__Host *h, struct findings *f)
+static void check_host_mode(const Gantry__Host *h, struct findings *f)
 {
 	if (h->mode == GANTRY__HOST_MODE__HOST_MODE_CORDONED)
 		add(f, WARNING, "cordoned", host_subject(h),
@@ -98,15 +98,15 @@ static void check_mode(const Gantry__Host *h, struct findings *f)
 		    h->mode_reason);
 }
 
-static void check_state(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
+static void check_host_state(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
 {
-	const char *word = pbjson_enum_word(&gantry__host_state__descriptor, h->state);
+	const char *name = pbjson_enum_to_string(&gantry__host_state__descriptor, h->state);
 
 	/* The host is switched off, or about to be, because it is not needed. */
 	if (h->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP)
 		return;
-	if (host_view_is_away(in->m, h)) {
-		check_mode(h, f);
+	if (host_view_left_in_maintenance(in->m, h)) {
+		check_host_mode(h, f);
 		return;
 	}
 	if (h->state == HOST(JOINING))
@@ -121,7 +121,7 @@ static void check_state(const struct verify_input *in, const Gantry__Host *h, st
 					   : str_printf("bring it back online, or if it is off for good, run "
 							"'clusterctl fence confirm %s --yes'",
 							h->name),
-		    "%s%s%s", word, h->state_reason[0] ? ": " : "", h->state_reason);
+		    "%s%s%s", name, h->state_reason[0] ? ": " : "", h->state_reason);
 	else if (host_view_is_awaited(in->m, h))
 		add(f, ERROR, "host-awaited", host_subject(h),
 		    str_printf("start it, or check why it cannot reach the other hosts (run 'clusterctl cluster "
@@ -135,7 +135,7 @@ static void check_state(const struct verify_input *in, const Gantry__Host *h, st
 		add(f, WARNING, "host-unguarded", host_subject(h),
 		    str_printf("once it is off, run 'clusterctl fence confirm %s --yes'", h->name),
 		    "it failed while HA was disarmed, so its watchdog cannot confirm that it is off");
-	check_mode(h, f);
+	check_host_mode(h, f);
 	if (h->leftovers)
 		add(f, WARNING, "leftovers", host_subject(h),
 		    str_printf("its agent stops them; if they remain, check the journal of gantry-agent on %s",
@@ -145,11 +145,11 @@ static void check_state(const struct verify_input *in, const Gantry__Host *h, st
 }
 
 /* Adds the problems that the hosts report about themselves. */
-static void check_troubles(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
+static void check_host_problems(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
 {
 	for (size_t i = 0; i < in->m->n_soft; i++)
-		for (size_t k = 0; in->m->soft[i]->node_id == h->node_id && k < in->m->soft[i]->n_troubles; k++) {
-			const Gantry__HostTrouble *t = in->m->soft[i]->troubles[k];
+		for (size_t k = 0; in->m->soft[i]->node_id == h->node_id && k < in->m->soft[i]->n_problems; k++) {
+			const Gantry__HostProblem *t = in->m->soft[i]->problems[k];
 			add(f, WARNING, t->kind, host_subject(h), str_dup(t->remedy), "%s", t->text);
 		}
 }
@@ -188,31 +188,31 @@ static const Gantry__PoolReport *pool_report(const Gantry__CtlModel *m, const Ga
 	return NULL;
 }
 
-static void check_pool_on(const struct verify_input *in, const Gantry__Pool *pool, const Gantry__Host *h,
-			  struct findings *f)
+static void check_pool_on_host(const struct verify_input *in, const Gantry__Pool *pool, const Gantry__Host *h,
+			       struct findings *f)
 {
 	const Gantry__PoolReport *report = pool_report(in->m, h, pool->name);
-	bool lost = pb_string_among(h->lost_pools, h->n_lost_pools, pool->name);
-	bool told = report && report->checked && !report->ok;
-	_cleanup_free_ char *place = pool_kind_text(pool);
+	bool lost = pb_strings_contain(h->lost_pools, h->n_lost_pools, pool->name);
+	bool reported = report && report->checked && !report->ok;
+	_cleanup_free_ char *place = pool_kind_to_string(pool);
 
-	if (lost || told)
+	if (lost || reported)
 		add(f, ERROR, "pool-lost", host_subject(h),
 		    str_printf("repair the connection from %s to %s; see 'clusterctl pool list'", h->name, place),
-		    "it cannot use pool '%s'%s%s", pool->name, told ? ": " : "", told ? report->reason : "");
+		    "it cannot use pool '%s'%s%s", pool->name, reported ? ": " : "", reported ? report->reason : "");
 }
 
 /* Warns before a guest has to wait for space. */
-static void check_pool_room(const struct verify_input *in, const Gantry__Pool *pool, const Gantry__PoolReport *report,
-			    struct findings *f)
+static void check_pool_space(const struct verify_input *in, const Gantry__Pool *pool, const Gantry__PoolReport *report,
+			     struct findings *f)
 {
 	uint64_t provisioned = pool_provisioned_bytes(in->m->model, pool->name);
 	_cleanup_free_ char *free_text = units_format_bytes(report->free_bytes);
 	_cleanup_free_ char *size = units_format_bytes(report->capacity_bytes), *all = units_format_bytes(provisioned);
-	/* Ceph's own warning explains a pool that is nearly full although most of its disks have room. */
+	/* Ceph's own warning explains a pool that is nearly full although most of its disks have capacity. */
 	const char *why = pool_kind_size_varies(pool) ? report->reason : "";
 
-	if (pool_nearly_full(report, false))
+	if (pool_is_nearly_full(report, false))
 		add(f, WARNING, "pool-full", str_printf("pool %s", pool->name),
 		    str_dup("delete volumes, or enlarge the pool; guests are paused when it is full"),
 		    "%s%sonly %s of its %s are free, but its volumes can grow to %s", why, *why ? ": " : "", free_text,
@@ -229,7 +229,7 @@ static void check_pool(const struct verify_input *in, const Gantry__Pool *pool, 
 		const Gantry__PoolReport *report = pool_report(in->m, h, pool->name);
 		if (h->state != HOST(ONLINE))
 			continue;
-		check_pool_on(in, pool, h, f);
+		check_pool_on_host(in, pool, h, f);
 		if (!pool->shared || !report || !report->ok || report->capacity_bytes == 0)
 			continue;
 		if (first && report->capacity_bytes != capacity && !pool_kind_size_varies(pool))
@@ -239,14 +239,14 @@ static void check_pool(const struct verify_input *in, const Gantry__Pool *pool, 
 		if (!first) {
 			first = h;
 			capacity = report->capacity_bytes;
-			check_pool_room(in, pool, report, f);
+			check_pool_space(in, pool, report, f);
 		}
 	}
 }
 
 /* ---- domains */
 
-static const Gantry__Pool *pool_named(const Gantry__ClusterModel *s, const char *name)
+static const Gantry__Pool *find_pool(const Gantry__ClusterModel *s, const char *name)
 {
 	for (size_t i = 0; i < s->n_pools; i++)
 		if (strcmp(s->pools[i]->name, name) == 0)
@@ -260,10 +260,11 @@ static void check_disks(const struct verify_input *in, const Gantry__Domain *d, 
 
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
-		const Gantry__Pool *pool = pool_named(in->m->model, disk->pool);
+		const Gantry__Pool *pool = find_pool(in->m->model, disk->pool);
 		if (disk->empty)
 			continue;
-		if (pool && !pool->shared && !pool_is_replicated(pool) && !(d->replica && derived_is_written(disk)))
+		if (pool && !pool->shared && !pool_is_replicated(pool) &&
+		    !(d->replica && derived_is_disk_writable(disk)))
 			add(f, WARNING, "one-host-only", str_printf("domain %s", d->spec->name),
 			    disk->cdrom ? str_printf("run 'clusterctl cd-eject %s %s', or store the ISO image in a "
 						     "shared pool ('clusterctl image create')",
@@ -280,7 +281,7 @@ static void check_disks(const struct verify_input *in, const Gantry__Domain *d, 
 			    "the ISO image in its drive %s is a local file, %s: it cannot start on hosts without this "
 			    "file",
 			    disk->vdev, disk->path);
-		if (disk->pool[0] == '\0' && leave && derived_is_written(disk))
+		if (disk->pool[0] == '\0' && leave && derived_is_disk_writable(disk))
 			add(f, ERROR, "leave-without-lease", str_printf("domain %s", d->spec->name),
 			    str_printf("run 'clusterctl ha set %s --isolation stop', or move the disk to a pool",
 				       d->spec->name),
@@ -290,8 +291,8 @@ static void check_disks(const struct verify_input *in, const Gantry__Domain *d, 
 
 static void check_replicas(const struct verify_input *in, const Gantry__Domain *d, struct findings *f)
 {
-	const Gantry__Volume *v = replica_view_lone(in->m, d);
-	_cleanup_free_ char *text = v ? replica_view_lone_text(v) : NULL;
+	const Gantry__Volume *v = replica_view_find_degraded(in->m, d);
+	_cleanup_free_ char *text = v ? replica_view_degraded_text(v) : NULL;
 
 	if (v)
 		add(f, WARNING, "one-replica", str_printf("domain %s", d->spec->name),
@@ -324,7 +325,7 @@ static void check_domain(const struct verify_input *in, const Gantry__Domain *d,
 		add(f, ERROR, "waiting", TAKE_PTR(subject),
 		    str_dup("add capacity or bring hosts back online; it then starts automatically"), "waits: %s",
 		    reason);
-	else if (derived_stands_still(d))
+	else if (derived_is_guest_stalled(d))
 		add(f, ERROR, "stands-still", TAKE_PTR(subject),
 		    str_dup(d->state == DOM(PAUSED)
 				    ? "repair its storage, or free some space; it then continues automatically"
@@ -362,7 +363,7 @@ static const char *qemu_version(const Gantry__CtlModel *m, const Gantry__Host *h
 	return h->qemu_version;
 }
 
-static const char *accel(const Gantry__CtlModel *m, const Gantry__Host *h)
+static const char *host_accelerator(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	return h->accel;
 }
@@ -372,7 +373,7 @@ static const char *migration_network(const Gantry__CtlModel *m, const Gantry__Ho
 	return h->migration_address[0] ? "a separate one" : "the cluster's";
 }
 
-static void check_same(const struct verify_input *in, struct findings *f)
+static void check_hosts_consistent(const struct verify_input *in, struct findings *f)
 {
 	static const struct {
 		const char *what, *remedy;
@@ -382,7 +383,8 @@ static void check_same(const struct verify_input *in, struct findings *f)
 		{"versions of gantry-agent", "finish the upgrade", agent_version},
 		{"versions of QEMU", "finish the upgrade: domains may be unable to migrate to an older version",
 		 qemu_version},
-		{"accelerations", "check why KVM does not work on some hosts (/dev/kvm); guests are slow there", accel},
+		{"accelerations", "check why KVM does not work on some hosts (/dev/kvm); guests are slow there",
+		 host_accelerator},
 		{"migration networks", "set migration_address in host.yaml on all hosts, or on none",
 		 migration_network},
 	};
@@ -409,7 +411,7 @@ static void check_same(const struct verify_input *in, struct findings *f)
 
 /* ---- networks */
 
-static bool is_used(const Gantry__ClusterModel *s, const char *network)
+static bool is_network_used(const Gantry__ClusterModel *s, const char *network)
 {
 	for (size_t i = 0; i < s->n_domains; i++)
 		for (size_t k = 0; k < s->domains[i]->spec->n_nics; k++)
@@ -419,7 +421,7 @@ static bool is_used(const Gantry__ClusterModel *s, const char *network)
 }
 
 /* Compares with the clock of the host that answers. Returns false if the host does not report its clock. */
-static bool clock_ahead(const Gantry__HostSoft *soft, int64_t *ret_ms)
+static bool get_clock_offset(const Gantry__HostSoft *soft, int64_t *ret_ms)
 {
 	*ret_ms = (int64_t)(soft->clock_ms - soft->heard_ms);
 	return soft->clock_ms != 0;
@@ -433,13 +435,13 @@ static int compare_clocks(const void *a, const void *b)
 }
 
 /* The median counts as correct, because the clock of the answering host may be wrong. */
-static int64_t right_clock(const Gantry__CtlModel *m)
+static int64_t median_clock_offset(const Gantry__CtlModel *m)
 {
 	_cleanup_free_ int64_t *ahead = mem_alloc((m->n_soft + 1) * sizeof(*ahead));
 	size_t n = 0;
 
 	for (size_t i = 0; i < m->n_soft; i++)
-		n += clock_ahead(m->soft[i], &ahead[n]);
+		n += get_clock_offset(m->soft[i], &ahead[n]);
 	qsort(ahead, n, sizeof(*ahead), compare_clocks);
 	return n ? ahead[(n - 1) / 2] : 0;
 }
@@ -449,9 +451,9 @@ static void check_clock(const struct verify_input *in, const Gantry__Host *h, st
 	for (size_t i = 0; i < in->m->n_soft; i++) {
 		int64_t off;
 
-		if (in->m->soft[i]->node_id != h->node_id || !clock_ahead(in->m->soft[i], &off))
+		if (in->m->soft[i]->node_id != h->node_id || !get_clock_offset(in->m->soft[i], &off))
 			continue;
-		off -= right_clock(in->m);
+		off -= median_clock_offset(in->m);
 		if (llabs(off) < CLOCK_FAR_MS)
 			continue;
 		_cleanup_free_ char *text = units_format_ms((uint64_t)llabs(off));
@@ -467,7 +469,7 @@ static void check_networks(const struct verify_input *in, const Gantry__Host *h,
 		const Gantry__HostSoft *soft = in->m->soft[i];
 
 		for (size_t k = 0; soft->node_id == h->node_id && k < soft->n_networks; k++)
-			if (!soft->networks[k]->ok && is_used(in->m->model, soft->networks[k]->name))
+			if (!soft->networks[k]->ok && is_network_used(in->m->model, soft->networks[k]->name))
 				add(f, WARNING, "network-lost", host_subject(h),
 				    str_printf("see 'clusterctl net check %s'", soft->networks[k]->name),
 				    "domains in network %s cannot run there: %s", soft->networks[k]->name,
@@ -515,7 +517,7 @@ static void check_members(const struct verify_input *in, struct findings *f)
 		    LIMIT_MEMBERS_ADVISED);
 }
 
-static void check_disarmed(const struct verify_input *in, struct findings *f)
+static void check_ha_disarmed(const struct verify_input *in, struct findings *f)
 {
 	const Gantry__HaState *ha = in->m->model->ha;
 
@@ -536,7 +538,7 @@ static void check_rules(const struct verify_input *in, struct findings *f)
 }
 
 /* The limit protects against fencing many hosts at once. */
-static void check_share(const struct verify_input *in, struct findings *f)
+static void check_fence_limit(const struct verify_input *in, struct findings *f)
 {
 	unsigned share = (unsigned)SETTING(in->m->model, FENCE_SHARE);
 	size_t online = 0;
@@ -569,18 +571,18 @@ static uint64_t now_ms(const Gantry__CtlModel *m)
 	return now;
 }
 
-static uint64_t latest(uint64_t a, uint64_t b)
+static uint64_t later_time(uint64_t a, uint64_t b)
 {
 	return a > b ? a : b;
 }
 
 /* Checks the last good backup by this plan. Returns whether the plan has the domain. */
-static bool check_plan(const Gantry__BackupPlan *plan, const Gantry__Domain *d, uint64_t now, struct findings *f)
+static bool check_backup_plan(const Gantry__BackupPlan *plan, const Gantry__Domain *d, uint64_t now, struct findings *f)
 {
-	uint64_t since = latest(plan->created_ms, d->created_ms), good = 0;
+	uint64_t since = later_time(plan->created_ms, d->created_ms), good = 0;
 	const char *why = "";
 
-	if (!backup_plan_has(plan, d))
+	if (!backup_plan_covers_domain(plan, d))
 		return false;
 	for (size_t i = 0; i < d->n_backups; i++) {
 		const Gantry__BackupRecord *r = d->backups[i];
@@ -590,7 +592,7 @@ static bool check_plan(const Gantry__BackupPlan *plan, const Gantry__Domain *d, 
 		good = r->good_ms;
 		why = r->reason;
 	}
-	since = latest(since, good);
+	since = later_time(since, good);
 	if (now < since || now - since <= RUNS * DAY_MS * (plan->n_weekdays ? 7 : 1))
 		return true;
 	_cleanup_free_ char *age = units_format_ms(now - since);
@@ -617,7 +619,7 @@ static void check_objectives(const Gantry__ClusterModel *s, uint64_t now, struct
 	for (size_t i = 0; i < s->n_objectives; i++) {
 		size_t n = 0;
 
-		while (n < s->n_domains && !objective_has(s->objectives[i], s->domains[n]))
+		while (n < s->n_domains && !objective_covers_domain(s->objectives[i], s->domains[n]))
 			n++;
 		if (n == s->n_domains)
 			findings_add(f, WARNING, "objective-no-domain",
@@ -629,10 +631,10 @@ static void check_objectives(const Gantry__ClusterModel *s, uint64_t now, struct
 }
 
 /* Checks that the repository's second site is up to date. */
-static void check_sync(const Gantry__Repository *r, uint64_t now, struct findings *f)
+static void check_repository_sync(const Gantry__Repository *r, uint64_t now, struct findings *f)
 {
 	const Gantry__RepositorySync *sync = r->sync;
-	uint64_t since = latest(sync->since_ms, sync->good_ms);
+	uint64_t since = later_time(sync->since_ms, sync->good_ms);
 
 	if (now < since || now - since <= RUNS * 1000ull * sync->every_s)
 		return;
@@ -650,12 +652,13 @@ static void check_async_replica(const Gantry__Domain *d, uint64_t now, struct fi
 	_cleanup_free_ char *text = async_replica_view_text(d, now),
 			    *every = units_format_seconds(2 * (uint64_t)c->every_s);
 
-	if (!c->time_ms || *c->reason || async_replica_lacks_ms(d, now) > limit_ms)
+	if (!c->time_ms || *c->reason || async_replica_lag_ms(d, now) > limit_ms)
 		findings_add(out, WARNING, c->time_ms ? "replica-old" : "one-replica",
 			     str_printf("domain %s", d->spec->name),
-			     *d->host ? str_printf("see that %s is online and has room; the replica is then updated",
-						   c->host)
-				      : str_printf("start %s: only running domains are replicated", d->spec->name),
+			     *d->host
+				     ? str_printf("see that %s is online and has capacity; the replica is then updated",
+						  c->host)
+				     : str_printf("start %s: only running domains are replicated", d->spec->name),
 			     "%s", text);
 	else if (d->ha && !c->rpo_s)
 		findings_add(out, WARNING, "replica-not-used", str_printf("domain %s", d->spec->name),
@@ -674,16 +677,16 @@ void verify_backups(const struct verify_input *in, struct findings *out)
 
 	for (size_t i = 0; i < s->n_repositories; i++)
 		if (s->repositories[i]->sync)
-			check_sync(s->repositories[i], now, out);
+			check_repository_sync(s->repositories[i], now, out);
 	for (size_t i = 0; s->n_plans && i < s->n_domains; i++) {
 		const Gantry__Domain *d = s->domains[i];
 		bool planned = false;
 
 		/* Plans back up running domains. */
-		if (d->is_template || *d->restore_test_of || !*d->host || !derived_written_disk(d->spec))
+		if (d->is_template || *d->restore_test_of || !*d->host || !derived_first_writable_disk(d->spec))
 			continue;
 		for (size_t k = 0; k < s->n_plans; k++)
-			planned |= check_plan(s->plans[k], d, now, out);
+			planned |= check_backup_plan(s->plans[k], d, now, out);
 		if (!planned && n++ < NAMED)
 			buf_printf(&names, "%s%s", names.len ? ", " : "", d->spec->name);
 	}
@@ -702,19 +705,19 @@ void verify_backups(const struct verify_input *in, struct findings *out)
 
 /* ---- the firewall: ways around its rules. */
 
-static void verify_cards(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct findings *out)
+static void verify_nics(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct findings *out)
 {
 	const Gantry__FirewallSet *sets[LIMIT_FIREWALL_SETS];
-	const Gantry__Nic *nic = firewall_unfiltered_card(s, d);
+	const Gantry__Nic *nic = firewall_unfiltered_nic(s, d);
 
-	if (nic && firewall_sets_of(s, d, sets))
+	if (nic && firewall_sets_of_domain(s, d, sets))
 		findings_add(out, WARNING, "firewall-bypassed", str_printf("domain %s", d->spec->name),
-			     str_dup("put the card into a network of another kind, or filter it at the switch"),
-			     "it uses rule set %s, but the firewall cannot filter its card in the SR-IOV network %s",
+			     str_dup("put the NIC into a network of another kind, or filter it at the switch"),
+			     "it uses rule set %s, but the firewall cannot filter its NIC in the SR-IOV network %s",
 			     sets[0]->name, nic->bridge);
 }
 
-static int by_id(const void *id, const void *item)
+static int compare_by_id(const void *id, const void *item)
 {
 	uint32_t wanted = *(const uint32_t *)id, found = (*(const Gantry__Domain *const *)item)->id;
 
@@ -723,11 +726,13 @@ static int by_id(const void *id, const void *item)
 
 static const Gantry__Domain *domain_of(const Gantry__ClusterModel *s, const struct firewall_owner *owner)
 {
-	return *(Gantry__Domain **)bsearch(&owner->domain, s->domains, s->n_domains, sizeof(*s->domains), by_id);
+	return *(Gantry__Domain **)bsearch(&owner->domain, s->domains, s->n_domains, sizeof(*s->domains),
+					   compare_by_id);
 }
 
 /* Returns a peer of a set in use that names only one of the two, or NULL. */
-static const char *tells_apart(const Gantry__ClusterModel *s, const Gantry__Domain *a, const Gantry__Domain *b)
+static const char *find_distinguishing_peer(const Gantry__ClusterModel *s, const Gantry__Domain *a,
+					    const Gantry__Domain *b)
 {
 	for (size_t i = 0; i < s->n_firewall_sets; i++) {
 		const Gantry__FirewallSet *set = s->firewall_sets[i];
@@ -735,7 +740,8 @@ static const char *tells_apart(const Gantry__ClusterModel *s, const Gantry__Doma
 		for (size_t k = 0; set->n_who && k < set->n_rules; k++) {
 			const char *peer = set->rules[k]->peer;
 
-			if (firewall_names(peer, a) != firewall_names(peer, b) && firewall_is_domains(peer))
+			if (firewall_selects_domain(peer, a) != firewall_selects_domain(peer, b) &&
+			    firewall_is_domain_selector(peer))
 				return peer;
 		}
 	}
@@ -744,7 +750,7 @@ static const char *tells_apart(const Gantry__ClusterModel *s, const Gantry__Doma
 
 static void verify_addresses(const Gantry__ClusterModel *s, struct findings *out)
 {
-	struct firewall_owners owners = firewall_owners_of(s);
+	struct firewall_owners owners = firewall_owners_build(s);
 
 	for (size_t i = 1; i < owners.n; i++) {
 		const struct firewall_owner *one = &owners.list[i - 1], *other = &owners.list[i];
@@ -752,10 +758,10 @@ static void verify_addresses(const Gantry__ClusterModel *s, struct findings *out
 		if (memcmp(one->address, other->address, sizeof(one->address)) != 0)
 			continue;
 		const Gantry__Domain *a = domain_of(s, one), *b = domain_of(s, other);
-		const char *peer = tells_apart(s, a, b);
+		const char *peer = find_distinguishing_peer(s, a, b);
 		if (peer)
 			findings_add(out, WARNING, "firewall-same-address", str_printf("domain %s", b->spec->name),
-				     str_dup("give one of the two cards another ip="),
+				     str_dup("give one of the two NICs another ip="),
 				     "it has an address of %s, so the rules for %s cannot tell the two apart",
 				     a->spec->name, peer);
 	}
@@ -769,7 +775,7 @@ void verify_firewall(const struct verify_input *in, struct findings *out)
 	if (!s->n_firewall_sets)
 		return;
 	for (size_t i = 0; i < s->n_domains; i++)
-		verify_cards(s, s->domains[i], out);
+		verify_nics(s, s->domains[i], out);
 	verify_addresses(s, out);
 }
 
@@ -792,49 +798,50 @@ static void verify_notify(const struct verify_input *in, struct findings *out)
 
 /* ---- effects of one more host failure */
 
-static void check_room(const struct verify_input *in, const Gantry__Host *h, const Gantry__CtlPlan *plan,
-		       struct findings *f)
+static void check_failover_capacity(const struct verify_input *in, const Gantry__Host *h, const Gantry__CtlPlan *plan,
+				    struct findings *f)
 {
-	struct plan_sum sum = plan_count(in->m, plan);
+	struct plan_sum sum = plan_count_outcomes(in->m, plan);
 	struct buf list = {0};
 
 	for (size_t i = 0; i < plan->n_moves; i++)
-		if (plan_finds_no_room(in->m, plan->moves[i]))
+		if (plan_lacks_capacity(in->m, plan->moves[i]))
 			buf_printf(&list, "%s%s (%s)", list.len ? ", " : "", plan->moves[i]->domain,
 				   plan->moves[i]->reason);
-	if (sum.no_room)
-		add(f, WARNING, "no-room", host_subject(h),
+	if (sum.no_capacity)
+		add(f, WARNING, "no-capacity", host_subject(h),
 		    str_dup("add memory or hosts, stop domains, or make others preemptible ('clusterctl ha set "
 			    "--preemptible')"),
-		    "if it fails, %zu HA domain%s cannot restart for lack of room: %s", sum.no_room,
-		    sum.no_room == 1 ? "" : "s", buf_str(&list));
+		    "if it fails, %zu HA domain%s cannot restart for lack of capacity: %s", sum.no_capacity,
+		    sum.no_capacity == 1 ? "" : "s", buf_str(&list));
 	buf_free(&list);
 }
 
 /* Domains with a local disk already have a finding of their own. */
-static bool is_on_own_disk(const struct verify_input *in, const Gantry__Domain *d)
+static bool has_local_disk(const struct verify_input *in, const Gantry__Domain *d)
 {
 	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
-		const Gantry__Pool *pool = pool_named(in->m->model, d->spec->disks[i]->pool);
+		const Gantry__Pool *pool = find_pool(in->m->model, d->spec->disks[i]->pool);
 		if (pool && !pool->shared && !pool_is_replicated(pool))
 			return true;
 	}
-	return d && replica_view_lone(in->m, d);
+	return d && replica_view_find_degraded(in->m, d);
 }
 
-static void check_bound(const struct verify_input *in, const Gantry__Host *h, const Gantry__CtlPlan *plan,
-			struct findings *f)
+static void check_host_bound_domains(const struct verify_input *in, const Gantry__Host *h, const Gantry__CtlPlan *plan,
+				     struct findings *f)
 {
 	for (size_t i = 0; i < plan->n_moves; i++) {
 		const Gantry__PlanMove *move = plan->moves[i];
-		if (move->fate == GANTRY__PLAN_FATE__PLAN_FATE_BOUND && !is_on_own_disk(in, plan_domain(in->m, move)))
+		if (move->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND &&
+		    !has_local_disk(in, plan_find_domain(in->m, move)))
 			add(f, WARNING, "no-other-host", str_printf("domain %s", move->domain),
 			    str_dup("provide what the other hosts lack"), "if %s fails, no other host can run it: %s",
 			    h->name, move->reason);
 	}
 }
 
-static void check_plans(const struct verify_input *in, struct findings *f)
+static void check_failover_plans(const struct verify_input *in, struct findings *f)
 {
 	struct buf names = {0};
 	const char *text = "";
@@ -843,8 +850,8 @@ static void check_plans(const struct verify_input *in, struct findings *f)
 		const Gantry__Host *h = in->m->model->hosts[i];
 		if (!in->plans[i])
 			continue;
-		check_room(in, h, in->plans[i], f);
-		check_bound(in, h, in->plans[i], f);
+		check_failover_capacity(in, h, in->plans[i], f);
+		check_host_bound_domains(in, h, in->plans[i], f);
 		if (in->plans[i]->quorate)
 			continue;
 		buf_printf(&names, "%s%s", names.len ? ", " : "", h->name);
@@ -864,12 +871,12 @@ void cluster_verify(const struct verify_input *in, struct findings *out)
 
 	check_quorum(in, out);
 	check_members(in, out);
-	check_disarmed(in, out);
+	check_ha_disarmed(in, out);
 	check_rules(in, out);
-	check_share(in, out);
+	check_fence_limit(in, out);
 	for (size_t i = 0; i < s->n_hosts; i++) {
-		check_state(in, s->hosts[i], out);
-		check_troubles(in, s->hosts[i], out);
+		check_host_state(in, s->hosts[i], out);
+		check_host_problems(in, s->hosts[i], out);
 		check_clock(in, s->hosts[i], out);
 		if (s->hosts[i]->state == HOST(ONLINE))
 			check_networks(in, s->hosts[i], out);
@@ -882,8 +889,8 @@ void cluster_verify(const struct verify_input *in, struct findings *out)
 	for (size_t i = 0; i < s->n_domains; i++)
 		if (!*s->domains[i]->restore_test_of)
 			check_domain(in, s->domains[i], out);
-	check_same(in, out);
-	check_plans(in, out);
+	check_hosts_consistent(in, out);
+	check_failover_plans(in, out);
 	verify_backups(in, out);
 	verify_notify(in, out);
 	verify_firewall(in, out);

@@ -36,4 +36,4 @@ void findings_add(struct findings *f, Gantry__EventSeverity severity, const char
 		  const char *fmt, ...) __attribute__((format(printf, 6, 7)));
 void findings_free(struct findings *f);
 /* Returns {"findings": [...]} for programs. New reference. */
-json_t *findings_json(const struct findings *f);
+json_t *findings_to_json(const struct findings *f);

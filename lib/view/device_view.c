@@ -4,7 +4,7 @@
 
 #include "lib/cluster/device_kind.h"
 
-static bool stands_for(const Gantry__Device *named, const Gantry__Host *h, const Gantry__HostDevice *device)
+static bool mapping_matches_device(const Gantry__Device *named, const Gantry__Host *h, const Gantry__HostDevice *device)
 {
 	struct device_match match;
 
@@ -12,7 +12,7 @@ static bool stands_for(const Gantry__Device *named, const Gantry__Host *h, const
 }
 
 /* A domain is listed once for each instance of a mediated device. */
-static json_t *domains_json(const Gantry__ClusterModel *s, const Gantry__Host *h, const Gantry__HostDevice *device)
+static json_t *domains_to_json(const Gantry__ClusterModel *s, const Gantry__Host *h, const Gantry__HostDevice *device)
 {
 	json_t *domains = json_array();
 
@@ -22,7 +22,7 @@ static json_t *domains_json(const Gantry__ClusterModel *s, const Gantry__Host *h
 		for (size_t k = 0; k < spec->n_held && !strcmp(s->domains[i]->host, h->name); k++) {
 			bool whole = device_is_blocked_by(h->facts, device, spec->held[k]);
 
-			if (whole || device_is_instance(device, spec->held[k]))
+			if (whole || device_is_mdev_instance(device, spec->held[k]))
 				json_array_append_new(domains, json_string(spec->name));
 			if (whole)
 				break;
@@ -36,22 +36,22 @@ json_t *device_view_of_host(const Gantry__ClusterModel *s, const Gantry__Host *h
 	json_t *names = json_array();
 
 	for (size_t i = 0; i < s->n_devices; i++)
-		if (stands_for(s->devices[i], h, d))
+		if (mapping_matches_device(s->devices[i], h, d))
 			json_array_append_new(names, json_string(s->devices[i]->name));
 	return json_pack("{s:s, s:s, s:s, s:s, s:s, s:I, s:s, s:s, s:s, s:s, s:s, s:s, s:o, s:o}", "host", h->name,
-			 "kind", device_kind_word(d->kind), "address", d->address, "id", d->id, "mdev_type",
+			 "kind", device_kind_to_string(d->kind), "address", d->address, "id", d->id, "mdev_type",
 			 d->mdev_type, "instances", (json_int_t)(d->kind == DEVICE(MDEV) ? d->instances : 1), "serial",
-			 d->serial, "product", d->product, "card", d->card, "driver", d->driver, "group", d->group,
-			 "obstacle", d->obstacle, "names", names, "domains", domains_json(s, h, d));
+			 d->serial, "product", d->product, "nic", d->nic, "driver", d->driver, "group", d->group,
+			 "obstacle", d->obstacle, "names", names, "domains", domains_to_json(s, h, d));
 }
 
-json_t *device_view(const Gantry__ClusterModel *s, const Gantry__Device *device)
+json_t *device_view_to_json(const Gantry__ClusterModel *s, const Gantry__Device *device)
 {
 	json_t *devices = json_array();
 
 	for (size_t i = 0; i < s->n_hosts; i++)
 		for (size_t k = 0; s->hosts[i]->facts && k < s->hosts[i]->facts->n_devices; k++)
-			if (stands_for(device, s->hosts[i], s->hosts[i]->facts->devices[k]))
+			if (mapping_matches_device(device, s->hosts[i], s->hosts[i]->facts->devices[k]))
 				json_array_append_new(
 					devices, device_view_of_host(s, s->hosts[i], s->hosts[i]->facts->devices[k]));
 	return json_pack("{s:s, s:s, s:o}", "name", device->name, "match", device->match, "devices", devices);

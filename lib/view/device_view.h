@@ -9,4 +9,4 @@
  * IOMMU group. Owner: caller. */
 json_t *device_view_of_host(const Gantry__ClusterModel *s, const Gantry__Host *h, const Gantry__HostDevice *device);
 /* Returns a device of the cluster with `devices`: all that it stands for, as above. Owner: caller. */
-json_t *device_view(const Gantry__ClusterModel *s, const Gantry__Device *device);
+json_t *device_view_to_json(const Gantry__ClusterModel *s, const Gantry__Device *device);

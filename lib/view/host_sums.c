@@ -14,19 +14,19 @@ struct place {
 	uint64_t bytes;
 };
 
-static int by_name(const void *a, const void *b)
+static int compare_by_name(const void *a, const void *b)
 {
 	return strcmp(((const struct place *)a)->name, ((const struct place *)b)->name);
 }
 
-static int fullest_first(const void *a, const void *b)
+static int compare_fullest_first(const void *a, const void *b)
 {
 	const struct place *x = a, *y = b;
 
-	return x->bytes == y->bytes ? by_name(a, b) : x->bytes < y->bytes ? 1 : -1;
+	return x->bytes == y->bytes ? compare_by_name(a, b) : x->bytes < y->bytes ? 1 : -1;
 }
 
-struct host_sum *host_sums(const Gantry__CtlModel *m)
+struct host_sum *host_sums_compute(const Gantry__CtlModel *m)
 {
 	const Gantry__ClusterModel *s = m->model;
 	_cleanup_free_ struct place *places = mem_alloc((s->n_hosts + 1) * sizeof(*places));
@@ -34,11 +34,11 @@ struct host_sum *host_sums(const Gantry__CtlModel *m)
 
 	for (size_t i = 0; i < s->n_hosts; i++)
 		places[i] = (struct place){.name = s->hosts[i]->name, .at = i};
-	qsort(places, s->n_hosts, sizeof(*places), by_name);
+	qsort(places, s->n_hosts, sizeof(*places), compare_by_name);
 	for (size_t i = 0; i < s->n_domains; i++) {
 		const Gantry__Domain *d = s->domains[i];
 		const struct place *p =
-			bsearch(&(struct place){.name = d->host}, places, s->n_hosts, sizeof(*places), by_name);
+			bsearch(&(struct place){.name = d->host}, places, s->n_hosts, sizeof(*places), compare_by_name);
 
 		if (!p)
 			continue;
@@ -48,11 +48,11 @@ struct host_sum *host_sums(const Gantry__CtlModel *m)
 	return sums;
 }
 
-bool *host_sums_predicted(const Gantry__CtlModel *m)
+bool *host_sums_select_for_whatif(const Gantry__CtlModel *m)
 {
 	const Gantry__ClusterModel *s = m->model;
 	_cleanup_free_ struct place *workers = mem_alloc((s->n_hosts + 1) * sizeof(*workers));
-	_cleanup_free_ struct host_sum *sums = host_sums(m);
+	_cleanup_free_ struct host_sum *sums = host_sums_compute(m);
 	bool *predicted = mem_alloc((s->n_hosts + 1) * sizeof(*predicted));
 	size_t n = 0;
 
@@ -64,7 +64,7 @@ bool *host_sums_predicted(const Gantry__CtlModel *m)
 		else
 			predicted[i] = h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE;
 	}
-	qsort(workers, n, sizeof(*workers), fullest_first);
+	qsort(workers, n, sizeof(*workers), compare_fullest_first);
 	for (size_t i = 0; i < n && i * (s->n_domains + HOST_AS_DOMAINS * s->n_hosts) < HOST_SUMS_PREDICTED_DOMAINS;
 	     i++)
 		predicted[workers[i].at] = true;

@@ -14,7 +14,7 @@ bool host_view_in_group(const Gantry__CtlModel *m, const Gantry__Host *h)
 	return false;
 }
 
-bool host_view_votes(const Gantry__CtlModel *m, const Gantry__Host *h)
+bool host_view_is_voter(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < m->model->n_voters; i++)
 		if (m->model->voters[i] == h->node_id)
@@ -26,7 +26,7 @@ bool host_view_votes(const Gantry__CtlModel *m, const Gantry__Host *h)
 static bool is_promoting(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	return derived_is_member(h) && h->state != GANTRY__HOST_STATE__HOST_STATE_JOINING && m->model->n_voters &&
-	       !host_view_votes(m, h);
+	       !host_view_is_voter(m, h);
 }
 
 const char *host_view_role(const Gantry__CtlModel *m, const Gantry__Host *h)
@@ -45,7 +45,7 @@ bool host_view_is_awaited(const Gantry__CtlModel *m, const Gantry__Host *h)
 
 #define MODE(x) GANTRY__HOST_MODE__HOST_MODE_##x
 
-static uint32_t domains_on(const Gantry__CtlModel *m, const Gantry__Host *h)
+static uint32_t count_domains_on_host(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	uint32_t n = 0;
 
@@ -54,46 +54,47 @@ static uint32_t domains_on(const Gantry__CtlModel *m, const Gantry__Host *h)
 	return n;
 }
 
-bool host_view_is_away(const Gantry__CtlModel *m, const Gantry__Host *h)
+bool host_view_left_in_maintenance(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
-	return h->mode == MODE(MAINTENANCE) && h->state == GANTRY__HOST_STATE__HOST_STATE_LOST && !domains_on(m, h);
+	return h->mode == MODE(MAINTENANCE) && h->state == GANTRY__HOST_STATE__HOST_STATE_LOST &&
+	       !count_domains_on_host(m, h);
 }
 
 /* A host that is not online shows its state instead of its mode, unless it is off on purpose. */
-static bool has_mode(const Gantry__CtlModel *m, const Gantry__Host *h)
+static bool should_show_mode(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
-	return h->mode == MODE(ASLEEP) || host_view_is_away(m, h) ||
+	return h->mode == MODE(ASLEEP) || host_view_left_in_maintenance(m, h) ||
 	       (h->mode != MODE(ACTIVE) && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE);
 }
 
-const char *host_view_word(const Gantry__CtlModel *m, const Gantry__Host *h)
+const char *host_view_state_name(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	if (host_view_is_awaited(m, h))
 		return "awaited";
-	return has_mode(m, h) ? pbjson_enum_word(&gantry__host_mode__descriptor, h->mode)
-			      : pbjson_enum_word(&gantry__host_state__descriptor, h->state);
+	return should_show_mode(m, h) ? pbjson_enum_to_string(&gantry__host_mode__descriptor, h->mode)
+				      : pbjson_enum_to_string(&gantry__host_state__descriptor, h->state);
 }
 
 const char *host_view_reason(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	if (host_view_is_awaited(m, h))
 		return "it is not reachable: it is off, disconnected, still booting, or its clusterd does not work";
-	return has_mode(m, h) ? h->mode_reason : h->state_reason;
+	return should_show_mode(m, h) ? h->mode_reason : h->state_reason;
 }
 
-char *host_view_state(const Gantry__CtlModel *m, const Gantry__Host *h)
+char *host_view_state_with_progress(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	uint32_t left;
 
-	if (host_view_is_awaited(m, h) || !has_mode(m, h) || h->mode != MODE(DRAINING) || !h->drain)
-		return str_dup(host_view_word(m, h));
-	left = domains_on(m, h);
+	if (host_view_is_awaited(m, h) || !should_show_mode(m, h) || h->mode != MODE(DRAINING) || !h->drain)
+		return str_dup(host_view_state_name(m, h));
+	left = count_domains_on_host(m, h);
 	return str_printf("draining %u of %u", h->drain->domains > left ? h->drain->domains - left : 0,
 			  h->drain->domains > left ? h->drain->domains : left);
 }
 
 /* Half of the voters are enough once the others are confirmed off. */
-static bool is_needed(const Gantry__CtlModel *m, const Gantry__Host *h)
+static bool is_needed_for_quorum(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	size_t others = 0;
 
@@ -103,7 +104,7 @@ static bool is_needed(const Gantry__CtlModel *m, const Gantry__Host *h)
 	return !h->worker && m->n_members != 0 && 2 * others < m->model->n_voters;
 }
 
-char *host_view_why(const Gantry__CtlModel *m, const Gantry__Host *h)
+char *host_view_detailed_reason(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	const char *reason = host_view_reason(m, h);
 
@@ -112,12 +113,12 @@ char *host_view_why(const Gantry__CtlModel *m, const Gantry__Host *h)
 				  h->waking ? "it is being switched on"
 					    : "switched off to save power; switched on automatically when needed",
 				  reason[0] ? ": " : "", reason);
-	if (host_view_is_awaited(m, h) || !has_mode(m, h) || h->mode != MODE(MAINTENANCE))
+	if (host_view_is_awaited(m, h) || !should_show_mode(m, h) || h->mode != MODE(MAINTENANCE))
 		return str_dup(reason);
 	return str_printf("%s%s%s",
-			  host_view_is_away(m, h) ? "off or booting, without domains"
-			  : domains_on(m, h)	  ? "a domain was started there with --force"
-			  : is_needed(m, h)	  ? "drained, but the cluster would lose its quorum without it"
-						  : "safe to switch off",
+			  host_view_left_in_maintenance(m, h) ? "off or booting, without domains"
+			  : count_domains_on_host(m, h)	      ? "a domain was started there with --force"
+			  : is_needed_for_quorum(m, h) ? "drained, but the cluster would lose its quorum without it"
+						       : "safe to switch off",
 			  reason[0] ? ": " : "", reason);
 }

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "lib/view/pool_room.h"
+#include "lib/view/pool_capacity.h"
 #include "lib/view/host_view.h"
 #include "lib/view/host_sums.h"
 #include "lib/view/view_find.h"
@@ -13,13 +13,13 @@
 /* Values are written in thousandths, so that they are rounded only once. */
 #define MS(n) (n) / 1000, (unsigned)((n) % 1000)
 
-static void family(struct buf *out, const char *name, const char *type, const char *help)
+static void write_metric_family(struct buf *out, const char *name, const char *type, const char *help)
 {
 	buf_printf(out, "# TYPE %s %s\n# HELP %s %s\n", name, type, name, help);
 }
 
 /* Escapes a label's value: backslash, quote and newline. */
-static void label(struct buf *out, const char *before, const char *name, const char *value)
+static void write_label(struct buf *out, const char *before, const char *name, const char *value)
 {
 	buf_printf(out, "%s%s=\"", before, name);
 	for (; *value; value++) {
@@ -33,75 +33,78 @@ static void label(struct buf *out, const char *before, const char *name, const c
 	buf_append(out, "\"", 1);
 }
 
-static void one_label(struct buf *out, const char *metric, const char *name, const char *value)
+static void write_labelled_name(struct buf *out, const char *metric, const char *name, const char *value)
 {
 	buf_printf(out, "%s", metric);
-	label(out, "{", name, value);
+	write_label(out, "{", name, value);
 	buf_append(out, "} ", 2);
 }
 
-static void number(struct buf *out, uint64_t n)
+static void write_number(struct buf *out, uint64_t n)
 {
 	buf_printf(out, "%" PRIu64 "\n", n);
 }
 
-static void seconds(struct buf *out, uint64_t ms)
+static void write_seconds(struct buf *out, uint64_t ms)
 {
 	buf_printf(out, "%" PRIu64 ".%03u\n", MS(ms));
 }
 
-static void single(struct buf *out, const char *name, const char *help, uint64_t value)
+static void write_single_metric(struct buf *out, const char *name, const char *help, uint64_t value)
 {
-	family(out, name, "gauge", help);
+	write_metric_family(out, name, "gauge", help);
 	buf_printf(out, "%s ", name);
-	number(out, value);
+	write_number(out, value);
 }
 
 /* ---- hosts and pools */
 
-static void hosts(struct buf *out, const Gantry__CtlModel *m)
+static void write_host_metrics(struct buf *out, const Gantry__CtlModel *m)
 {
 	const Gantry__ClusterModel *c = m->model;
-	_cleanup_free_ struct host_sum *sums = host_sums(m);
+	_cleanup_free_ struct host_sum *sums = host_sums_compute(m);
 
-	family(out, "gantry_host_state", "gauge", "State of the host; the value is always 1.");
+	write_metric_family(out, "gantry_host_state", "gauge", "State of the host; the value is always 1.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
 		buf_printf(out, "gantry_host_state");
-		label(out, "{", "host", c->hosts[i]->name);
-		label(out, ",", "state", pbjson_enum_word(&gantry__host_state__descriptor, c->hosts[i]->state));
+		write_label(out, "{", "host", c->hosts[i]->name);
+		write_label(out, ",", "state",
+			    pbjson_enum_to_string(&gantry__host_state__descriptor, c->hosts[i]->state));
 		buf_printf(out, "} 1\n");
 	}
-	family(out, "gantry_host_role", "gauge", "Role of the host; the value is always 1.");
+	write_metric_family(out, "gantry_host_role", "gauge", "Role of the host; the value is always 1.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
 		buf_printf(out, "gantry_host_role");
-		label(out, "{", "host", c->hosts[i]->name);
-		label(out, ",", "role", host_view_role(m, c->hosts[i]));
+		write_label(out, "{", "host", c->hosts[i]->name);
+		write_label(out, ",", "role", host_view_role(m, c->hosts[i]));
 		buf_printf(out, "} 1\n");
 	}
-	family(out, "gantry_host_memory_bytes", "gauge", "Memory of the host that is available to domains.");
+	write_metric_family(out, "gantry_host_memory_bytes", "gauge",
+			    "Memory of the host that is available to domains.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
-		one_label(out, "gantry_host_memory_bytes", "host", c->hosts[i]->name);
-		number(out, c->hosts[i]->memory_bytes);
+		write_labelled_name(out, "gantry_host_memory_bytes", "host", c->hosts[i]->name);
+		write_number(out, c->hosts[i]->memory_bytes);
 	}
-	family(out, "gantry_host_memory_free_bytes", "gauge", "Unassigned part of the memory.");
+	write_metric_family(out, "gantry_host_memory_free_bytes", "gauge", "Unassigned part of the memory.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
-		if (!view_host_soft(m, c->hosts[i]->node_id))
+		if (!view_find_host_report(m, c->hosts[i]->node_id))
 			continue;
-		one_label(out, "gantry_host_memory_free_bytes", "host", c->hosts[i]->name);
-		number(out, view_host_soft(m, c->hosts[i]->node_id)->memory_free_bytes);
+		write_labelled_name(out, "gantry_host_memory_free_bytes", "host", c->hosts[i]->name);
+		write_number(out, view_find_host_report(m, c->hosts[i]->node_id)->memory_free_bytes);
 	}
-	family(out, "gantry_host_domains", "gauge", "Number of domains on the host.");
+	write_metric_family(out, "gantry_host_domains", "gauge", "Number of domains on the host.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
-		one_label(out, "gantry_host_domains", "host", c->hosts[i]->name);
-		number(out, sums[i].domains);
+		write_labelled_name(out, "gantry_host_domains", "host", c->hosts[i]->name);
+		write_number(out, sums[i].domains);
 	}
 }
 
-static void pool_family(struct buf *out, const Gantry__CtlModel *m, const char *name, const char *help, size_t offset)
+static void write_pool_metrics(struct buf *out, const Gantry__CtlModel *m, const char *name, const char *help,
+			       size_t offset)
 {
-	family(out, name, "gauge", help);
+	write_metric_family(out, name, "gauge", help);
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
-		const Gantry__HostSoft *soft = view_host_soft(m, m->model->hosts[i]->node_id);
+		const Gantry__HostSoft *soft = view_find_host_report(m, m->model->hosts[i]->node_id);
 
 		for (size_t k = 0; soft && k < soft->n_pools; k++) {
 			const Gantry__PoolReport *p = soft->pools[k];
@@ -109,94 +112,97 @@ static void pool_family(struct buf *out, const Gantry__CtlModel *m, const char *
 			if (!p->checked || !p->ok)
 				continue;
 			buf_printf(out, "%s", name);
-			label(out, "{", "pool", p->name);
-			label(out, ",", "host", m->model->hosts[i]->name);
+			write_label(out, "{", "pool", p->name);
+			write_label(out, ",", "host", m->model->hosts[i]->name);
 			buf_append(out, "} ", 2);
-			number(out, *(const uint64_t *)((const char *)p + offset));
+			write_number(out, *(const uint64_t *)((const char *)p + offset));
 		}
 	}
 }
 
-static void pools_provisioned(struct buf *out, const Gantry__ClusterModel *c)
+static void write_provisioned_metrics(struct buf *out, const Gantry__ClusterModel *c)
 {
-	family(out, "gantry_pool_provisioned_bytes", "gauge", "Maximum total size of the pool's volumes.");
+	write_metric_family(out, "gantry_pool_provisioned_bytes", "gauge", "Maximum total size of the pool's volumes.");
 	for (size_t i = 0; i < c->n_pools; i++) {
-		one_label(out, "gantry_pool_provisioned_bytes", "pool", c->pools[i]->name);
-		number(out, pool_provisioned_bytes(c, c->pools[i]->name));
+		write_labelled_name(out, "gantry_pool_provisioned_bytes", "pool", c->pools[i]->name);
+		write_number(out, pool_provisioned_bytes(c, c->pools[i]->name));
 	}
 }
 
 /* ---- domains */
 
-static void domains(struct buf *out, const Gantry__CtlModel *m)
+static void write_domain_metrics(struct buf *out, const Gantry__CtlModel *m)
 {
 	const Gantry__ClusterModel *c = m->model;
 
-	family(out, "gantry_domain_state", "gauge", "State and host of the domain; the value is always 1.");
+	write_metric_family(out, "gantry_domain_state", "gauge",
+			    "State and host of the domain; the value is always 1.");
 	for (size_t i = 0; i < c->n_domains; i++) {
 		buf_printf(out, "gantry_domain_state");
-		label(out, "{", "domain", c->domains[i]->spec->name);
-		label(out, ",", "state", pbjson_enum_word(&gantry__domain_state__descriptor, c->domains[i]->state));
-		label(out, ",", "host", c->domains[i]->host);
+		write_label(out, "{", "domain", c->domains[i]->spec->name);
+		write_label(out, ",", "state",
+			    pbjson_enum_to_string(&gantry__domain_state__descriptor, c->domains[i]->state));
+		write_label(out, ",", "host", c->domains[i]->host);
 		buf_printf(out, "} 1\n");
 	}
-	family(out, "gantry_domain_memory_bytes", "gauge", "Memory of the domain.");
+	write_metric_family(out, "gantry_domain_memory_bytes", "gauge", "Memory of the domain.");
 	for (size_t i = 0; i < c->n_domains; i++) {
-		one_label(out, "gantry_domain_memory_bytes", "domain", c->domains[i]->spec->name);
-		number(out, c->domains[i]->spec->memory_bytes);
+		write_labelled_name(out, "gantry_domain_memory_bytes", "domain", c->domains[i]->spec->name);
+		write_number(out, c->domains[i]->spec->memory_bytes);
 	}
-	family(out, "gantry_domain_starts", "counter", "Number of starts of the domain, including restarts by HA.");
+	write_metric_family(out, "gantry_domain_starts", "counter",
+			    "Number of starts of the domain, including restarts by HA.");
 	for (size_t i = 0; i < c->n_domains; i++) {
-		one_label(out, "gantry_domain_starts_total", "domain", c->domains[i]->spec->name);
-		number(out, c->domains[i]->starts);
+		write_labelled_name(out, "gantry_domain_starts_total", "domain", c->domains[i]->spec->name);
+		write_number(out, c->domains[i]->starts);
 	}
-	family(out, "gantry_domain_cpu_seconds", "counter",
-	       "CPU time of the domain's QEMU process; reset by restarts and migrations.");
+	write_metric_family(out, "gantry_domain_cpu_seconds", "counter",
+			    "CPU time of the domain's QEMU process; reset by restarts and migrations.");
 	for (size_t i = 0; i < c->n_domains; i++) {
 		const Gantry__DomainReport *r = view_domain_report(m, c->domains[i]);
 
 		if (!r)
 			continue;
-		one_label(out, "gantry_domain_cpu_seconds_total", "domain", c->domains[i]->spec->name);
-		seconds(out, r->cpu_time_ns / 1000000);
+		write_labelled_name(out, "gantry_domain_cpu_seconds_total", "domain", c->domains[i]->spec->name);
+		write_seconds(out, r->cpu_time_ns / 1000000);
 	}
 }
 
 /* ---- objectives */
 
-static void objectives(struct buf *out, const Gantry__ClusterModel *c)
+static void write_objective_metrics(struct buf *out, const Gantry__ClusterModel *c)
 {
-	family(out, "gantry_objective_met", "gauge",
-	       "0 if a loss now would violate the recovery objective of the domain.");
+	write_metric_family(out, "gantry_objective_met", "gauge",
+			    "0 if a loss now would violate the recovery objective of the domain.");
 	for (size_t i = 0; i < c->n_domains; i++) {
 		if (!c->domains[i]->objective)
 			continue;
-		one_label(out, "gantry_objective_met", "domain", c->domains[i]->spec->name);
-		number(out, c->domains[i]->objective == GANTRY__OBJECTIVE_STATE__OBJECTIVE_STATE_MET);
+		write_labelled_name(out, "gantry_objective_met", "domain", c->domains[i]->spec->name);
+		write_number(out, c->domains[i]->objective == GANTRY__OBJECTIVE_STATE__OBJECTIVE_STATE_MET);
 	}
-	family(out, "gantry_objective_restore_seconds", "gauge",
-	       "Duration of the last successful restore test of the domain.");
+	write_metric_family(out, "gantry_objective_restore_seconds", "gauge",
+			    "Duration of the last successful restore test of the domain.");
 	for (size_t i = 0; i < c->n_domains; i++) {
 		if (!c->domains[i]->restore_test || !c->domains[i]->restore_test->good_ms)
 			continue;
-		one_label(out, "gantry_objective_restore_seconds", "domain", c->domains[i]->spec->name);
-		seconds(out, c->domains[i]->restore_test->took_ms);
+		write_labelled_name(out, "gantry_objective_restore_seconds", "domain", c->domains[i]->spec->name);
+		write_seconds(out, c->domains[i]->restore_test->took_ms);
 	}
 }
 
 /* ---- migrations */
 
-static void counter(struct buf *out, const char *name, const char *help, uint64_t value, bool is_ms)
+static void write_counter(struct buf *out, const char *name, const char *help, uint64_t value, bool is_ms)
 {
-	family(out, name, "counter", help);
+	write_metric_family(out, name, "counter", help);
 	buf_printf(out, "%s_total ", name);
 	if (is_ms)
-		seconds(out, value);
+		write_seconds(out, value);
 	else
-		number(out, value);
+		write_number(out, value);
 }
 
-static void migrations(struct buf *out, const Gantry__ClusterModel *c)
+static void write_migration_metrics(struct buf *out, const Gantry__ClusterModel *c)
 {
 	static const Gantry__MigrationTotals none = GANTRY__MIGRATION_TOTALS__INIT;
 	const Gantry__MigrationTotals *t = c->migrated ? c->migrated : &none;
@@ -209,47 +215,48 @@ static void migrations(struct buf *out, const Gantry__ClusterModel *c)
 	for (size_t i = 0; i < c->n_tasks; i++)
 		running += c->tasks[i]->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE &&
 			   c->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING;
-	single(out, "gantry_migrations_running", "Number of running and waiting migrations.", running);
-	family(out, "gantry_migrations", "counter", "Number of finished migrations, by result.");
+	write_single_metric(out, "gantry_migrations_running", "Number of running and waiting migrations.", running);
+	write_metric_family(out, "gantry_migrations", "counter", "Number of finished migrations, by result.");
 	for (size_t i = 0; i < sizeof(results) / sizeof(results[0]); i++) {
-		one_label(out, "gantry_migrations_total", "result", results[i].result);
-		number(out, results[i].n);
+		write_labelled_name(out, "gantry_migrations_total", "result", results[i].result);
+		write_number(out, results[i].n);
 	}
-	counter(out, "gantry_migration_bytes", "Total bytes sent by migrations.", t->transferred_bytes, false);
-	counter(out, "gantry_migration_seconds", "Total duration of migrations.", t->total_ms, true);
-	counter(out, "gantry_migration_downtime_seconds", "Total downtime of migrations.", t->downtime_ms, true);
-	counter(out, "gantry_migrations_foretold",
-		"Number of migrations with a prediction; the next four metrics only include these.", t->foretold,
-		false);
-	counter(out, "gantry_migration_foretold_seconds", "Total predicted duration.", t->foretold_total_ms, true);
-	counter(out, "gantry_migration_foretold_real_seconds", "Total actual duration.", t->foretold_real_total_ms,
-		true);
-	counter(out, "gantry_migration_foretold_downtime_seconds", "Total predicted downtime.", t->foretold_downtime_ms,
-		true);
-	counter(out, "gantry_migration_foretold_real_downtime_seconds", "Total actual downtime.",
-		t->foretold_real_downtime_ms, true);
+	write_counter(out, "gantry_migration_bytes", "Total bytes sent by migrations.", t->transferred_bytes, false);
+	write_counter(out, "gantry_migration_seconds", "Total duration of migrations.", t->total_ms, true);
+	write_counter(out, "gantry_migration_downtime_seconds", "Total downtime of migrations.", t->downtime_ms, true);
+	write_counter(out, "gantry_migrations_foretold",
+		      "Number of migrations with a prediction; the next four metrics only include these.", t->foretold,
+		      false);
+	write_counter(out, "gantry_migration_foretold_seconds", "Total predicted duration.", t->foretold_total_ms,
+		      true);
+	write_counter(out, "gantry_migration_foretold_real_seconds", "Total actual duration.",
+		      t->foretold_real_total_ms, true);
+	write_counter(out, "gantry_migration_foretold_downtime_seconds", "Total predicted downtime.",
+		      t->foretold_downtime_ms, true);
+	write_counter(out, "gantry_migration_foretold_real_downtime_seconds", "Total actual downtime.",
+		      t->foretold_real_downtime_ms, true);
 }
 
-void metrics_text(const Gantry__CtlModel *m, struct buf *out)
+void metrics_render_prometheus(const Gantry__CtlModel *m, struct buf *out)
 {
 	/* The type is not 'info', because node_exporter does not support it. */
-	family(out, "gantry_cluster_info", "gauge", "Who answers.");
+	write_metric_family(out, "gantry_cluster_info", "gauge", "Who answers.");
 	buf_printf(out, "gantry_cluster_info");
-	label(out, "{", "cluster", m->model->cluster_name);
-	label(out, ",", "host", m->host);
+	write_label(out, "{", "cluster", m->model->cluster_name);
+	write_label(out, ",", "host", m->host);
 	buf_printf(out, "} 1\n");
-	single(out, "gantry_quorate", "1 if the answering host has a quorum, so that the metrics are up to date.",
-	       m->quorate);
-	single(out, "gantry_ha_armed", "1 if HA is armed, 0 if an administrator has disarmed it.",
-	       !m->model->ha || !m->model->ha->disarmed);
-	hosts(out, m);
-	pool_family(out, m, "gantry_pool_size_bytes", "Size of the pool as reported by the host.",
-		    offsetof(Gantry__PoolReport, capacity_bytes));
-	pool_family(out, m, "gantry_pool_free_bytes", "Free space of the pool as reported by the host.",
-		    offsetof(Gantry__PoolReport, free_bytes));
-	pools_provisioned(out, m->model);
-	domains(out, m);
-	objectives(out, m->model);
-	migrations(out, m->model);
+	write_single_metric(out, "gantry_quorate",
+			    "1 if the answering host has a quorum, so that the metrics are up to date.", m->quorate);
+	write_single_metric(out, "gantry_ha_armed", "1 if HA is armed, 0 if an administrator has disarmed it.",
+			    !m->model->ha || !m->model->ha->disarmed);
+	write_host_metrics(out, m);
+	write_pool_metrics(out, m, "gantry_pool_size_bytes", "Size of the pool as reported by the host.",
+			   offsetof(Gantry__PoolReport, capacity_bytes));
+	write_pool_metrics(out, m, "gantry_pool_free_bytes", "Free space of the pool as reported by the host.",
+			   offsetof(Gantry__PoolReport, free_bytes));
+	write_provisioned_metrics(out, m->model);
+	write_domain_metrics(out, m);
+	write_objective_metrics(out, m->model);
+	write_migration_metrics(out, m->model);
 	buf_printf(out, "# EOF\n");
 }

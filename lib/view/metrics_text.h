@@ -6,4 +6,4 @@
 
 /* Appends all metrics from the model and the latest reports, up to the last line "# EOF". docs/admin/metrics.md lists
  * names and meanings. */
-void metrics_text(const Gantry__CtlModel *m, struct buf *out);
+void metrics_render_prometheus(const Gantry__CtlModel *m, struct buf *out);

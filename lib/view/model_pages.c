@@ -30,7 +30,7 @@ void model_pages_add(Gantry__CtlModel *all, Gantry__CtlModel *page)
 {
 	move_lists(&all->model->base, &page->model->base);
 	for (size_t i = 0; i < page->n_soft; i++) {
-		size_t at = derived_soft_position(all, page->soft[i]->node_id);
+		size_t at = derived_host_report_index(all, page->soft[i]->node_id);
 
 		if (at < all->n_soft && all->soft[at]->node_id == page->soft[i]->node_id)
 			move_lists(&all->soft[at]->base, &page->soft[i]->base);

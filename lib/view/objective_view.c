@@ -3,7 +3,7 @@
 #include "lib/cluster/objective.h"
 #include "lib/base/cleanup.h"
 
-static json_t *domain_json(const Gantry__ClusterModel *s, const Gantry__Domain *d, uint64_t now_ms)
+static json_t *domain_to_json(const Gantry__ClusterModel *s, const Gantry__Domain *d, uint64_t now_ms)
 {
 	static const Gantry__RestoreTest none = GANTRY__RESTORE_TEST__INIT;
 	const Gantry__BackupRecord *backup = objective_newest_backup(d);
@@ -23,15 +23,15 @@ static json_t *domain_json(const Gantry__ClusterModel *s, const Gantry__Domain *
 
 json_t *view_objective_json(const Gantry__ClusterModel *s, const Gantry__Objective *p, uint64_t now_ms)
 {
-	_cleanup_free_ char *at = objective_times_text(p);
+	_cleanup_free_ char *at = objective_times_to_string(p);
 	json_t *domains = json_array(), *domain;
 	struct objective_terms terms;
 	bool met = true;
 
 	for (size_t i = 0; i < s->n_domains; i++) {
-		if (!objective_has(p, s->domains[i]) || !objective_terms(s, s->domains[i], &terms))
+		if (!objective_covers_domain(p, s->domains[i]) || !objective_effective_limits(s, s->domains[i], &terms))
 			continue;
-		domain = domain_json(s, s->domains[i], now_ms);
+		domain = domain_to_json(s, s->domains[i], now_ms);
 		met = met && json_is_true(json_object_get(domain, "met"));
 		json_array_append_new(domains, domain);
 	}

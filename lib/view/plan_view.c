@@ -5,7 +5,7 @@
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 
-const Gantry__Domain *plan_domain(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
+const Gantry__Domain *plan_find_domain(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
 {
 	for (size_t i = 0; i < m->model->n_domains; i++)
 		if (strcmp(m->model->domains[i]->spec->name, move->domain) == 0)
@@ -13,33 +13,33 @@ const Gantry__Domain *plan_domain(const Gantry__CtlModel *m, const Gantry__PlanM
 	return NULL;
 }
 
-bool plan_finds_no_room(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
+bool plan_lacks_capacity(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
 {
-	const Gantry__Domain *d = plan_domain(m, move);
+	const Gantry__Domain *d = plan_find_domain(m, move);
 
-	return move->to[0] == '\0' && d && d->ha && move->fate == GANTRY__PLAN_FATE__PLAN_FATE_NONE;
+	return move->to[0] == '\0' && d && d->ha && move->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_NONE;
 }
 
-struct plan_sum plan_count(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan)
+struct plan_sum plan_count_outcomes(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan)
 {
 	struct plan_sum sum = {0};
 
 	for (size_t i = 0; i < plan->n_moves; i++) {
-		if (plan->moves[i]->fate == GANTRY__PLAN_FATE__PLAN_FATE_NO_QUORUM)
+		if (plan->moves[i]->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_NO_QUORUM)
 			sum.no_quorum++;
-		else if (plan->moves[i]->fate == GANTRY__PLAN_FATE__PLAN_FATE_BOUND)
+		else if (plan->moves[i]->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND)
 			sum.bound++;
 		else if (plan->moves[i]->to[0] != '\0')
 			sum.starts++;
-		else if (plan_finds_no_room(m, plan->moves[i]))
-			sum.no_room++;
+		else if (plan_lacks_capacity(m, plan->moves[i]))
+			sum.no_capacity++;
 		else
 			sum.down++;
 	}
 	return sum;
 }
 
-bool plan_goes_on(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed, size_t n)
+bool plan_can_start_domains(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed, size_t n)
 {
 	size_t left = 0;
 
@@ -48,23 +48,23 @@ bool plan_goes_on(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const 
 			const Gantry__Host *h = m->model->hosts[k];
 			left += h->node_id == m->model->voters[i] &&
 				h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE &&
-				!pb_string_among((char *const *)failed, n, h->name);
+				!pb_strings_contain((char *const *)failed, n, h->name);
 		}
 	return plan->quorate || (left > 0 && left * 2 == m->model->n_voters);
 }
 
-json_t *plan_json(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed, size_t n)
+json_t *plan_to_json(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed, size_t n)
 {
-	struct plan_sum sum = plan_count(m, plan);
+	struct plan_sum sum = plan_count_outcomes(m, plan);
 	json_t *json = pbjson_from_message(&plan->base, true), *names = json_array();
 
 	for (size_t i = 0; i < n; i++)
 		json_array_append_new(names, json_string(failed[i]));
 	json_object_set_new(json, "failed", names);
 	json_object_set_new(json, "starts", json_integer((json_int_t)sum.starts));
-	json_object_set_new(json, "no_room", json_integer((json_int_t)sum.no_room));
+	json_object_set_new(json, "no_capacity", json_integer((json_int_t)sum.no_capacity));
 	json_object_set_new(json, "bound", json_integer((json_int_t)sum.bound));
 	json_object_set_new(json, "no_quorum", json_integer((json_int_t)sum.no_quorum));
-	json_object_set_new(json, "goes_on", json_boolean(plan_goes_on(m, plan, failed, n)));
+	json_object_set_new(json, "goes_on", json_boolean(plan_can_start_domains(m, plan, failed, n)));
 	return json;
 }

@@ -12,7 +12,7 @@
 
 char *replica_view_hosts(const Gantry__CtlModel *m, const Gantry__Volume *v)
 {
-	const Gantry__Pool *pool = view_pool(m, v->pool);
+	const Gantry__Pool *pool = view_find_pool(m, v->pool);
 
 	if (pool && pool->shared)
 		return str_dup("all");
@@ -21,28 +21,28 @@ char *replica_view_hosts(const Gantry__CtlModel *m, const Gantry__Volume *v)
 	if (v->replica->state == CURRENT)
 		return str_printf("%s, %s", v->host, v->replica->host);
 	return str_printf("%s (%s: %s)", v->host, v->replica->host,
-			  pbjson_enum_word(&gantry__secondary_state__descriptor, v->replica->state));
+			  pbjson_enum_to_string(&gantry__secondary_state__descriptor, v->replica->state));
 }
 
-const Gantry__Volume *replica_view_lone(const Gantry__CtlModel *m, const Gantry__Domain *d)
+const Gantry__Volume *replica_view_find_degraded(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < m->model->n_volumes; i++) {
 		const Gantry__Volume *v = m->model->volumes[i];
 
-		if (!(v->replica && v->replica->state == CURRENT) && derived_disk_of(d->spec, v) &&
-		    pool_is_replicated(view_pool(m, v->pool)))
+		if (!(v->replica && v->replica->state == CURRENT) && derived_disk_of_volume(d->spec, v) &&
+		    pool_is_replicated(view_find_pool(m, v->pool)))
 			return v;
 	}
 	return NULL;
 }
 
-char *replica_view_lone_text(const Gantry__Volume *v)
+char *replica_view_degraded_text(const Gantry__Volume *v)
 {
 	if (!v->replica)
 		return str_printf("its disk '%s/%s' is on %s alone: no other host could create a replica yet", v->pool,
 				  v->name, v->host);
 	return str_printf("its disk '%s/%s' is current on %s alone: the replica on %s is %s%s%s", v->pool, v->name,
 			  v->host, v->replica->host,
-			  pbjson_enum_word(&gantry__secondary_state__descriptor, v->replica->state),
+			  pbjson_enum_to_string(&gantry__secondary_state__descriptor, v->replica->state),
 			  v->replica->reason[0] != '\0' ? ": " : "", v->replica->reason);
 }

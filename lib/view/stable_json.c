@@ -135,13 +135,13 @@ const struct stable_object stable_objects[STABLE_KINDS] = {
 			     {"hosts", NULL, STABLE_NETWORK_HOST},
 			     {"members", NULL, STABLE_NETWORK_MEMBER}}},
 	[STABLE_NETWORK_HOST] = {"A network on a host", {{"host"}, {"ok"}, {"reason"}}},
-	[STABLE_NETWORK_MEMBER] = {"A network card in a network", {{"domain"}, {"mac"}, {"ip"}}},
+	[STABLE_NETWORK_MEMBER] = {"A NIC in a network", {{"domain"}, {"mac"}, {"ip"}}},
 	[STABLE_USER] = {"Users", {{"name"}, {"roles"}, {"pam"}}},
 	[STABLE_POOL_HOST] = {"A pool on a host", {{"host"}, {"ok"}, {"reason"}, {"capacity_bytes"}, {"free_bytes"}}},
 };
 
 /* Returns a nested value such as "report.vnc", or NULL. Borrowed. */
-static json_t *find(const json_t *object, const char *path)
+static json_t *find_by_path(const json_t *object, const char *path)
 {
 	for (;;) {
 		size_t len = strcspn(path, ".");
@@ -154,7 +154,7 @@ static json_t *find(const json_t *object, const char *path)
 	}
 }
 
-static json_t *inner_json(enum stable_kind kind, json_t *value)
+static json_t *nested_to_json(enum stable_kind kind, json_t *value)
 {
 	json_t *list, *item;
 	size_t i;
@@ -167,18 +167,18 @@ static json_t *inner_json(enum stable_kind kind, json_t *value)
 	return list;
 }
 
-json_t *stable_json_with(enum stable_kind kind, json_t *computed, const ProtobufCMessage *message)
+json_t *stable_json_from_message(enum stable_kind kind, json_t *computed, const ProtobufCMessage *message)
 {
 	json_t *shown = json_is_object(computed) ? json_object() : json_null();
 
 	for (const struct stable_key *k = stable_objects[kind].keys; json_is_object(computed) && k->key; k++) {
 		const char *path = k->from ? k->from : k->key;
-		json_t *value = json_incref(find(computed, path));
+		json_t *value = json_incref(find_by_path(computed, path));
 
 		if (!value && message)
 			value = pbjson_from_path(message, path);
 		if (value && k->inner != STABLE_DOMAIN)
-			json_object_set_new_nocheck(shown, k->key, inner_json(k->inner, value));
+			json_object_set_new_nocheck(shown, k->key, nested_to_json(k->inner, value));
 		else
 			json_object_set_nocheck(shown, k->key, value ? value : json_null());
 		json_decref(value);
@@ -189,5 +189,5 @@ json_t *stable_json_with(enum stable_kind kind, json_t *computed, const Protobuf
 
 json_t *stable_json(enum stable_kind kind, json_t *whole)
 {
-	return stable_json_with(kind, whole, NULL);
+	return stable_json_from_message(kind, whole, NULL);
 }

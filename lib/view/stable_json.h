@@ -45,4 +45,4 @@ extern const struct stable_object stable_objects[STABLE_KINDS];
 json_t *stable_json(enum stable_kind kind, json_t *whole);
 /* The same, but reads the values that `computed` lacks from the message. For long lists: it converts only the fields
  * that are shown. */
-json_t *stable_json_with(enum stable_kind kind, json_t *computed, const ProtobufCMessage *message);
+json_t *stable_json_from_message(enum stable_kind kind, json_t *computed, const ProtobufCMessage *message);

@@ -8,12 +8,12 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pbjson.h"
 
-const char *task_stage_word(Gantry__MigrationStage stage)
+const char *task_stage_to_string(Gantry__MigrationStage stage)
 {
-	static const char *const words[] = {"waiting",	     "pre-migration", "reservation", "pre-copy",
+	static const char *const names[] = {"waiting",	     "pre-migration", "reservation", "pre-copy",
 					    "stop-and-copy", "commitment",    "activation"};
 
-	return (size_t)stage < ARRAY_SIZE(words) ? words[stage] : "unknown";
+	return (size_t)stage < ARRAY_SIZE(names) ? names[stage] : "unknown";
 }
 
 const char *task_subject(const Gantry__Task *task)
@@ -42,7 +42,7 @@ static void append_ms(struct buf *out, const char *before, uint64_t ms, const ch
 	buf_printf(out, "%s%s%s", before, text, after);
 }
 
-static char *take_text(struct buf *text)
+static char *finish_string(struct buf *text)
 {
 	char *all = str_dup(buf_str(text));
 
@@ -50,7 +50,7 @@ static char *take_text(struct buf *text)
 	return all;
 }
 
-bool task_text_names(const char *name, const char *text)
+bool task_text_starts_with_name(const char *name, const char *text)
 {
 	size_t len = strlen(name);
 
@@ -67,7 +67,7 @@ char *task_waiting_line(const Gantry__CtlTask *now)
 
 	if (reason[0] == '\0')
 		return str_dup("");
-	bool named = task_text_names(d->spec->name, reason);
+	bool named = task_text_starts_with_name(d->spec->name, reason);
 	/* Without the name it would look as if the start had failed. */
 	return str_printf("%s%s%s%s", named ? "" : d->spec->name, named ? "" : ": ", reason,
 			  waits && d->start_failures > 0 ? "; trying another host" : "");
@@ -79,13 +79,13 @@ char *task_migration_line(const Gantry__CtlTask *now)
 	Gantry__MigrationStage stage = task_stage(now);
 	struct buf line = {0};
 
-	if (stage == GANTRY__MIGRATION_STAGE__STAGE_NONE || (now->task->remote && now->task->remote->trouble))
+	if (stage == GANTRY__MIGRATION_STAGE__STAGE_NONE || (now->task->remote && now->task->remote->error))
 		return str_dup(now->task->reason[0] ? now->task->reason : "waiting for its turn");
-	buf_printf(&line, "stage %d/%d %s", (int)stage, TASK_STAGES, task_stage_word(stage));
+	buf_printf(&line, "stage %d/%d %s", (int)stage, TASK_STAGES, task_stage_to_string(stage));
 	/* The last progress of the copy is outdated once the domain runs on its new host, unless post-copy continues.
 	 */
 	if (!p || p->total_bytes == 0 || (stage == GANTRY__MIGRATION_STAGE__STAGE_ACTIVATION && !p->post_copy))
-		return take_text(&line);
+		return finish_string(&line);
 	if (p->post_copy)
 		buf_printf(&line, " (post-copy)");
 	else if (p->round != 0)
@@ -98,7 +98,7 @@ char *task_migration_line(const Gantry__CtlTask *now)
 		append_ms(&line, ", ends in ", p->expected_ms, "");
 	if (p->downtime_ms != 0)
 		append_ms(&line, ", downtime ", p->downtime_ms, "");
-	return take_text(&line);
+	return finish_string(&line);
 }
 
 static void append_downtime(struct buf *out, const Gantry__MigrationFigures *f)
@@ -136,7 +136,7 @@ static char *migration_summary(const Gantry__Task *task)
 
 	buf_printf(&text, "%s migrated from %s to %s", task->domain_name, task->source, task->destination);
 	if (!f)
-		return take_text(&text);
+		return finish_string(&text);
 	append_ms(&text, " in ", f->total_ms, "");
 	if (f->downtime_ms != 0)
 		buf_printf(&text, ", downtime %" PRIu64 " ms", f->downtime_ms);
@@ -147,7 +147,7 @@ static char *migration_summary(const Gantry__Task *task)
 	append_bytes(&text, " at ", f->throughput_bytes_per_s, "/s");
 	append_downtime(&text, f);
 	append_prediction(&text, f->prediction);
-	return take_text(&text);
+	return finish_string(&text);
 }
 
 static char *snapshot_summary(const Gantry__Task *task, const Gantry__Domain *d)
@@ -157,7 +157,7 @@ static char *snapshot_summary(const Gantry__Task *task, const Gantry__Domain *d)
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_SNAPSHOT_DELETE)
 		return str_printf("snapshot %s of %s is deleted", task->snapshot, task->domain_name);
 	return str_printf("%s is reverted to snapshot %s, and %s%s%s", task->domain_name, task->snapshot,
-			  d ? pbjson_enum_word(&gantry__domain_state__descriptor, d->state) : "gone",
+			  d ? pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state) : "gone",
 			  d && d->host[0] != '\0' ? " on " : "", d ? d->host : "");
 }
 
@@ -170,7 +170,7 @@ char *task_failed_clones(const Gantry__Task *task)
 	for (size_t i = 0; i < task->n_clones; i++)
 		if (task->clones[i]->state == GANTRY__CLONE_STATE__CLONE_STATE_FAILED)
 			buf_printf(&text, "%s: %s\n", task->clones[i]->name, task->clones[i]->reason);
-	return take_text(&text);
+	return finish_string(&text);
 }
 
 char *task_clones_line(const Gantry__Task *task)
@@ -191,7 +191,7 @@ static char *clones_summary(const Gantry__Task *task)
 		buf_printf(&text, "%s%s is %s%s", i ? "\n" : "", clone->name, clone->host[0] ? "on " : "made",
 			   clone->host);
 	}
-	return take_text(&text);
+	return finish_string(&text);
 }
 
 char *task_summary(const Gantry__CtlTask *end)
@@ -221,10 +221,10 @@ char *task_summary(const Gantry__CtlTask *end)
 		return snapshot_summary(task, d);
 	if (d && d->host[0] != '\0')
 		return str_printf("%s (ID %u) is %s on %s", d->spec->name, d->id,
-				  pbjson_enum_word(&gantry__domain_state__descriptor, d->state), d->host);
+				  pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state), d->host);
 	if (d)
 		return str_printf("%s is %s", d->spec->name,
-				  pbjson_enum_word(&gantry__domain_state__descriptor, d->state));
+				  pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state));
 	return str_printf("task %" PRIu64 " is done%s%s", task->id, task->reason[0] ? ": " : "", task->reason);
 }
 
@@ -259,17 +259,17 @@ static void set_progress(json_t *json, const Gantry__MigrationProgress *p)
 	set_text(json, "note", p->note);
 }
 
-json_t *task_json(const Gantry__CtlTask *now)
+json_t *task_to_json(const Gantry__CtlTask *now)
 {
 	const Gantry__Task *task = now->task;
 	json_t *json = json_object();
 
 	set_number(json, "task", task->id);
-	set_text(json, "kind", pbjson_enum_word(&gantry__task_kind__descriptor, task->kind));
+	set_text(json, "kind", pbjson_enum_to_string(&gantry__task_kind__descriptor, task->kind));
 	set_text(json, "domain", task->domain_name);
 	set_text(json, "source", task->source);
 	set_text(json, "destination", task->destination);
-	set_text(json, "state", pbjson_enum_word(&gantry__task_state__descriptor, task->state));
+	set_text(json, "state", pbjson_enum_to_string(&gantry__task_state__descriptor, task->state));
 	set_text(json, "reason", task->reason);
 	if (task->snapshot[0] != '\0')
 		set_text(json, "snapshot", task->snapshot);
@@ -277,7 +277,7 @@ json_t *task_json(const Gantry__CtlTask *now)
 		set_progress(json, now->progress);
 	if (task->kind != GANTRY__TASK_KIND__TASK_KIND_MIGRATE)
 		return json;
-	set_text(json, "stage", task_stage_word(task_stage(now)));
+	set_text(json, "stage", task_stage_to_string(task_stage(now)));
 	set_number(json, "stage_number", (uint64_t)task_stage(now));
 	if (!now->ended)
 		set_progress(json, now->progress);

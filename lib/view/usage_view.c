@@ -23,12 +23,12 @@ const struct usage_figure usage_figures[] = {
 	{"disk_writes_per_s", "write operations", USAGE_WRITES, USAGE_MEASURED_MS, 1000},
 	{"disk_read_latency_ms", "average time of a read; null without reads", USAGE_READ_US, USAGE_READS, 0.001},
 	{"disk_write_latency_ms", "average time of a write; null without writes", USAGE_WRITE_US, USAGE_WRITES, 0.001},
-	{"net_received_bytes_per_s", "received by all network cards", USAGE_RECEIVED_BYTES, USAGE_MEASURED_MS, 1000},
-	{"net_sent_bytes_per_s", "sent by all network cards", USAGE_SENT_BYTES, USAGE_MEASURED_MS, 1000},
+	{"net_received_bytes_per_s", "received by all NICs", USAGE_RECEIVED_BYTES, USAGE_MEASURED_MS, 1000},
+	{"net_sent_bytes_per_s", "sent by all NICs", USAGE_SENT_BYTES, USAGE_MEASURED_MS, 1000},
 	{NULL},
 };
 
-int usage_view_since(const char *what, const char *text, uint64_t *ret_s, struct err *err)
+int usage_view_parse_since(const char *what, const char *text, uint64_t *ret_s, struct err *err)
 {
 	return units_parse_seconds(what, text, USAGE_STEP_S, USAGE_KEPT_S, ret_s, err);
 }
@@ -46,7 +46,7 @@ static struct usage shown_usage(const Gantry__UsageSample *sample)
 }
 
 /* Rounds to three decimals, and from 1000 on to none. */
-static json_t *figure_json(const struct usage_figure *f, const struct usage *u)
+static json_t *metric_to_json(const struct usage_figure *f, const struct usage *u)
 {
 	double value = f->factor * (double)u->sum[f->of];
 
@@ -63,18 +63,18 @@ static json_t *figure_json(const struct usage_figure *f, const struct usage *u)
 	return json_real((double)thousandths / 1000);
 }
 
-static const char *name_of(const Gantry__UsageSample *sample)
+static const char *usage_object_name(const Gantry__UsageSample *sample)
 {
 	return *sample->host ? sample->host : sample->domain;
 }
 
-static json_t *named_figures(const Gantry__UsageSample *sample)
+static json_t *named_metrics_to_json(const Gantry__UsageSample *sample)
 {
-	json_t *json = json_pack("{s:s}", "name", name_of(sample));
+	json_t *json = json_pack("{s:s}", "name", usage_object_name(sample));
 	struct usage u = shown_usage(sample);
 
 	for (const struct usage_figure *f = usage_figures; f->key; f++)
-		json_object_set_new(json, f->key, figure_json(f, &u));
+		json_object_set_new(json, f->key, metric_to_json(f, &u));
 	return json;
 }
 
@@ -96,19 +96,19 @@ json_t *usage_view_history(const Gantry__CtlUsage *usage)
 			u = shown_usage(usage->samples[at]);
 		json_array_append_new(times, json_integer((json_int_t)time_s * 1000));
 		for (size_t i = 0; usage_figures[i].key; i++)
-			json_array_append_new(lists[i], figure_json(&usage_figures[i], &u));
+			json_array_append_new(lists[i], metric_to_json(&usage_figures[i], &u));
 	}
 	return json;
 }
 
-static int by_cpu_time(const void *x, const void *y)
+static int compare_by_cpu_time(const void *x, const void *y)
 {
 	const Gantry__UsageSample *a = *(Gantry__UsageSample *const *)x, *b = *(Gantry__UsageSample *const *)y;
 	uint64_t of_a = usage_of_sample(a).sum[USAGE_CPU_MS], of_b = usage_of_sample(b).sum[USAGE_CPU_MS];
 
 	if (of_a != of_b)
 		return of_a > of_b ? -1 : 1;
-	return strcmp(name_of(a), name_of(b));
+	return strcmp(usage_object_name(a), usage_object_name(b));
 }
 
 json_t *usage_view_totals(const Gantry__CtlUsage *usage)
@@ -120,9 +120,9 @@ json_t *usage_view_totals(const Gantry__CtlUsage *usage)
 	for (size_t i = 0; i < usage->n_samples; i++)
 		if (usage_of_sample(usage->samples[i]).sum[USAGE_MEASURED_MS] != 0)
 			measured[n++] = usage->samples[i];
-	qsort(measured, n, sizeof(*measured), by_cpu_time);
+	qsort(measured, n, sizeof(*measured), compare_by_cpu_time);
 	for (size_t i = 0; i < n; i++)
-		json_array_append_new(*measured[i]->host ? hosts : domains, named_figures(measured[i]));
+		json_array_append_new(*measured[i]->host ? hosts : domains, named_metrics_to_json(measured[i]));
 	return json_pack("{s:I, s:s, s:o, s:o}", "since_ms", (json_int_t)usage->first_s * 1000, "note", usage->note,
 			 "hosts", hosts, "domains", domains);
 }

@@ -8,14 +8,14 @@
 
 /* A figure is factor * sum[of] / sum[per], or factor * sum[of] if both are the same. */
 struct usage_figure {
-	const char *key, *says;
+	const char *key, *description;
 	enum usage_sum of, per;
 	double factor;
 };
 extern const struct usage_figure usage_figures[]; /* the last one has no key */
 
 /* Reads how far back a user asks: "90m", "1d". -EINVAL: the text names `what`. */
-int usage_view_since(const char *what, const char *text, uint64_t *ret_s, struct err *err);
+int usage_view_parse_since(const char *what, const char *text, uint64_t *ret_s, struct err *err);
 /* Returns a history: step_s, note, and the lists time_ms and one for each figure, with an item for each step. What was
  * not measured is null. Owner: caller. */
 json_t *usage_view_history(const Gantry__CtlUsage *usage);

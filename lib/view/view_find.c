@@ -8,7 +8,7 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pbjson.h"
 
-const Gantry__Host *view_host(const Gantry__CtlModel *m, const char *name)
+const Gantry__Host *view_find_host(const Gantry__CtlModel *m, const char *name)
 {
 	for (size_t i = 0; i < m->model->n_hosts; i++)
 		if (strcmp(m->model->hosts[i]->name, name) == 0)
@@ -24,14 +24,14 @@ const Gantry__Host *view_host_by_node(const Gantry__CtlModel *m, uint32_t node_i
 	return NULL;
 }
 
-const Gantry__HostSoft *view_host_soft(const Gantry__CtlModel *m, uint32_t node_id)
+const Gantry__HostSoft *view_find_host_report(const Gantry__CtlModel *m, uint32_t node_id)
 {
-	size_t at = derived_soft_position(m, node_id);
+	size_t at = derived_host_report_index(m, node_id);
 
 	return at < m->n_soft && m->soft[at]->node_id == node_id ? m->soft[at] : NULL;
 }
 
-const Gantry__Pool *view_pool(const Gantry__CtlModel *m, const char *name)
+const Gantry__Pool *view_find_pool(const Gantry__CtlModel *m, const char *name)
 {
 	for (size_t i = 0; i < m->model->n_pools; i++)
 		if (strcmp(m->model->pools[i]->name, name) == 0)
@@ -39,7 +39,7 @@ const Gantry__Pool *view_pool(const Gantry__CtlModel *m, const char *name)
 	return NULL;
 }
 
-const Gantry__Network *view_network(const Gantry__CtlModel *m, const char *name)
+const Gantry__Network *view_find_network(const Gantry__CtlModel *m, const char *name)
 {
 	for (size_t i = 0; i < m->model->n_networks; i++)
 		if (strcmp(m->model->networks[i]->name, name) == 0)
@@ -47,7 +47,7 @@ const Gantry__Network *view_network(const Gantry__CtlModel *m, const char *name)
 	return NULL;
 }
 
-const Gantry__Domain *view_domain(const Gantry__CtlModel *m, const char *name)
+const Gantry__Domain *view_find_domain(const Gantry__CtlModel *m, const char *name)
 {
 	char id[16];
 
@@ -67,8 +67,9 @@ const Gantry__Domain *view_domain(const Gantry__CtlModel *m, const char *name)
 
 const Gantry__DomainReport *view_domain_report(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
-	const Gantry__Host *host = view_host(m, d->host);
-	const Gantry__HostSoft *soft = view_host_soft(m, host ? host->node_id : 0); /* 0: the user sees no hosts */
+	const Gantry__Host *host = view_find_host(m, d->host);
+	const Gantry__HostSoft *soft =
+		view_find_host_report(m, host ? host->node_id : 0); /* 0: the user sees no hosts */
 
 	for (size_t i = 0; soft && i < soft->n_domains; i++)
 		if (strcmp(soft->domains[i]->uuid, d->spec->uuid) == 0 && soft->domains[i]->generation == d->generation)
@@ -76,7 +77,7 @@ const Gantry__DomainReport *view_domain_report(const Gantry__CtlModel *m, const 
 	return NULL;
 }
 
-const Gantry__SavedImage *view_image_of_domain(const Gantry__CtlModel *m, const Gantry__Domain *d)
+const Gantry__SavedImage *view_find_saved_image(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
 	for (size_t i = 0; d && i < m->model->n_images; i++) {
 		const Gantry__SavedImage *image = m->model->images[i];
@@ -87,11 +88,11 @@ const Gantry__SavedImage *view_image_of_domain(const Gantry__CtlModel *m, const 
 	return NULL;
 }
 
-const char *view_state_word(const Gantry__CtlModel *m, const Gantry__Domain *d)
+const char *view_domain_state_name(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
-	if (d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED && view_image_of_domain(m, d))
+	if (d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED && view_find_saved_image(m, d))
 		return "saved";
-	return pbjson_enum_word(&gantry__domain_state__descriptor, d->state);
+	return pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state);
 }
 
 const Gantry__NetworkReport *view_network_report(const Gantry__HostSoft *soft, const Gantry__Network *n)
@@ -102,7 +103,7 @@ const Gantry__NetworkReport *view_network_report(const Gantry__HostSoft *soft, c
 	return NULL;
 }
 
-size_t view_domains_on(const Gantry__CtlModel *m, const char *host)
+size_t view_count_host_domains(const Gantry__CtlModel *m, const char *host)
 {
 	size_t n = 0;
 
@@ -111,29 +112,29 @@ size_t view_domains_on(const Gantry__CtlModel *m, const char *host)
 	return n;
 }
 
-const Gantry__HostTrouble *view_host_trouble(const Gantry__CtlModel *m, uint32_t node_id, const char *kind)
+const Gantry__HostProblem *view_host_problem(const Gantry__CtlModel *m, uint32_t node_id, const char *kind)
 {
-	const Gantry__HostSoft *soft = view_host_soft(m, node_id);
+	const Gantry__HostSoft *soft = view_find_host_report(m, node_id);
 
-	for (size_t i = 0; soft && i < soft->n_troubles; i++)
-		if (strcmp(soft->troubles[i]->kind, kind) == 0)
-			return soft->troubles[i];
+	for (size_t i = 0; soft && i < soft->n_problems; i++)
+		if (strcmp(soft->problems[i]->kind, kind) == 0)
+			return soft->problems[i];
 	return NULL;
 }
 
 char *view_bridge_warning(const Gantry__CtlModel *m, const Gantry__DomainSpec *spec)
 {
-	const Gantry__HostTrouble *trouble = NULL;
+	const Gantry__HostProblem *problem = NULL;
 	bool wanted = false;
 
 	for (size_t i = 0; i < spec->n_nics; i++)
 		wanted = wanted || spec->nics[i]->bridge[0] == '\0';
 	for (size_t i = 0; wanted && i < m->model->n_hosts; i++) {
-		trouble = view_host_trouble(m, m->model->hosts[i]->node_id, "bridge-alone");
-		if (!trouble && m->model->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
+		problem = view_host_problem(m, m->model->hosts[i]->node_id, "bridge-alone");
+		if (!problem && m->model->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
 			return NULL;
 	}
-	return !trouble ? NULL
+	return !problem ? NULL
 			: str_printf("domain %s will have no network connection: no host has a bridge with an uplink; "
 				     "see 'clusterctl cluster verify'",
 				     spec->name);

@@ -4,9 +4,9 @@
 
 #include "lib/cluster/derived.h"
 #include "lib/cluster/network_kind.h"
-#include "lib/cluster/object_words.h"
+#include "lib/cluster/object_strings.h"
 #include "lib/view/host_view.h"
-#include "lib/view/pool_room.h"
+#include "lib/view/pool_capacity.h"
 #include "lib/view/stable_json.h"
 #include "lib/view/task_view.h"
 #include "lib/view/view_find.h"
@@ -14,7 +14,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pbjson.h"
 
-json_t *view_pending_json(const Gantry__Domain *d)
+json_t *view_pending_changes_json(const Gantry__Domain *d)
 {
 	json_t *next = pbjson_from_message(&d->next_spec->base, true), *pending = json_object();
 
@@ -25,7 +25,7 @@ json_t *view_pending_json(const Gantry__Domain *d)
 }
 
 /* Keys are spelt as `set-data` takes them. Of a value that is no text, unprintable bytes are written as \xNN. */
-static json_t *data_json(const Gantry__DomainData *data)
+static json_t *data_to_json(const Gantry__DomainData *data)
 {
 	json_t *json = json_object();
 
@@ -52,7 +52,7 @@ json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, boo
 
 	if (whole) {
 		json_object_del(json, "next_spec");
-		json_object_set_new(json, "pending", d->next_spec ? view_pending_json(d) : json_object());
+		json_object_set_new(json, "pending", d->next_spec ? view_pending_changes_json(d) : json_object());
 	}
 	json_object_set_new(json, "name", json_string(d->spec->name));
 	if (report)
@@ -60,18 +60,18 @@ json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, boo
 	if (whole)
 		return json;
 	if (m)
-		json_object_set_new(json, "state", json_string(view_state_word(m, d)));
-	json_object_set_new(json, "data", data_json(d->data));
+		json_object_set_new(json, "state", json_string(view_domain_state_name(m, d)));
+	json_object_set_new(json, "data", data_to_json(d->data));
 	json_object_set_new(json, "data_cut", json_boolean(d->data && d->data->cut));
-	return stable_json_with(STABLE_DOMAIN, json, &d->base);
+	return stable_json_from_message(STABLE_DOMAIN, json, &d->base);
 }
 
 json_t *view_host_json(const Gantry__CtlModel *m, const Gantry__Host *h, bool whole)
 {
-	const Gantry__HostSoft *soft = view_host_soft(m, h->node_id);
+	const Gantry__HostSoft *soft = view_find_host_report(m, h->node_id);
 	json_t *json = pbjson_from_message(&h->base, true);
 
-	json_object_set_new(json, "domains", json_integer((json_int_t)view_domains_on(m, h->name)));
+	json_object_set_new(json, "domains", json_integer((json_int_t)view_count_host_domains(m, h->name)));
 	json_object_set_new(json, "role", json_string(host_view_role(m, h)));
 	json_object_set_new(json, "awaited", json_boolean(host_view_is_awaited(m, h)));
 	json_object_set_new(json, "leader", json_boolean(m->model->leader == h->node_id));
@@ -112,12 +112,12 @@ json_t *view_pool_json(const Gantry__CtlModel *m, const Gantry__Pool *p, bool wh
 	for (size_t i = 0; i < m->n_soft; i++) {
 		const Gantry__PoolReport *report = derived_pool_report(m->soft[i], p);
 		const Gantry__Host *host = view_host_by_node(m, m->soft[i]->node_id);
-		json_t *said = report ? pbjson_from_message(&report->base, true) : NULL;
+		json_t *reported = report ? pbjson_from_message(&report->base, true) : NULL;
 
-		if (!said)
+		if (!reported)
 			continue;
-		json_object_set_new(said, "host", json_string(host ? host->name : "a removed host"));
-		json_array_append_new(hosts, said);
+		json_object_set_new(reported, "host", json_string(host ? host->name : "a removed host"));
+		json_array_append_new(hosts, reported);
 	}
 	json_object_set_new(item, "provisioned_bytes",
 			    json_integer((json_int_t)pool_provisioned_bytes(m->model, p->name)));
@@ -126,7 +126,7 @@ json_t *view_pool_json(const Gantry__CtlModel *m, const Gantry__Pool *p, bool wh
 }
 
 /* Lists the network's domains with their addresses. */
-static json_t *members(const Gantry__CtlModel *m, const Gantry__Network *n)
+static json_t *network_members_to_json(const Gantry__CtlModel *m, const Gantry__Network *n)
 {
 	json_t *all = json_array();
 
@@ -148,11 +148,11 @@ static json_t *network_hosts(const Gantry__CtlModel *m, const Gantry__Network *n
 
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
-		const Gantry__NetworkReport *said = view_network_report(view_host_soft(m, h->node_id), n);
+		const Gantry__NetworkReport *reported = view_network_report(view_find_host_report(m, h->node_id), n);
 
-		if (said)
-			json_array_append_new(hosts, json_pack("{s:s, s:b, s:s}", "host", h->name, "ok", said->ok,
-							       "reason", said->reason));
+		if (reported)
+			json_array_append_new(hosts, json_pack("{s:s, s:b, s:s}", "host", h->name, "ok", reported->ok,
+							       "reason", reported->reason));
 	}
 	return hosts;
 }
@@ -160,11 +160,11 @@ static json_t *network_hosts(const Gantry__CtlModel *m, const Gantry__Network *n
 json_t *view_network_json(const Gantry__CtlModel *m, const Gantry__Network *n, bool whole)
 {
 	json_t *item = pbjson_from_message(&n->base, true);
-	_cleanup_free_ char *kind = network_kind_text(n);
+	_cleanup_free_ char *kind = network_kind_to_string(n);
 
 	json_object_set_new(item, "kind", json_string(kind));
 	json_object_set_new(item, "hosts", network_hosts(m, n));
-	json_object_set_new(item, "members", members(m, n));
+	json_object_set_new(item, "members", network_members_to_json(m, n));
 	return whole ? item : stable_json(STABLE_NETWORK, item);
 }
 
@@ -177,7 +177,7 @@ static bool has_disk(const Gantry__Domain *d, const char *pool, const char *volu
 }
 
 /* Lists the volumes that use this one as their backing volume. */
-static json_t *users_json(const Gantry__ClusterModel *m, const Gantry__Domain *d)
+static json_t *users_to_json(const Gantry__ClusterModel *m, const Gantry__Domain *d)
 {
 	json_t *users = json_array();
 
@@ -197,10 +197,10 @@ json_t *view_template_json(const Gantry__CtlModel *m, const Gantry__Domain *d)
 				disks, json_sprintf("%s/%s", d->spec->disks[i]->pool, d->spec->disks[i]->volume));
 	return json_pack("{s:s, s:s, s:I, s:I, s:o, s:o}", "name", d->spec->name, "uuid", d->spec->uuid, "memory_bytes",
 			 (json_int_t)d->spec->memory_bytes, "vcpus", (json_int_t)d->spec->vcpus, "volumes", disks,
-			 "used_by", users_json(m->model, d));
+			 "used_by", users_to_json(m->model, d));
 }
 
-static Gantry__MigrationProgress *progress_of(const Gantry__CtlModel *m, const Gantry__Task *task)
+static Gantry__MigrationProgress *find_task_progress(const Gantry__CtlModel *m, const Gantry__Task *task)
 {
 	for (size_t i = 0; m && i < m->n_soft; i++)
 		for (size_t k = 0; k < m->soft[i]->n_progress; k++)
@@ -211,14 +211,14 @@ static Gantry__MigrationProgress *progress_of(const Gantry__CtlModel *m, const G
 
 json_t *view_task_json(const Gantry__CtlModel *m, const Gantry__Task *task, bool whole)
 {
-	const Gantry__CtlTask now = {.task = (Gantry__Task *)task, .progress = progress_of(m, task)};
+	const Gantry__CtlTask now = {.task = (Gantry__Task *)task, .progress = find_task_progress(m, task)};
 	json_t *json = pbjson_from_message(&task->base, true);
 
 	if (whole)
 		return json;
 	json_object_set_new(json, "stage",
 			    task->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE
-				    ? json_string(task_stage_word(task_stage(&now)))
+				    ? json_string(task_stage_to_string(task_stage(&now)))
 				    : json_null());
 	if (now.progress && task->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
 		json_object_set_new(json, "progress", pbjson_from_message(&now.progress->base, true));
@@ -249,6 +249,6 @@ json_t *view_rule_json(const Gantry__PlacementRule *r)
 {
 	json_t *json = pbjson_from_message(&r->base, true);
 
-	json_object_set_new(json, "kind", json_string(rule_kind_word(r->kind)));
+	json_object_set_new(json, "kind", json_string(rule_kind_to_string(r->kind)));
 	return json;
 }

@@ -20,23 +20,23 @@ struct disk_index {
 static struct disk_index *index_new(const struct repo *repo, uint64_t size_bytes)
 {
 	struct disk_index *ix = mem_alloc(sizeof(*ix));
-	uint32_t chunk = repo_mark(repo)->chunk_bytes;
+	uint32_t chunk = repo_get_header(repo)->chunk_bytes;
 
 	ix->n = size_bytes / chunk + (size_bytes % chunk != 0);
 	ix->n_parts = (size_t)((ix->n + PART_NAMES - 1) / PART_NAMES);
 	return ix;
 }
 
-static size_t names_in(const struct disk_index *ix, size_t part)
+static size_t part_chunk_count(const struct disk_index *ix, size_t part)
 {
 	uint64_t left = ix->n - (uint64_t)part * PART_NAMES;
 
 	return left < PART_NAMES ? (size_t)left : PART_NAMES;
 }
 
-static struct chunk_name *new_part(const struct disk_index *ix, size_t part)
+static struct chunk_name *alloc_index_part(const struct disk_index *ix, size_t part)
 {
-	return mem_alloc(names_in(ix, part) * sizeof(struct chunk_name));
+	return mem_alloc(part_chunk_count(ix, part) * sizeof(struct chunk_name));
 }
 
 struct disk_index *disk_index_new(const struct repo *repo, uint64_t size_bytes)
@@ -72,31 +72,31 @@ void disk_index_free(struct disk_index *ix)
 	free(ix);
 }
 
-uint64_t disk_index_chunks(const struct disk_index *ix)
+uint64_t disk_index_chunk_count(const struct disk_index *ix)
 {
 	return ix->n;
 }
 
-static int read_part(struct disk_index *ix, struct repo *repo, size_t part, struct err *err)
+static int load_index_part(struct disk_index *ix, struct repo *repo, size_t part, struct err *err)
 {
-	struct chunk_name *names = new_part(ix, part);
-	int rc = repo_get(repo, &ix->to_read[part], names, names_in(ix, part) * sizeof(*names), err);
+	struct chunk_name *names = alloc_index_part(ix, part);
+	int rc = repo_get_chunk(repo, &ix->to_read[part], names, part_chunk_count(ix, part) * sizeof(*names), err);
 
 	if (rc < 0) {
 		free(names);
 		return rc;
 	}
 	ix->parts[part] = names;
-	for (size_t i = 0; repo->run && i < names_in(ix, part); i++)
-		if (repo_may_reuse(repo, &names[i]))
-			repo__set_known(repo, &names[i], 1);
+	for (size_t i = 0; repo->run && i < part_chunk_count(ix, part); i++)
+		if (repo_can_reuse_chunk(repo, &names[i]))
+			repo__mark_chunk_known(repo, &names[i], 1);
 	return 0;
 }
 
 int disk_index_get(struct disk_index *ix, struct repo *repo, uint64_t chunk, struct chunk_name *ret, struct err *err)
 {
 	size_t part = (size_t)(chunk / PART_NAMES);
-	int rc = ix->to_read && !ix->parts[part] ? read_part(ix, repo, part, err) : 0;
+	int rc = ix->to_read && !ix->parts[part] ? load_index_part(ix, repo, part, err) : 0;
 
 	if (rc == 0)
 		*ret = ix->parts[part] ? ix->parts[part][chunk % PART_NAMES] : (struct chunk_name){0};
@@ -108,7 +108,7 @@ void disk_index_set(struct disk_index *ix, uint64_t chunk, const struct chunk_na
 	size_t part = (size_t)(chunk / PART_NAMES);
 
 	if (!ix->parts[part])
-		ix->parts[part] = new_part(ix, part);
+		ix->parts[part] = alloc_index_part(ix, part);
 	ix->parts[part][chunk % PART_NAMES] = *name;
 }
 
@@ -120,14 +120,15 @@ int disk_index_store(struct disk_index *ix, struct repo *repo, Gantry__BackupDis
 
 	for (size_t i = 0; i < ix->n_parts && rc == 0; i++)
 		if (ix->parts[i])
-			rc = repo_put(repo, ix->parts[i], names_in(ix, i) * sizeof(*names), &names[i], stored, err);
+			rc = repo_put_chunk(repo, ix->parts[i], part_chunk_count(ix, i) * sizeof(*names), &names[i],
+					    stored, err);
 	if (rc == 0)
 		pb_set_bytes(&disk->index, names, ix->n_parts * sizeof(*names));
 	return rc;
 }
 
-int repo__disk_chunks(struct repo *repo, const Gantry__BackupDisk *disk, struct name_set *parts, struct name_set *used,
-		      struct err *err)
+int repo__collect_disk_chunks(struct repo *repo, const Gantry__BackupDisk *disk, struct name_set *parts,
+			      struct name_set *used, struct err *err)
 {
 	struct disk_index *ix;
 	int rc = disk_index_open(repo, disk, &ix, err);
@@ -138,8 +139,8 @@ int repo__disk_chunks(struct repo *repo, const Gantry__BackupDisk *disk, struct 
 		name_set_add(used, &ix->to_read[i]);
 		if (!name_set_add(parts, &ix->to_read[i]))
 			continue;
-		rc = read_part(ix, repo, i, err);
-		for (size_t k = 0; rc == 0 && k < names_in(ix, i); k++)
+		rc = load_index_part(ix, repo, i, err);
+		for (size_t k = 0; rc == 0 && k < part_chunk_count(ix, i); k++)
 			name_set_add(used, &ix->parts[i][k]);
 	}
 	disk_index_free(ix);

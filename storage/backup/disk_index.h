@@ -12,10 +12,10 @@ struct disk_index *disk_index_new(const struct repo *repo, uint64_t size_bytes);
  * does not fit the disk's size. Owner of *ret: caller. */
 int disk_index_open(struct repo *repo, const Gantry__BackupDisk *disk, struct disk_index **ret, struct err *err);
 void disk_index_free(struct disk_index *ix);
-uint64_t disk_index_chunks(const struct disk_index *ix);
-/* Finds the name of a chunk by its number. Fails like repo_get(). */
+uint64_t disk_index_chunk_count(const struct disk_index *ix);
+/* Finds the name of a chunk by its number. Fails like repo_get_chunk(). */
 int disk_index_get(struct disk_index *ix, struct repo *repo, uint64_t chunk, struct chunk_name *ret, struct err *err);
 void disk_index_set(struct disk_index *ix, uint64_t chunk, const struct chunk_name *name);
-/* Stores the list and sets disk->index. Fails like repo_put(). */
+/* Stores the list and sets disk->index. Fails like repo_put_chunk(). */
 int disk_index_store(struct disk_index *ix, struct repo *repo, Gantry__BackupDisk *disk, uint64_t *stored,
 		     struct err *err);

@@ -13,7 +13,7 @@ bool chunk_name_is_zero(const struct chunk_name *name)
 }
 
 /* Names are keyed hashes: any of their bytes are as good as a hash of them. */
-static uint32_t hash_of(const struct chunk_name *name)
+static uint32_t hash_chunk_name(const struct chunk_name *name)
 {
 	uint32_t hash;
 
@@ -25,16 +25,16 @@ bool name_set_add(struct name_set *s, const struct chunk_name *name)
 {
 	if (chunk_name_is_zero(name) || name_set_has(s, name))
 		return false;
-	if (!s->names || s->n == mem_room(s->n))
-		s->names = mem_realloc(s->names, mem_room(s->n + 1) * sizeof(*s->names));
-	hash_table_add(&s->positions, hash_of(name))->position = s->n;
+	if (!s->names || s->n == mem_grow_array(s->n))
+		s->names = mem_realloc(s->names, mem_grow_array(s->n + 1) * sizeof(*s->names));
+	hash_table_add(&s->positions, hash_chunk_name(name))->position = s->n;
 	s->names[s->n++] = *name;
 	return true;
 }
 
 bool name_set_has(const struct name_set *s, const struct chunk_name *name)
 {
-	HASH_TABLE_EACH_MATCH (e, &s->positions, hash_of(name))
+	HASH_TABLE_EACH_MATCH (e, &s->positions, hash_chunk_name(name))
 		if (memcmp(&s->names[e->position], name, sizeof(*name)) == 0)
 			return true;
 	return false;

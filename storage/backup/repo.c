@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storage/backup/processors.h"
+#include "storage/backup/cpu_throttle.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
 #include "lib/base/limits.h"
@@ -35,7 +35,7 @@ void repo__make_id(char ret[UUID_CHARS + 1])
 }
 
 /* Stores an object. What a backup needs gets the run's lock. */
-static int put(struct repo *repo, const char *path, const void *data, size_t len, struct err *err)
+static int put_object(struct repo *repo, const char *path, const void *data, size_t len, struct err *err)
 {
 	bool kept = strncmp(path, "chunks/", 7) == 0 || strncmp(path, "backups/", 8) == 0 || !strchr(path, '/');
 	int rc;
@@ -58,7 +58,7 @@ int repo__put_record(struct repo *repo, const char *path, const void *message, s
 		rc = err_set(err, EFBIG, "'%s' would be larger than %u MiB", path, LIMIT_REPO_RECORD_BYTES >> 20);
 	} else {
 		repo_crypt_seal(repo->crypt, path, packed.data, packed.len, &repo->object);
-		rc = put(repo, path, repo->object.data, repo->object.len, err);
+		rc = put_object(repo, path, repo->object.data, repo->object.len, err);
 	}
 	buf_free(&packed);
 	return repo__error(repo, rc, err);
@@ -73,7 +73,7 @@ static int unpack_record(struct repo *repo, const char *path, const ProtobufCMes
 	if (rc < 0 || size > LIMIT_REPO_RECORD_BYTES)
 		return -EBADMSG;
 	content = mem_alloc(size + 1);
-	rc = repo_crypt_unpack(repo->crypt, &repo->object, content, size);
+	rc = repo_crypt_decompress(repo->crypt, &repo->object, content, size);
 	*ret = rc == 0 ? pb_unpack(type, size, content) : NULL;
 	free(content);
 	return *ret ? 0 : -EBADMSG;
@@ -85,8 +85,8 @@ int repo__get_record(struct repo *repo, const char *path, const ProtobufCMessage
 	int rc;
 
 	repo->object.len = 0;
-	rc = repo->store->ops->get(repo->store, path, repo_crypt_object_max(LIMIT_REPO_RECORD_BYTES), &repo->object,
-				   err);
+	rc = repo->store->ops->get(repo->store, path, repo_crypt_max_object_size(LIMIT_REPO_RECORD_BYTES),
+				   &repo->object, err);
 	if (rc == 0 && unpack_record(repo, path, type, ret) < 0)
 		rc = err_set(err, EBADMSG, "'%s' is damaged", path);
 	return repo__error(repo, rc, err);
@@ -101,27 +101,27 @@ static int listing_add(void *data, const char *name, uint64_t size)
 {
 	struct listing *l = data;
 
-	l->names = mem_realloc(l->names, mem_room(l->n + 1) * sizeof(*l->names));
+	l->names = mem_realloc(l->names, mem_grow_array(l->n + 1) * sizeof(*l->names));
 	l->names[l->n++] = str_dup(name);
 	return 0;
 }
 
-static int by_name(const void *a, const void *b)
+static int compare_by_name(const void *a, const void *b)
 {
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-int repo__list(struct repo *repo, const char *folder, char ***ret, size_t *ret_n, struct err *err)
+int repo__list(struct repo *repo, const char *directory, char ***ret, size_t *ret_n, struct err *err)
 {
 	struct listing l = {0};
-	int rc = repo->store->ops->list(repo->store, folder, listing_add, &l, err);
+	int rc = repo->store->ops->list(repo->store, directory, listing_add, &l, err);
 
 	if (rc < 0) {
 		repo__free_list(l.names, l.n);
 		return repo__error(repo, rc, err);
 	}
 	if (l.n)
-		qsort(l.names, l.n, sizeof(*l.names), by_name);
+		qsort(l.names, l.n, sizeof(*l.names), compare_by_name);
 	*ret = l.names;
 	*ret_n = l.n;
 	return 0;
@@ -136,7 +136,7 @@ void repo__free_list(char **list, size_t n)
 
 /* ---- The lists of chunks that are about to be deleted, or are damaged. */
 
-static int use_list(struct repo *repo, const char *path, repo_avoid_fn use, void *data, struct err *err)
+static int visit_avoid_list(struct repo *repo, const char *path, repo_avoid_fn use, void *data, struct err *err)
 {
 	Gantry__RepositoryAvoid *list;
 	int rc = repo__get_record(repo, path, &gantry__repository_avoid__descriptor, &list, err);
@@ -153,7 +153,7 @@ static int use_list(struct repo *repo, const char *path, repo_avoid_fn use, void
 	return rc;
 }
 
-int repo__each_avoid(struct repo *repo, repo_avoid_fn use, void *data, struct err *err)
+int repo__foreach_avoid_list(struct repo *repo, repo_avoid_fn use, void *data, struct err *err)
 {
 	char **paths;
 	size_t n;
@@ -162,15 +162,15 @@ int repo__each_avoid(struct repo *repo, repo_avoid_fn use, void *data, struct er
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n && rc == 0; i++)
-		rc = use_list(repo, paths[i], use, data, err);
+		rc = visit_avoid_list(repo, paths[i], use, data, err);
 	repo__free_list(paths, n);
 	return rc;
 }
 
-static int add_damaged(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
+static int collect_damaged_chunks(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
 {
 	if (list->damaged)
-		repo__add_names(data, &list->names);
+		repo__add_chunk_names(data, &list->names);
 	return 0;
 }
 
@@ -180,7 +180,7 @@ int repo_report_damage(struct repo *repo, const struct chunk_name *names, size_t
 	Gantry__RepositoryAvoid list = GANTRY__REPOSITORY_AVOID__INIT;
 	char id[UUID_CHARS + 1], path[REPO_PATH_CHARS];
 	struct name_set listed = {0};
-	int rc = repo__each_avoid(repo, add_damaged, &listed, err);
+	int rc = repo__foreach_avoid_list(repo, collect_damaged_chunks, &listed, err);
 
 	list.names.data = (uint8_t *)new;
 	for (size_t i = 0; i < n; i++) {
@@ -203,12 +203,12 @@ int repo_report_damage(struct repo *repo, const struct chunk_name *names, size_t
  * is what the run says about itself. It has an object of its own because it is written again and again: that must not
  * bring a run back that others have ended. */
 
-static void run_path(const struct repo *repo, const char *folder, char ret[REPO_PATH_CHARS])
+static void session_path(const struct repo *repo, const char *directory, char ret[REPO_PATH_CHARS])
 {
-	snprintf(ret, REPO_PATH_CHARS, "%s/%s", folder, repo->run->id);
+	snprintf(ret, REPO_PATH_CHARS, "%s/%s", directory, repo->run->id);
 }
 
-static void run_free(struct repo_run *run)
+static void session_free(struct repo_run *run)
 {
 	gantry__repository_run__free_unpacked(run->state, NULL);
 	name_set_free(&run->avoid);
@@ -218,36 +218,36 @@ static void run_free(struct repo_run *run)
 	free(run);
 }
 
-static void run_unref(struct repo *repo)
+static void session_unref(struct repo *repo)
 {
 	if (repo->run && --repo->run->users == 0)
-		run_free(repo->run);
+		session_free(repo->run);
 	repo->run = NULL;
 }
 
-static int write_state(struct repo *repo, const char *folder, struct err *err)
+static int write_session_state(struct repo *repo, const char *directory, struct err *err)
 {
 	Gantry__RepositoryRun now = *repo->run->state; /* other threads may read that */
 	char path[REPO_PATH_CHARS];
 
 	now.time_ms = clock_wall_ms();
-	run_path(repo, folder, path);
+	session_path(repo, directory, path);
 	return repo__put_record(repo, path, &now, err);
 }
 
 /* A list that is removed before it was read does not matter: nobody deletes its chunks any more. */
-static int avoid(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
+static int load_chunks_to_avoid(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
 {
 	struct repo_run *run = data;
 
-	repo__add_names(list->damaged ? &run->damaged : &run->avoid, &list->names);
+	repo__add_chunk_names(list->damaged ? &run->damaged : &run->avoid, &list->names);
 	pb_string_append(&run->state->seen, &run->state->n_seen, path);
 	return 0;
 }
 
 /* What a run stores stays locked until the end of the next period. In each period chunks get other names, so that no
  * backup ever depends on a chunk whose lock ends before its own: everything is stored again once in a period. */
-static void begin_period(const struct repo *repo)
+static void begin_object_lock_period(const struct repo *repo)
 {
 	uint64_t length_ms = repo->mark->lock_days * UINT64_C(86400000);
 	uint64_t period = length_ms ? clock_wall_ms() / length_ms : 0;
@@ -261,45 +261,45 @@ uint64_t repo_locked_until(const struct repo *repo)
 	return repo->run->locked_until_ms;
 }
 
-static int begin(struct repo *repo, const char *who, bool writes, struct err *err)
+static int begin_session(struct repo *repo, const char *who, bool writes, struct err *err)
 {
 	int rc;
 
-	run_unref(repo);
+	session_unref(repo);
 	repo->run = mem_alloc(sizeof(*repo->run));
 	repo->run->users = 1;
 	pthread_mutex_init(&repo->run->lock, NULL);
 	repo->run->state = PB_NEW(Gantry__RepositoryRun, gantry__repository_run__init);
 	pb_set_string(&repo->run->state->who, who);
 	repo__make_id(repo->run->id);
-	begin_period(repo);
-	rc = write_state(repo, "runs", err);
+	begin_object_lock_period(repo);
+	rc = write_session_state(repo, "runs", err);
 	/* Only now, when every GC knows about the run. */
 	if (rc == 0 && writes)
-		rc = repo__each_avoid(repo, avoid, repo->run, err);
+		rc = repo__foreach_avoid_list(repo, load_chunks_to_avoid, repo->run, err);
 	if (rc == 0)
-		rc = write_state(repo, "seen", err);
+		rc = write_session_state(repo, "seen", err);
 	if (rc < 0)
-		repo_run_end(repo, NULL);
+		repo_session_end(repo, NULL);
 	return rc;
 }
 
-int repo_run_begin(struct repo *repo, const char *who, struct err *err)
+int repo_session_begin(struct repo *repo, const char *who, struct err *err)
 {
-	return begin(repo, who, true, err);
+	return begin_session(repo, who, true, err);
 }
 
-int repo_run_begin_reading(struct repo *repo, const char *who, struct err *err)
+int repo_session_begin_read(struct repo *repo, const char *who, struct err *err)
 {
-	return begin(repo, who, false, err);
+	return begin_session(repo, who, false, err);
 }
 
-int repo__run_check(struct repo *repo, struct err *err)
+int repo__session_check(struct repo *repo, struct err *err)
 {
 	char path[REPO_PATH_CHARS];
 	int rc;
 
-	run_path(repo, "runs", path);
+	session_path(repo, "runs", path);
 	rc = repo->store->ops->exists(repo->store, path, NULL, err);
 	if (rc == -ENOENT && MUTANT(publish_unchecked))
 		return 0;
@@ -309,30 +309,30 @@ int repo__run_check(struct repo *repo, struct err *err)
 	return repo__error(repo, rc, err);
 }
 
-int repo_run_renew(struct repo *repo, struct err *err)
+int repo_session_renew(struct repo *repo, struct err *err)
 {
-	int rc = repo__run_check(repo, err);
+	int rc = repo__session_check(repo, err);
 
-	return rc < 0 ? rc : write_state(repo, "seen", err);
+	return rc < 0 ? rc : write_session_state(repo, "seen", err);
 }
 
-int repo_run_end(struct repo *repo, struct err *err)
+int repo_session_end(struct repo *repo, struct err *err)
 {
 	char path[REPO_PATH_CHARS];
 	int rc = 0;
 
 	if (repo->run && !repo->run->unsure) {
-		run_path(repo, "runs", path);
+		session_path(repo, "runs", path);
 		rc = repo->store->ops->remove(repo->store, path, err);
-		run_path(repo, "seen", path);
+		session_path(repo, "seen", path);
 		if (rc == 0)
 			rc = repo->store->ops->remove(repo->store, path, err);
 	}
-	run_unref(repo);
+	session_unref(repo);
 	return repo__error(repo, rc, err);
 }
 
-void repo__set_known(struct repo *repo, const struct chunk_name *names, size_t n)
+void repo__mark_chunk_known(struct repo *repo, const struct chunk_name *names, size_t n)
 {
 	pthread_mutex_lock(&repo->run->lock);
 	for (size_t i = 0; i < n; i++)
@@ -340,47 +340,47 @@ void repo__set_known(struct repo *repo, const struct chunk_name *names, size_t n
 	pthread_mutex_unlock(&repo->run->lock);
 }
 
-bool repo_may_reuse(const struct repo *repo, const struct chunk_name *name)
+bool repo_can_reuse_chunk(const struct repo *repo, const struct chunk_name *name)
 {
 	return !name_set_has(&repo->run->avoid, name) && !name_set_has(&repo->run->damaged, name);
 }
 
 /* ---- opening ---- */
 
-static int find_any(void *data, const char *name, uint64_t size)
+static int on_object_found(void *data, const char *name, uint64_t size)
 {
 	*(bool *)data = true;
 	return 0;
 }
 
-static int put_mark(struct repo *repo, const Gantry__RepositoryMark *mark, struct err *err)
+static int write_repo_header(struct repo *repo, const Gantry__RepositoryMark *mark, struct err *err)
 {
 	struct buf packed = {0};
 	int rc;
 
 	pb_pack(mark, &packed);
-	rc = put(repo, MARK_PATH, packed.data, packed.len, err);
+	rc = put_object(repo, MARK_PATH, packed.data, packed.len, err);
 	buf_free(&packed);
 	return rc;
 }
 
-int repo__lock_mark(struct repo *repo, struct err *err)
+int repo__lock_header(struct repo *repo, struct err *err)
 {
-	return repo__error(repo, put_mark(repo, repo->mark, err), err);
+	return repo__error(repo, write_repo_header(repo, repo->mark, err), err);
 }
 
-static int no_locks(const struct repo *repo, struct err *err)
+static int object_lock_unsupported(const struct repo *repo, struct err *err)
 {
 	return err_set(err, ENOTSUP, "'%s' cannot lock objects: only S3 buckets can", repo->address->url);
 }
 
-static int create_mark(struct repo *repo, struct err *err)
+static int create_repo_header(struct repo *repo, struct err *err)
 {
 	Gantry__RepositoryMark mark = GANTRY__REPOSITORY_MARK__INIT;
 	uint8_t check[REPO_DIGEST_BYTES];
 	char id[UUID_CHARS + 1];
 	bool used = false;
-	int rc = repo->store->ops->list(repo->store, "backups", find_any, &used, err);
+	int rc = repo->store->ops->list(repo->store, "backups", on_object_found, &used, err);
 
 	if (rc < 0)
 		return rc;
@@ -389,7 +389,7 @@ static int create_mark(struct repo *repo, struct err *err)
 			       repo->address->url);
 	if (repo->address->lock_days)
 		rc = repo->store->ops->verify_lock ? repo->store->ops->verify_lock(repo->store, err)
-						   : no_locks(repo, err);
+						   : object_lock_unsupported(repo, err);
 	if (rc < 0)
 		return rc;
 	repo__make_id(id);
@@ -397,12 +397,12 @@ static int create_mark(struct repo *repo, struct err *err)
 	mark.lock_days = repo->address->lock_days;
 	mark.id = id;
 	mark.chunk_bytes = CHUNK_BYTES;
-	repo_crypt_check(repo->address->key.data, &mark, check);
+	repo_crypt_key_check_value(repo->address->key.data, &mark, check);
 	mark.key_check = (ProtobufCBinaryData){.data = check, .len = sizeof(check)};
-	return put_mark(repo, &mark, err);
+	return write_repo_header(repo, &mark, err);
 }
 
-static int read_mark(struct repo *repo, struct err *err)
+static int read_repo_header(struct repo *repo, struct err *err)
 {
 	const Gantry__Repository *r = repo->address;
 	struct buf packed = {0};
@@ -426,7 +426,7 @@ static int read_mark(struct repo *repo, struct err *err)
 			       "another repository is at '%s' now (%.40s, expected %s); "
 			       "check what is mounted there",
 			       r->url, repo->mark->id, r->id);
-	repo_crypt_check(r->key.data, repo->mark, check);
+	repo_crypt_key_check_value(r->key.data, repo->mark, check);
 	if (repo->mark->key_check.len != sizeof(check) ||
 	    CRYPTO_memcmp(repo->mark->key_check.data, check, sizeof(check)) != 0)
 		return err_set(err, EKEYREJECTED, "the repository at '%s' has another key", r->url);
@@ -450,11 +450,12 @@ int repo__open(struct store *store, const Gantry__Repository *r, bool create, st
 	repo->address = pb_clone(r);
 	if (r->key.len == REPO_KEY_BYTES) {
 		repo->crypt = repo_crypt_new(r->key.data);
-		rc = read_mark(repo, err);
+		rc = read_repo_header(repo, err);
 		if (rc == -ENOENT && create && !*r->id) {
-			rc = create_mark(repo, err);
+			rc = create_repo_header(repo, err);
 			if (rc == 0)
-				rc = read_mark(repo, err); /* another host may have created one at the same time */
+				rc = read_repo_header(repo,
+						      err); /* another host may have created one at the same time */
 		} else if (rc == -ENOENT) {
 			err_set(err, ENOENT, "there is no repository at '%s'; mount it if it is not mounted", r->url);
 		}
@@ -473,7 +474,7 @@ int repo__open(struct store *store, const Gantry__Repository *r, bool create, st
 int repo_open(const Gantry__Repository *r, bool create, struct repo **ret, struct err *err)
 {
 	struct store *store;
-	int rc = store_open(r, &store, err);
+	int rc = repo_store_open(r, &store, err);
 
 	return rc < 0 ? err_prefix(err, rc, "repository '%s'", r->name) : repo__open(store, r, create, ret, err);
 }
@@ -481,7 +482,7 @@ int repo_open(const Gantry__Repository *r, bool create, struct repo **ret, struc
 int repo_recover(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n, struct err *err)
 {
 	struct store *store;
-	int rc = store_open(r, &store, err);
+	int rc = repo_store_open(r, &store, err);
 
 	if (rc == 0) {
 		rc = store->ops->recover ? store->ops->recover(store, since_ms / 1000, ret_n, err)
@@ -491,7 +492,7 @@ int repo_recover(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n
 	return rc < 0 ? err_prefix(err, rc, "repository '%s'", r->name) : 0;
 }
 
-int repo_share(const struct repo *repo, struct repo **ret, struct err *err)
+int repo_clone_handle(const struct repo *repo, struct repo **ret, struct err *err)
 {
 	int rc = repo_open(repo->address, false, ret, err);
 
@@ -506,7 +507,7 @@ void repo_close(struct repo *repo)
 {
 	if (!repo)
 		return;
-	run_unref(repo);
+	session_unref(repo);
 	repo->store->ops->close(repo->store);
 	OPENSSL_cleanse(repo->address->key.data, repo->address->key.len);
 	gantry__repository__free_unpacked(repo->address, NULL);
@@ -517,7 +518,7 @@ void repo_close(struct repo *repo)
 	free(repo);
 }
 
-const Gantry__RepositoryMark *repo_mark(const struct repo *repo)
+const Gantry__RepositoryMark *repo_get_header(const struct repo *repo)
 {
 	return repo->mark;
 }
@@ -532,7 +533,7 @@ void repo__chunk_path(const struct chunk_name *name, char ret[REPO_PATH_CHARS])
 		p += sprintf(p, "%02x", name->bytes[i]);
 }
 
-bool repo__parse_chunk(const char *path, struct chunk_name *ret)
+bool repo__parse_chunk_path(const char *path, struct chunk_name *ret)
 {
 	size_t len;
 
@@ -541,25 +542,25 @@ bool repo__parse_chunk(const char *path, struct chunk_name *ret)
 	       len == sizeof(*ret);
 }
 
-void repo__add_names(struct name_set *set, const ProtobufCBinaryData *names)
+void repo__add_chunk_names(struct name_set *set, const ProtobufCBinaryData *names)
 {
 	for (size_t i = 0; i + REPO_NAME_BYTES <= names->len; i += REPO_NAME_BYTES)
 		name_set_add(set, (const struct chunk_name *)(names->data + i));
 }
 
 /* The name under which this run stores content. A name that may be deleted at any time is not used. */
-static void choose_name(struct repo *repo, const void *data, size_t len, struct chunk_name *ret)
+static void choose_chunk_name(struct repo *repo, const void *data, size_t len, struct chunk_name *ret)
 {
 	uint8_t digest[REPO_DIGEST_BYTES];
 	uint32_t round = repo->run->first_round;
 
 	repo_crypt_digest(data, len, digest);
 	do
-		repo_crypt_name(repo->crypt, digest, round++, ret);
+		repo_crypt_chunk_name(repo->crypt, digest, round++, ret);
 	while (name_set_has(&repo->run->avoid, ret) && !MUTANT(round_ignored));
 }
 
-static bool is_known(struct repo_run *run, const struct chunk_name *name)
+static bool is_chunk_known(struct repo_run *run, const struct chunk_name *name)
 {
 	bool known;
 
@@ -569,7 +570,8 @@ static bool is_known(struct repo_run *run, const struct chunk_name *name)
 	return known;
 }
 
-int repo_put(struct repo *repo, const void *data, size_t len, struct chunk_name *ret, uint64_t *stored, struct err *err)
+int repo_put_chunk(struct repo *repo, const void *data, size_t len, struct chunk_name *ret, uint64_t *stored,
+		   struct err *err)
 {
 	struct store *s = repo->store;
 	char path[REPO_PATH_CHARS];
@@ -580,23 +582,23 @@ int repo_put(struct repo *repo, const void *data, size_t len, struct chunk_name 
 	*ret = (struct chunk_name){0};
 	if (mem_is_zero(data, len))
 		return 0;
-	processors_enter();
-	choose_name(repo, data, len, ret);
-	processors_leave();
-	if (is_known(repo->run, ret))
+	cpu_throttle_acquire();
+	choose_chunk_name(repo, data, len, ret);
+	cpu_throttle_release();
+	if (is_chunk_known(repo->run, ret))
 		return 0;
 	repo__chunk_path(ret, path);
 	if (!name_set_has(&repo->run->damaged, ret))
 		rc = s->ops->exists(s, path, NULL, err);
 	if (rc == -ENOENT) {
-		processors_enter();
+		cpu_throttle_acquire();
 		repo_crypt_seal(repo->crypt, path, data, len, &repo->object);
-		processors_leave();
-		rc = put(repo, path, repo->object.data, repo->object.len, err);
+		cpu_throttle_release();
+		rc = put_object(repo, path, repo->object.data, repo->object.len, err);
 		*stored += rc == 0 ? repo->object.len : 0;
 	}
 	if (rc == 0)
-		repo__set_known(repo, ret, 1);
+		repo__mark_chunk_known(repo, ret, 1);
 	return repo__error(repo, rc, err);
 }
 
@@ -609,7 +611,7 @@ static int fetch_chunk(struct repo *repo, const struct chunk_name *name, size_t 
 
 	repo__chunk_path(name, path);
 	repo->object.len = 0;
-	rc = repo->store->ops->get(repo->store, path, repo_crypt_object_max(max), &repo->object, err);
+	rc = repo->store->ops->get(repo->store, path, repo_crypt_max_object_size(max), &repo->object, err);
 	if (rc == -EFBIG || (rc == 0 && repo_crypt_unseal(repo->crypt, path, &repo->object, &size) < 0))
 		rc = err_set(err, EBADMSG, "'%s' is damaged", path);
 	return repo__error(repo, rc, err);
@@ -620,7 +622,7 @@ int repo__check_chunk(struct repo *repo, const struct chunk_name *name, struct e
 	return fetch_chunk(repo, name, repo->mark->chunk_bytes, err);
 }
 
-int repo_get(struct repo *repo, const struct chunk_name *name, void *into, size_t len, struct err *err)
+int repo_get_chunk(struct repo *repo, const struct chunk_name *name, void *into, size_t len, struct err *err)
 {
 	int rc;
 
@@ -629,7 +631,7 @@ int repo_get(struct repo *repo, const struct chunk_name *name, void *into, size_
 		return 0;
 	}
 	rc = fetch_chunk(repo, name, len, err);
-	if (rc == 0 && repo_crypt_unpack(repo->crypt, &repo->object, into, len) < 0)
+	if (rc == 0 && repo_crypt_decompress(repo->crypt, &repo->object, into, len) < 0)
 		rc = err_set(err, EBADMSG, "repository '%s': a chunk has not the expected %zu bytes",
 			     repo->address->name, len);
 	return rc;

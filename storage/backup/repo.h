@@ -23,56 +23,57 @@ struct repo;
 int repo_open(const Gantry__Repository *r, bool create, struct repo **ret, struct err *err);
 /* Opens another handle for another thread, with the same keys and the run that has begun. Fails like repo_open(). Owner
  * of *ret: caller. */
-int repo_share(const struct repo *repo, struct repo **ret, struct err *err);
+int repo_clone_handle(const struct repo *repo, struct repo **ret, struct err *err);
 void repo_close(struct repo *repo);
-const Gantry__RepositoryMark *repo_mark(const struct repo *repo);
+const Gantry__RepositoryMark *repo_get_header(const struct repo *repo);
 
 /* ---- A run writes or reads chunks. While it lasts, no chunk that it may use is deleted. */
 /* Begins a run. -EBADMSG: a list of chunks to avoid is damaged. */
-int repo_run_begin(struct repo *repo, const char *who, struct err *err);
+int repo_session_begin(struct repo *repo, const char *who, struct err *err);
 /* For a run that reads backups and stores nothing: no chunk at all is deleted while it lasts. Fails like
- * repo_run_begin(). */
-int repo_run_begin_reading(struct repo *repo, const char *who, struct err *err);
+ * repo_session_begin(). */
+int repo_session_begin_read(struct repo *repo, const char *who, struct err *err);
 /* Renews the run; call it at least every hour. -ESTALE: others have declared this run dead; it must end without a
  * result. */
-int repo_run_renew(struct repo *repo, struct err *err);
+int repo_session_renew(struct repo *repo, struct err *err);
 /* Until when what the run stores cannot be deleted; 0: it can. Chunks of a backup with another time may not be used
  * again. */
 uint64_t repo_locked_until(const struct repo *repo);
 /* Ends the run. Call it when the other handles have finished, and also after a failure: GCs wait a day for a run that
  * does not end. Does nothing if no run has begun. Fails with the errors of store_ops.remove(). */
-int repo_run_end(struct repo *repo, struct err *err);
+int repo_session_end(struct repo *repo, struct err *err);
 
 /* ---- Chunks. Stores data, at most chunk_bytes, unless the repository has it. Adds to *stored the bytes written.
  * -EINVAL: no run has begun, or the chunk is too large; -ENOSPC: the store is full. */
-int repo_put(struct repo *repo, const void *data, size_t len, struct chunk_name *ret, uint64_t *stored,
-	     struct err *err);
+int repo_put_chunk(struct repo *repo, const void *data, size_t len, struct chunk_name *ret, uint64_t *stored,
+		   struct err *err);
 /* Reads and verifies a chunk of exactly len bytes. -ENOENT; -EBADMSG: it is damaged. */
-int repo_get(struct repo *repo, const struct chunk_name *name, void *into, size_t len, struct err *err);
+int repo_get_chunk(struct repo *repo, const struct chunk_name *name, void *into, size_t len, struct err *err);
 /* For a verification: the next backups that have the content of these damaged or missing chunks store them again.
  * -EBADMSG: a list of chunks to avoid is damaged; -EFBIG: there are too many names. */
 int repo_report_damage(struct repo *repo, const struct chunk_name *names, size_t n, struct err *err);
 /* Whether a chunk of an earlier backup may be used again without reading the disk. Ask for each chunk: it may be about
  * to be deleted, or damaged. */
-bool repo_may_reuse(const struct repo *repo, const struct chunk_name *name);
+bool repo_can_reuse_chunk(const struct repo *repo, const struct chunk_name *name);
 
-/* ---- Backups. Makes one visible; everything that it needs is stored. -ESTALE: as in repo_run_renew(); -EEXIST: the
- * domain has a backup of that time; -EINVAL: its UUID is invalid; -EFBIG: the record is too large. */
-int repo_publish(struct repo *repo, const Gantry__Backup *b, struct err *err);
+/* ---- Backups. Makes one visible; everything that it needs is stored. -ESTALE: as in repo_session_renew(); -EEXIST:
+ * the domain has a backup of that time; -EINVAL: its UUID is invalid; -EFBIG: the record is too large. */
+int repo_publish_backup(struct repo *repo, const Gantry__Backup *b, struct err *err);
 /* Reads the record of a backup. -ENOENT: there is none; -EBADMSG: it is damaged; -EINVAL: the UUID is invalid. Owner of
  * *ret: caller. */
-int repo_backup(struct repo *repo, const char *domain_uuid, uint64_t time_ms, Gantry__Backup **ret, struct err *err);
+int repo_read_manifest(struct repo *repo, const char *domain_uuid, uint64_t time_ms, Gantry__Backup **ret,
+		       struct err *err);
 /* Calls add() for each backup of a domain, or of all if domain_uuid is NULL, and stops when add() returns an error. A
  * backup that cannot be read is passed as NULL, with the reason. -EINVAL: the UUID is invalid. */
-int repo_list(struct repo *repo, const char *domain_uuid,
-	      int (*add)(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
-			 const struct err *why),
-	      void *data, struct err *err);
+int repo_list_backups(struct repo *repo, const char *domain_uuid,
+		      int (*add)(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
+				 const struct err *why),
+		      void *data, struct err *err);
 /* Deletes a backup; gc frees its chunks later. -ENOENT: there is none; -EPERM: it is locked; -EINVAL: the UUID is
  * invalid. */
-int repo_delete(struct repo *repo, const char *domain_uuid, uint64_t time_ms, struct err *err);
+int repo_delete_backup(struct repo *repo, const char *domain_uuid, uint64_t time_ms, struct err *err);
 /* Brings back what was deleted or overwritten after since_ms, if the repository has object locks. -ENOTSUP: it is no S3
- * bucket. Also fails like store_open(). */
+ * bucket. Also fails like repo_store_open(). */
 int repo_recover(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n, struct err *err);
 /* Frees the chunks that no backup has. *ret_freed: bytes; *ret_waiting: chunks that runs may still use, for a later GC.
  * -EBADMSG: chunks of backups are missing, which does not keep the GC from its work. Also -EBADMSG, and nothing is

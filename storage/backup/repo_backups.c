@@ -14,30 +14,30 @@
 static int backup_path(const struct repo *repo, const char *domain_uuid, uint64_t time_ms, char ret[REPO_PATH_CHARS],
 		       struct err *err)
 {
-	if (!uuid_is(domain_uuid))
+	if (!uuid_is_valid(domain_uuid))
 		return repo__error(repo, err_set(err, EINVAL, "'%.40s' is not the uuid of a domain", domain_uuid), err);
 	snprintf(ret, REPO_PATH_CHARS, "backups/%s/%" PRIu64, domain_uuid, time_ms);
 	return 0;
 }
 
-bool repo__parse_backup(const char *path, char ret_domain[UUID_CHARS + 1], uint64_t *ret_time_ms)
+bool repo__parse_backup_path(const char *path, char ret_domain[UUID_CHARS + 1], uint64_t *ret_time_ms)
 {
 	const char *number = path + strlen("backups/") + UUID_CHARS + 1;
 
 	if (strlen(path) < strlen("backups/") + UUID_CHARS + 2)
 		return false;
 	snprintf(ret_domain, UUID_CHARS + 1, "%s", path + strlen("backups/"));
-	return uuid_is(ret_domain) && number[-1] == '/' && str_take_number(&number, ret_time_ms) && !*number;
+	return uuid_is_valid(ret_domain) && number[-1] == '/' && str_parse_number(&number, ret_time_ms) && !*number;
 }
 
-int repo_publish(struct repo *repo, const Gantry__Backup *b, struct err *err)
+int repo_publish_backup(struct repo *repo, const Gantry__Backup *b, struct err *err)
 {
 	struct store *s = repo->store;
 	char path[REPO_PATH_CHARS];
 	int rc = backup_path(repo, b->domain_uuid, b->time_ms, path, err);
 
 	if (rc == 0)
-		rc = repo__run_check(repo, err);
+		rc = repo__session_check(repo, err);
 	if (rc < 0)
 		return rc;
 	rc = s->ops->exists(s, path, NULL, err);
@@ -47,20 +47,21 @@ int repo_publish(struct repo *repo, const Gantry__Backup *b, struct err *err)
 		return repo__error(repo, rc == 0 ? -EEXIST : rc, err);
 	rc = repo__put_record(repo, path, b, err);
 	if (rc == 0 && repo->run->locked_until_ms)
-		rc = repo__lock_mark(repo, err);
+		rc = repo__lock_header(repo, err);
 	if (rc < 0) {
 		/* If the storage has not answered, the backup may appear later, and needs its chunks then. */
 		repo->run->unsure = !MUTANT(unsure_run_ends) && rc != -ENOSPC && rc != -EDQUOT && rc != -EFBIG;
 		return rc;
 	}
 	/* If others have ended the run before that, chunks may be missing. */
-	rc = repo__run_check(repo, err);
+	rc = repo__session_check(repo, err);
 	if (rc < 0)
 		s->ops->remove(s, path, NULL);
 	return rc;
 }
 
-int repo_backup(struct repo *repo, const char *domain_uuid, uint64_t time_ms, Gantry__Backup **ret, struct err *err)
+int repo_read_manifest(struct repo *repo, const char *domain_uuid, uint64_t time_ms, Gantry__Backup **ret,
+		       struct err *err)
 {
 	char path[REPO_PATH_CHARS];
 	int rc = backup_path(repo, domain_uuid, time_ms, path, err);
@@ -68,30 +69,30 @@ int repo_backup(struct repo *repo, const char *domain_uuid, uint64_t time_ms, Ga
 	return rc < 0 ? rc : repo__get_record(repo, path, &gantry__backup__descriptor, ret, err);
 }
 
-int repo_list(struct repo *repo, const char *domain_uuid,
-	      int (*add)(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
-			 const struct err *why),
-	      void *data, struct err *err)
+int repo_list_backups(struct repo *repo, const char *domain_uuid,
+		      int (*add)(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
+				 const struct err *why),
+		      void *data, struct err *err)
 {
-	char folder[REPO_PATH_CHARS] = "backups", uuid[UUID_CHARS + 1], **paths;
+	char directory[REPO_PATH_CHARS] = "backups", uuid[UUID_CHARS + 1], **paths;
 	uint64_t time_ms;
 	size_t n;
 	int rc = 0;
 
 	if (domain_uuid)
-		rc = backup_path(repo, domain_uuid, 0, folder, err);
+		rc = backup_path(repo, domain_uuid, 0, directory, err);
 	if (rc == 0 && domain_uuid)
-		*strrchr(folder, '/') = '\0';
+		*strrchr(directory, '/') = '\0';
 	if (rc == 0)
-		rc = repo__list(repo, folder, &paths, &n, err);
+		rc = repo__list(repo, directory, &paths, &n, err);
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n && rc == 0; i++) {
 		Gantry__Backup *b = NULL;
 
-		if (!repo__parse_backup(paths[i], uuid, &time_ms))
+		if (!repo__parse_backup_path(paths[i], uuid, &time_ms))
 			continue;
-		rc = repo_backup(repo, uuid, time_ms, &b, err);
+		rc = repo_read_manifest(repo, uuid, time_ms, &b, err);
 		if (rc == 0 || rc == -EBADMSG)
 			rc = add(data, uuid, time_ms, b, b ? NULL : err);
 		else if (rc == -ENOENT) /* deleted meanwhile */
@@ -103,7 +104,7 @@ int repo_list(struct repo *repo, const char *domain_uuid,
 	return rc;
 }
 
-int repo_delete(struct repo *repo, const char *domain_uuid, uint64_t time_ms, struct err *err)
+int repo_delete_backup(struct repo *repo, const char *domain_uuid, uint64_t time_ms, struct err *err)
 {
 	char path[REPO_PATH_CHARS];
 	int rc = backup_path(repo, domain_uuid, time_ms, path, err);

@@ -16,7 +16,7 @@
 #define SALT_BYTES 24
 #define TAG_BYTES 16
 #define NONCE_BYTES 12
-#define ZSTD_LEVEL 1 /* half the time of level 3, for 10 % more room */
+#define ZSTD_LEVEL 1 /* half the time of level 3, for 10 % more space */
 
 struct repo_crypt {
 	uint8_t name_key[REPO_KEY_BYTES], object_key[REPO_KEY_BYTES];
@@ -58,8 +58,8 @@ void repo_crypt_free(struct repo_crypt *c)
 	free(c);
 }
 
-void repo_crypt_check(const uint8_t key[REPO_KEY_BYTES], const Gantry__RepositoryMark *mark,
-		      uint8_t ret[REPO_DIGEST_BYTES])
+void repo_crypt_key_check_value(const uint8_t key[REPO_KEY_BYTES], const Gantry__RepositoryMark *mark,
+				uint8_t ret[REPO_DIGEST_BYTES])
 {
 	_cleanup_free_ char *text =
 		str_printf("gantry repository: %" PRIu32 " %s %" PRIu32, mark->version, mark->id, mark->chunk_bytes);
@@ -73,8 +73,8 @@ void repo_crypt_digest(const void *data, size_t len, uint8_t ret[REPO_DIGEST_BYT
 		abort();
 }
 
-void repo_crypt_name(const struct repo_crypt *c, const uint8_t digest[REPO_DIGEST_BYTES], uint32_t round,
-		     struct chunk_name *ret)
+void repo_crypt_chunk_name(const struct repo_crypt *c, const uint8_t digest[REPO_DIGEST_BYTES], uint32_t round,
+			   struct chunk_name *ret)
 {
 	uint8_t text[4 + REPO_DIGEST_BYTES] = {(uint8_t)round, (uint8_t)(round >> 8), (uint8_t)(round >> 16),
 					       (uint8_t)(round >> 24)};
@@ -99,14 +99,14 @@ static void begin_cipher(struct repo_crypt *c, const uint8_t salt[SALT_BYTES], c
 
 void repo_crypt_seal(struct repo_crypt *c, const char *path, const void *data, size_t len, struct buf *ret)
 {
-	size_t room = ZSTD_compressBound(len), packed;
+	size_t capacity = ZSTD_compressBound(len), packed;
 	uint8_t *object, *frame;
 	int n;
 
 	ret->len = 0;
-	object = buf_reserve(ret, repo_crypt_object_max(len));
+	object = buf_reserve(ret, repo_crypt_max_object_size(len));
 	frame = object + SALT_BYTES;
-	packed = ZSTD_compress2(c->pack, frame, room, data, len);
+	packed = ZSTD_compress2(c->pack, frame, capacity, data, len);
 	if (ZSTD_isError(packed) || RAND_bytes(object, SALT_BYTES) != 1)
 		abort();
 	begin_cipher(c, object, path, true);
@@ -117,7 +117,7 @@ void repo_crypt_seal(struct repo_crypt *c, const char *path, const void *data, s
 	ret->len = SALT_BYTES + packed + TAG_BYTES;
 }
 
-size_t repo_crypt_object_max(size_t len)
+size_t repo_crypt_max_object_size(size_t len)
 {
 	return SALT_BYTES + ZSTD_compressBound(len) + TAG_BYTES;
 }
@@ -142,7 +142,7 @@ int repo_crypt_unseal(struct repo_crypt *c, const char *path, struct buf *object
 	return size == ZSTD_CONTENTSIZE_UNKNOWN || size == ZSTD_CONTENTSIZE_ERROR ? -EBADMSG : 0;
 }
 
-int repo_crypt_unpack(struct repo_crypt *c, const struct buf *object, void *into, size_t size)
+int repo_crypt_decompress(struct repo_crypt *c, const struct buf *object, void *into, size_t size)
 {
 	size_t got = ZSTD_decompressDCtx(c->unpack, into, size, object->data + SALT_BYTES,
 					 object->len - SALT_BYTES - TAG_BYTES);

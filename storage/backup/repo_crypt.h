@@ -13,20 +13,20 @@ struct repo_crypt *repo_crypt_new(const uint8_t key[REPO_KEY_BYTES]);
 void repo_crypt_free(struct repo_crypt *c);
 
 /* Computes the digest by which a repository's mark shows that it belongs to this key. */
-void repo_crypt_check(const uint8_t key[REPO_KEY_BYTES], const Gantry__RepositoryMark *mark,
-		      uint8_t ret[REPO_DIGEST_BYTES]);
+void repo_crypt_key_check_value(const uint8_t key[REPO_KEY_BYTES], const Gantry__RepositoryMark *mark,
+				uint8_t ret[REPO_DIGEST_BYTES]);
 void repo_crypt_digest(const void *data, size_t len, uint8_t ret[REPO_DIGEST_BYTES]);
 /* The name of the content with this digest, in this round. */
-void repo_crypt_name(const struct repo_crypt *c, const uint8_t digest[REPO_DIGEST_BYTES], uint32_t round,
-		     struct chunk_name *ret);
+void repo_crypt_chunk_name(const struct repo_crypt *c, const uint8_t digest[REPO_DIGEST_BYTES], uint32_t round,
+			   struct chunk_name *ret);
 
 /* Replaces the content of ret by the object that is stored at the path. */
 void repo_crypt_seal(struct repo_crypt *c, const char *path, const void *data, size_t len, struct buf *ret);
 /* The largest object for so much content. */
-size_t repo_crypt_object_max(size_t len);
+size_t repo_crypt_max_object_size(size_t len);
 /* Verifies and decrypts an object in place. *ret_size: the length of its content. -EBADMSG: it is damaged, or was not
  * stored at this path. */
 int repo_crypt_unseal(struct repo_crypt *c, const char *path, struct buf *object, uint64_t *ret_size);
 /* Writes the content of an object that was decrypted, which has this size. -EBADMSG: it does not decompress to that
  * size. */
-int repo_crypt_unpack(struct repo_crypt *c, const struct buf *object, void *into, size_t size);
+int repo_crypt_decompress(struct repo_crypt *c, const struct buf *object, void *into, size_t size);

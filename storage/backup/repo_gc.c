@@ -59,7 +59,7 @@ static int object_exists(struct repo *repo, const char *path, uint64_t *ret_size
 
 /* What a run has said last. Never NULL, except after an error of the storage. A damaged record is of a dead run, which
  * will notice if it is not. */
-static int read_run(struct repo *repo, const char *id, Gantry__RepositoryRun **ret, struct err *err)
+static int read_session_state(struct repo *repo, const char *id, Gantry__RepositoryRun **ret, struct err *err)
 {
 	char path[REPO_PATH_CHARS];
 	int rc;
@@ -76,10 +76,10 @@ static int read_run(struct repo *repo, const char *id, Gantry__RepositoryRun **r
 	return 0;
 }
 
-static int end_if_dead(struct repo *repo, const char *path, struct err *err)
+static int expire_session_if_dead(struct repo *repo, const char *path, struct err *err)
 {
 	Gantry__RepositoryRun *run;
-	int rc = read_run(repo, path + strlen("runs/"), &run, err);
+	int rc = read_session_state(repo, path + strlen("runs/"), &run, err);
 
 	if (rc < 0)
 		return rc;
@@ -90,7 +90,7 @@ static int end_if_dead(struct repo *repo, const char *path, struct err *err)
 }
 
 /* Removes what runs that are over have left in seen/. */
-static int tidy_seen(struct repo *repo, struct err *err)
+static int remove_stale_session_state(struct repo *repo, struct err *err)
 {
 	char **seen, path[REPO_PATH_CHARS];
 	size_t n;
@@ -108,7 +108,7 @@ static int tidy_seen(struct repo *repo, struct err *err)
 	return rc;
 }
 
-static int end_dead_runs(struct repo *repo, struct err *err)
+static int expire_dead_sessions(struct repo *repo, struct err *err)
 {
 	char **runs;
 	size_t n;
@@ -117,9 +117,9 @@ static int end_dead_runs(struct repo *repo, struct err *err)
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n && rc == 0; i++)
-		rc = end_if_dead(repo, runs[i], err);
+		rc = expire_session_if_dead(repo, runs[i], err);
 	repo__free_list(runs, n);
-	return rc == 0 ? tidy_seen(repo, err) : rc;
+	return rc == 0 ? remove_stale_session_state(repo, err) : rc;
 }
 
 /* ---- what is used ---- */
@@ -132,7 +132,7 @@ static int read_backup(struct gc *s, const char *path, struct err *err)
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < b->n_disks && rc == 0; i++)
-		rc = repo__disk_chunks(s->repo, b->disks[i], &s->parts, &s->used, err);
+		rc = repo__collect_disk_chunks(s->repo, b->disks[i], &s->parts, &s->used, err);
 	gantry__backup__free_unpacked(b, NULL);
 	return rc;
 }
@@ -162,7 +162,7 @@ static int read_backups(struct gc *s, struct err *err)
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n && rc == 0; i++) {
-		if (!repo__parse_backup(paths[i], uuid, &time_ms))
+		if (!repo__parse_backup_path(paths[i], uuid, &time_ms))
 			continue;
 		rc = read_backup_or_fail(s, paths[i], err);
 		if (time_ms > s->newest_ms)
@@ -172,18 +172,18 @@ static int read_backups(struct gc *s, struct err *err)
 	return rc;
 }
 
-static int find_unused(void *data, const char *path, uint64_t size)
+static int collect_unused_chunk(void *data, const char *path, uint64_t size)
 {
 	struct gc *s = data;
 	struct found f = {.size = size};
 
-	if (!repo__parse_chunk(path, &f.name))
+	if (!repo__parse_chunk_path(path, &f.name))
 		return 0;
 	if (name_set_has(&s->used, &f.name)) {
 		s->n_there++;
 		return 0;
 	}
-	s->found = mem_realloc(s->found, mem_room(s->n_found + 1) * sizeof(*s->found));
+	s->found = mem_realloc(s->found, mem_grow_array(s->n_found + 1) * sizeof(*s->found));
 	s->found[s->n_found++] = f;
 	return s->n_found < LIMIT_REPO_GC_CHUNKS ? 0 : -E2BIG; /* the others are for the next GC */
 }
@@ -194,14 +194,14 @@ static int add_chunk(void *data, const char *path, uint64_t size)
 {
 	struct chunk_name name;
 
-	if (repo__parse_chunk(path, &name))
+	if (repo__parse_chunk_path(path, &name))
 		name_set_add(data, &name);
 	return 0;
 }
 
 /* Appends the chunks that are not there to *ret. */
-static int find_missing(struct repo *repo, const struct name_set *used, const struct name_set *there,
-			struct chunk_name **ret, size_t *ret_n, struct err *err)
+static int find_missing_chunks(struct repo *repo, const struct name_set *used, const struct name_set *there,
+			       struct chunk_name **ret, size_t *ret_n, struct err *err)
 {
 	char path[REPO_PATH_CHARS];
 	int rc = 0;
@@ -215,7 +215,7 @@ static int find_missing(struct repo *repo, const struct name_set *used, const st
 		rc = object_exists(repo, path, NULL, err); /* it may be too new for the listing */
 		if (rc != -ENOENT)
 			continue;
-		*ret = mem_realloc(*ret, mem_room(*ret_n + 1) * sizeof(**ret));
+		*ret = mem_realloc(*ret, mem_grow_array(*ret_n + 1) * sizeof(**ret));
 		(*ret)[(*ret_n)++] = *name;
 		rc = 0;
 	}
@@ -223,7 +223,7 @@ static int find_missing(struct repo *repo, const struct name_set *used, const st
 }
 
 /* Reads everything again, as other GCs and deletions may explain what this one has found. */
-static int report_missing(struct repo *repo, struct err *err)
+static int report_missing_chunks(struct repo *repo, struct err *err)
 {
 	struct gc now = {.repo = repo};
 	struct name_set there = {0};
@@ -234,7 +234,7 @@ static int report_missing(struct repo *repo, struct err *err)
 	if (rc == 0)
 		rc = repo__error(repo, repo->store->ops->list(repo->store, "chunks", add_chunk, &there, err), err);
 	if (rc == 0)
-		rc = find_missing(repo, &now.used, &there, &missing, &n, err);
+		rc = find_missing_chunks(repo, &now.used, &there, &missing, &n, err);
 	if (rc == 0 && n > 0)
 		rc = repo_report_damage(repo, missing, n, err);
 	if (rc == 0 && n > 0)
@@ -248,13 +248,13 @@ static int report_missing(struct repo *repo, struct err *err)
 
 /* ---- which runs may use it ---- */
 
-static int write_list(struct gc *s, struct err *err)
+static int write_deletion_list(struct gc *s, struct err *err)
 {
 	s->list->time_ms = clock_wall_ms();
 	return repo__put_record(s->repo, s->path, s->list, err);
 }
 
-static int make_list(struct gc *s, struct err *err)
+static int create_deletion_list(struct gc *s, struct err *err)
 {
 	char id[UUID_CHARS + 1];
 
@@ -265,11 +265,11 @@ static int make_list(struct gc *s, struct err *err)
 	s->list->names.data = mem_alloc(s->list->names.len);
 	for (size_t i = 0; i < s->n_found; i++)
 		memcpy(s->list->names.data + i * REPO_NAME_BYTES, &s->found[i].name, REPO_NAME_BYTES);
-	return write_list(s, err);
+	return write_deletion_list(s, err);
 }
 
 /* Adds the chunks that a run does not use because of this list. */
-static int add_avoided(struct repo *repo, const char *path, struct name_set *avoided, struct err *err)
+static int add_avoided_chunks(struct repo *repo, const char *path, struct name_set *avoided, struct err *err)
 {
 	Gantry__RepositoryAvoid *list;
 	int rc = repo__get_record(repo, path, &gantry__repository_avoid__descriptor, &list, err);
@@ -277,22 +277,22 @@ static int add_avoided(struct repo *repo, const char *path, struct name_set *avo
 	if (rc < 0)
 		return rc == -ENOENT || rc == -EBADMSG ? 0 : rc;
 	if (!list->damaged) /* those are stored again under the same name */
-		repo__add_names(avoided, &list->names);
+		repo__add_chunk_names(avoided, &list->names);
 	gantry__repository_avoid__free_unpacked(list, NULL);
 	return 0;
 }
 
 /* Puts the chunks that a run may use behind those that can be deleted. */
-static int wait_for_run(struct gc *s, const char *path, struct err *err)
+static int defer_chunks_of_session(struct gc *s, const char *path, struct err *err)
 {
 	struct name_set avoided = {0};
 	Gantry__RepositoryRun *run;
-	int rc = read_run(s->repo, path + strlen("runs/"), &run, err);
+	int rc = read_session_state(s->repo, path + strlen("runs/"), &run, err);
 
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < run->n_seen && rc == 0; i++)
-		rc = add_avoided(s->repo, run->seen[i], &avoided, err);
+		rc = add_avoided_chunks(s->repo, run->seen[i], &avoided, err);
 	for (size_t i = 0; i < s->n_free;) {
 		struct found f = s->found[i];
 
@@ -308,7 +308,7 @@ static int wait_for_run(struct gc *s, const char *path, struct err *err)
 	return rc;
 }
 
-static int wait_for_runs(struct gc *s, struct err *err)
+static int defer_chunks_in_use(struct gc *s, struct err *err)
 {
 	char **runs;
 	size_t n;
@@ -318,7 +318,7 @@ static int wait_for_runs(struct gc *s, struct err *err)
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n && rc == 0 && !MUTANT(gc_ignores_runs); i++)
-		rc = wait_for_run(s, runs[i], err);
+		rc = defer_chunks_of_session(s, runs[i], err);
 	repo__free_list(runs, n);
 	return rc;
 }
@@ -359,12 +359,12 @@ static int delete_chunks(struct gc *s, struct err *err)
 
 /* ---- old lists ---- */
 
-static bool has_unused(const struct gc *s, const Gantry__RepositoryAvoid *list)
+static bool has_unused_chunks(const struct gc *s, const Gantry__RepositoryAvoid *list)
 {
 	struct name_set names = {0};
 	bool has = false;
 
-	repo__add_names(&names, &list->names);
+	repo__add_chunk_names(&names, &list->names);
 	for (size_t i = 0; i < s->n_found && !has; i++)
 		has = name_set_has(&names, &s->found[i].name);
 	name_set_free(&names);
@@ -372,12 +372,12 @@ static bool has_unused(const struct gc *s, const Gantry__RepositoryAvoid *list)
 }
 
 /* Returns 1 if a chunk of the list that a backup has is damaged. */
-static int has_damage(struct gc *s, const Gantry__RepositoryAvoid *list, struct err *err)
+static int has_damaged_chunks(struct gc *s, const Gantry__RepositoryAvoid *list, struct err *err)
 {
 	struct name_set names = {0};
 	int rc = 0;
 
-	repo__add_names(&names, &list->names);
+	repo__add_chunk_names(&names, &list->names);
 	for (size_t i = 0; i < names.n && rc == 0; i++)
 		if (name_set_has(&s->used, &names.names[i]))
 			rc = repo__check_chunk(s->repo, &names.names[i], err);
@@ -386,25 +386,25 @@ static int has_damage(struct gc *s, const Gantry__RepositoryAvoid *list, struct 
 }
 
 /* Returns 1 if nobody needs the list any more. */
-static int is_over(struct gc *s, const Gantry__RepositoryAvoid *list, struct err *err)
+static int is_list_obsolete(struct gc *s, const Gantry__RepositoryAvoid *list, struct err *err)
 {
 	uint64_t now = clock_wall_ms();
 	int rc;
 
 	if (list->damaged) {
-		rc = has_damage(s, list, err);
+		rc = has_damaged_chunks(s, list, err);
 		return rc < 0 ? rc : !rc;
 	}
 	if (list->ended)
-		return list->time_ms + LIST_ENDED_MS < now && !has_unused(s, list);
+		return list->time_ms + LIST_ENDED_MS < now && !has_unused_chunks(s, list);
 	/* A host with a wrong clock must not remove it: the age has to show in the backups too. */
 	return list->time_ms + LIST_FAILED_MS < (now < s->newest_ms ? now : s->newest_ms);
 }
 
-static int tidy_list(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
+static int remove_list_if_obsolete(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
 {
 	struct gc *s = data;
-	int rc = strcmp(path, s->path) == 0 ? 0 : is_over(s, list, err);
+	int rc = strcmp(path, s->path) == 0 ? 0 : is_list_obsolete(s, list, err);
 
 	return rc == 1 ? remove_object(s->repo, path, err) : rc;
 }
@@ -418,21 +418,21 @@ static int find_chunks(struct gc *s, struct err *err)
 	if (rc < 0)
 		return rc;
 	s->n_needed = s->used.n;
-	rc = s->repo->store->ops->list(s->repo->store, "chunks", find_unused, s, err);
+	rc = s->repo->store->ops->list(s->repo->store, "chunks", collect_unused_chunk, s, err);
 	if (rc == -E2BIG)
 		s->n_there = SIZE_MAX; /* not known */
 	return rc == -E2BIG ? 0 : repo__error(s->repo, rc, err);
 }
 
-static int free_chunks(struct gc *s, struct err *err)
+static int delete_unused_chunks(struct gc *s, struct err *err)
 {
 	uint32_t lag = s->repo->store->ops->list_lag_s;
-	int rc = make_list(s, err);
+	int rc = create_deletion_list(s, err);
 
 	if (rc < 0)
 		return rc;
 	sleep(2 * lag); /* a run that is not listed yet has to find the list */
-	rc = wait_for_runs(s, err);
+	rc = defer_chunks_in_use(s, err);
 	if (rc < 0)
 		return rc;
 	sleep(lag); /* runs that have ended have written their backups before */
@@ -443,22 +443,22 @@ static int free_chunks(struct gc *s, struct err *err)
 	if (rc < 0)
 		return rc; /* the list stays, as a deletion that was not answered may still happen */
 	s->list->ended = true;
-	return write_list(s, err);
+	return write_deletion_list(s, err);
 }
 
 int repo_gc(struct repo *repo, uint64_t *ret_freed, uint64_t *ret_waiting, struct err *err)
 {
 	struct gc s = {.repo = repo};
-	int rc = end_dead_runs(repo, err);
+	int rc = expire_dead_sessions(repo, err);
 
 	if (rc == 0)
 		rc = find_chunks(&s, err);
 	if (rc == 0 && s.n_found > 0)
-		rc = free_chunks(&s, err);
+		rc = delete_unused_chunks(&s, err);
 	if (rc == 0)
-		rc = repo__each_avoid(repo, tidy_list, &s, err);
+		rc = repo__foreach_avoid_list(repo, remove_list_if_obsolete, &s, err);
 	if (rc == 0 && s.n_there < s.n_needed)
-		rc = report_missing(repo, err);
+		rc = report_missing_chunks(repo, err);
 	*ret_freed = s.freed;
 	*ret_waiting = s.n_found - s.n_free;
 	gc_free(&s);

@@ -1,5 +1,5 @@
-/* Where a repository keeps its objects: a folder, an NFS server or an S3 bucket. Names are paths of letters, digits,
- * '-' and '/': backups/X/Y and chunks/X/Y have two folders, all others have one. An object is complete or does not
+/* Where a repository keeps its objects: a directory, an NFS server or an S3 bucket. Names are paths of letters, digits,
+ * '-' and '/': backups/X/Y and chunks/X/Y have two directories, all others have one. An object is complete or does not
  * exist. All functions block; one thread at a time. Errors name the object and the reason, and the caller adds the name
  * of the repository. They are never -ESTALE, which means that a run is over. They are those of the file system or NFS
  * server (storage/pool_fs.h). For S3: -EACCES (HTTP 403), -ENOENT (404), -ENOSPC (507), -EAGAIN (the server stays
@@ -26,10 +26,10 @@ struct store_ops {
 	int (*get)(struct store *s, const char *name, size_t max, struct buf *ret, struct err *err);
 	int (*exists)(struct store *s, const char *name, uint64_t *ret_size, struct err *err); /* -ENOENT */
 	int (*remove)(struct store *s, const char *name, struct err *err); /* 0 too if there is none */
-	/* Calls add() for each object below the folder (recursively), with its full name, in any order, and stops when
-	 * that fails. add() must not use the store. size: 0 if it would take another operation to find out. A folder
-	 * that does not exist is empty. */
-	int (*list)(struct store *s, const char *folder, int (*add)(void *data, const char *name, uint64_t size),
+	/* Calls add() for each object below the directory (recursively), with its full name, in any order, and stops
+	 * when that fails. add() must not use the store. size: 0 if it would take another operation to find out. A
+	 * directory that does not exist is empty. */
+	int (*list)(struct store *s, const char *directory, int (*add)(void *data, const char *name, uint64_t size),
 		    void *data, struct err *err);
 	/* The next two are NULL for a store that cannot lock. Verifies that objects can be locked, with one of its own.
 	 */
@@ -41,7 +41,7 @@ struct store_ops {
 
 /* Opens the store of r->url. -EINVAL: there is no such kind. Also fails like store_files_open() or store_s3_open().
  * Owner of *ret: caller. */
-int store_open(const Gantry__Repository *r, struct store **ret, struct err *err);
+int repo_store_open(const Gantry__Repository *r, struct store **ret, struct err *err);
 /* Opens a store at dir: or nfs:. Fails like dir__open() or nfs__open(). Owner of *ret: caller. */
 int store_files_open(const Gantry__Repository *r, struct store **ret, struct err *err);
 /* Opens a bucket. -EINVAL: the address is invalid; -EPROTO: the server's list of objects is invalid. Owner of *ret:

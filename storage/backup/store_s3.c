@@ -29,7 +29,7 @@ struct store_s3 {
 	char *prefix;	      /* of the objects' keys: empty, or ends with '/' */
 	char *signer;	      /* for libcurl: "aws:amz:REGION:s3" */
 	char *access_key, *secret_key;
-	bool answered; /* the server has answered once, so that it is worth waiting for */
+	bool replied; /* the server has answered once, so that it is worth waiting for */
 };
 
 struct s3_request {
@@ -53,7 +53,7 @@ struct s3_request {
 
 struct store_s3_patience store_s3_patience = {.connect_ms = 10000, .stalled_s = 60, .retry_ms = 60000};
 
-struct s3_answer {
+struct s3_reply {
 	CURL *curl;
 	struct buf *body; /* the answer is appended */
 	size_t begin;	  /* of the answer in it */
@@ -81,7 +81,7 @@ static const struct s3_error {
 };
 
 /* Encodes everything but letters, digits, "-_.~" and the characters of keep, as signatures require it. */
-static void s3_encode(struct buf *to, const char *text, const char *keep)
+static void s3_uri_encode(struct buf *to, const char *text, const char *keep)
 {
 	static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.~";
 
@@ -92,7 +92,7 @@ static void s3_encode(struct buf *to, const char *text, const char *keep)
 /* ---- Answers are XML documents. */
 
 /* Parses an answer; NULL: it is no valid XML. Owner: caller, xmlFreeDoc(). */
-static xmlDoc *s3_parse(const struct buf *text, size_t begin)
+static xmlDoc *s3_parse_xml(const struct buf *text, size_t begin)
 {
 	/* No options that expand entities, load DTDs or lift libxml2's limits. */
 	xmlDoc *doc = xmlReadMemory((const char *)text->data + begin, (int)(text->len - begin), NULL, NULL,
@@ -107,7 +107,7 @@ static xmlDoc *s3_parse(const struct buf *text, size_t begin)
 
 /* Returns the text of a child element, "" if there is none. It may be printed on a terminal, and no key of ours has
  * control characters, so they are replaced. Owner: caller. */
-static char *s3_text(const xmlNode *node, const char *name)
+static char *s3_xml_child_text(const xmlNode *node, const char *name)
 {
 	const xmlNode *child = node->children;
 
@@ -126,16 +126,16 @@ static char *s3_text(const xmlNode *node, const char *name)
 
 static size_t s3_receive(char *data, size_t size, size_t n, void *arg)
 {
-	struct s3_answer *a = arg;
+	struct s3_reply *a = arg;
 	long status = 0;
 
 	curl_easy_getinfo(a->curl, CURLINFO_RESPONSE_CODE, &status);
-	size_t room = (status < 300 ? a->max : LIMIT_S3_ERROR_BYTES) - (a->body->len - a->begin);
-	if (n > room && status < 300) {
+	size_t capacity = (status < 300 ? a->max : LIMIT_S3_ERROR_BYTES) - (a->body->len - a->begin);
+	if (n > capacity && status < 300) {
 		a->too_large = true;
 		return 0;
 	}
-	buf_append(a->body, data, n < room ? n : room);
+	buf_append(a->body, data, n < capacity ? n : capacity);
 	return n;
 }
 
@@ -151,7 +151,7 @@ static int s3_fail_connection(const struct store_s3 *s, const struct s3_request 
 		errnum = EPERM;
 		remedy = "; if the certificate is from a CA of your own, copy the CA's certificate to "
 			 "/usr/local/share/ca-certificates/NAME.crt on each host and run 'update-ca-certificates'";
-	} else if (code == CURLE_SSL_CONNECT_ERROR && !s->answered) {
+	} else if (code == CURLE_SSL_CONNECT_ERROR && !s->replied) {
 		errnum = EPROTO;
 		remedy = "; check the port, and whether the server uses TLS";
 	}
@@ -160,12 +160,12 @@ static int s3_fail_connection(const struct store_s3 *s, const struct s3_request 
 }
 
 /* Explains an answer that is no success, with the server's own words if there are any: HEAD has none. */
-static int s3_fail_status(const struct store_s3 *s, const struct s3_request *r, long status, const struct s3_answer *a,
+static int s3_fail_status(const struct store_s3 *s, const struct s3_request *r, long status, const struct s3_reply *a,
 			  struct err *err)
 {
-	xmlDoc *doc = s3_parse(a->body, a->begin);
-	_cleanup_free_ char *code = doc ? s3_text(xmlDocGetRootElement(doc), "Code") : str_dup("");
-	_cleanup_free_ char *message = doc ? s3_text(xmlDocGetRootElement(doc), "Message") : str_dup("");
+	xmlDoc *doc = s3_parse_xml(a->body, a->begin);
+	_cleanup_free_ char *code = doc ? s3_xml_child_text(xmlDocGetRootElement(doc), "Code") : str_dup("");
+	_cleanup_free_ char *message = doc ? s3_xml_child_text(xmlDocGetRootElement(doc), "Message") : str_dup("");
 	_cleanup_free_ char *reason =
 		*code ? str_printf("%.40s: %.150s", code, message) : str_printf("HTTP status %ld", status);
 	struct s3_error e = {.errnum = EIO};
@@ -205,7 +205,7 @@ static struct curl_slist *s3_lock_headers(struct curl_slist *headers, const stru
 	return curl_slist_append(headers, line);
 }
 
-static struct curl_slist *s3_headers(const struct s3_request *r, uint64_t lock_until_s)
+static struct curl_slist *s3_build_headers(const struct s3_request *r, uint64_t lock_until_s)
 {
 	uint8_t hash[SHA256_DIGEST_LENGTH];
 	char line[100] = "x-amz-content-sha256: ";
@@ -224,15 +224,15 @@ static struct curl_slist *s3_headers(const struct s3_request *r, uint64_t lock_u
 	return headers;
 }
 
-static void s3_prepare(struct store_s3 *s, const struct s3_request *r, struct s3_answer *a)
+static void s3_prepare_request(struct store_s3 *s, const struct s3_request *r, struct s3_reply *a)
 {
 	struct buf url = {0};
 
 	buf_printf(&url, "%s", s->bucket);
 	if (r->name) {
 		buf_printf(&url, "/");
-		s3_encode(&url, s->prefix, "/");
-		s3_encode(&url, r->name, "/");
+		s3_uri_encode(&url, s->prefix, "/");
+		s3_uri_encode(&url, r->name, "/");
 	}
 	if (r->query)
 		buf_printf(&url, "?%s", r->query);
@@ -264,15 +264,15 @@ static void s3_prepare(struct store_s3 *s, const struct s3_request *r, struct s3
 }
 
 /* Sends a request once. -EAGAIN, -ETIMEDOUT and -ECONNRESET: a later try may succeed. */
-static int s3_try(struct store_s3 *s, const struct s3_request *r, struct buf *body, struct err *err)
+static int s3_request_once(struct store_s3 *s, const struct s3_request *r, struct buf *body, struct err *err)
 {
-	struct s3_answer a = {.curl = s->curl, .body = body, .begin = body->len, .max = r->max};
+	struct s3_reply a = {.curl = s->curl, .body = body, .begin = body->len, .max = r->max};
 	char detail[CURL_ERROR_SIZE] = "";
-	struct curl_slist *headers = s3_headers(r, s->store.lock_until_s);
+	struct curl_slist *headers = s3_build_headers(r, s->store.lock_until_s);
 	long status = 0;
 	int rc = 0;
 
-	s3_prepare(s, r, &a);
+	s3_prepare_request(s, r, &a);
 	curl_easy_setopt(s->curl, CURLOPT_HTTPHEADER, headers);
 	curl_easy_setopt(s->curl, CURLOPT_ERRORBUFFER, detail);
 	CURLcode code = curl_easy_perform(s->curl);
@@ -287,20 +287,20 @@ static int s3_try(struct store_s3 *s, const struct s3_request *r, struct buf *bo
 		rc = s3_fail_status(s, r, status, &a, err);
 	if (rc < 0)
 		body->len = a.begin;
-	s->answered |= status != 0;
+	s->replied |= status != 0;
 	return rc;
 }
 
 /* Sends a request, also again if the server is busy. Appends the answer to body. */
-static int s3_do(struct store_s3 *s, const struct s3_request *r, struct buf *body, struct err *err)
+static int s3_request_with_retry(struct store_s3 *s, const struct s3_request *r, struct buf *body, struct err *err)
 {
 	int64_t until = (int64_t)clock_monotonic_ms() + store_s3_patience.retry_ms;
 	int64_t wait_ms = S3_RETRY_FIRST_MS;
 
 	for (;;) {
-		int rc = s3_try(s, r, body, err);
+		int rc = s3_request_once(s, r, body, err);
 
-		if ((rc != -EAGAIN && rc != -ETIMEDOUT && rc != -ECONNRESET) || !s->answered ||
+		if ((rc != -EAGAIN && rc != -ETIMEDOUT && rc != -ECONNRESET) || !s->replied ||
 		    (int64_t)clock_monotonic_ms() + wait_ms > until)
 			return rc;
 		nanosleep(&(struct timespec){wait_ms / 1000, wait_ms % 1000 * 1000000}, NULL);
@@ -319,21 +319,21 @@ static int s3_do(struct store_s3 *s, const struct s3_request *r, struct buf *bod
 
 static int remove_version(struct store_s3 *s, const char *name, const char *version, struct err *err)
 {
-	struct buf query = {0}, answer = {0};
+	struct buf query = {0}, reply = {0};
 	int rc;
 
 	buf_printf(&query, "versionId=");
-	s3_encode(&query, version, "");
-	rc = s3_do(s,
-		   &(struct s3_request){.verb = "delete a version of",
-					.what = name,
-					.method = "DELETE",
-					.name = name,
-					.query = buf_str(&query),
-					.max = LIMIT_S3_ERROR_BYTES},
-		   &answer, err);
+	s3_uri_encode(&query, version, "");
+	rc = s3_request_with_retry(s,
+				   &(struct s3_request){.verb = "delete a version of",
+							.what = name,
+							.method = "DELETE",
+							.name = name,
+							.query = buf_str(&query),
+							.max = LIMIT_S3_ERROR_BYTES},
+				   &reply, err);
 	buf_free(&query);
-	buf_free(&answer);
+	buf_free(&reply);
 	return rc;
 }
 
@@ -395,13 +395,13 @@ static void add_versions(const struct store_s3 *s, const xmlDoc *page, struct ve
 
 		if (!is_marker && strcmp((const char *)n->name, "Version") != 0)
 			continue;
-		_cleanup_free_ char *key = s3_text(n, "Key");
-		_cleanup_free_ char *time = s3_text(n, "LastModified");
+		_cleanup_free_ char *key = s3_xml_child_text(n, "Key");
+		_cleanup_free_ char *time = s3_xml_child_text(n, "LastModified");
 		if (strncmp(key, s->prefix, prefix_len) != 0 || !strptime(time, "%Y-%m-%dT%H:%M:%S", &tm))
 			continue;
-		ret->list = mem_realloc(ret->list, mem_room(ret->n + 1) * sizeof(*ret->list));
+		ret->list = mem_realloc(ret->list, mem_grow_array(ret->n + 1) * sizeof(*ret->list));
 		ret->list[ret->n++] = (struct version){.name = str_dup(key + prefix_len),
-						       .id = s3_text(n, "VersionId"),
+						       .id = s3_xml_child_text(n, "VersionId"),
 						       .time_s = (uint64_t)timegm(&tm),
 						       .is_marker = is_marker};
 	}
@@ -415,34 +415,34 @@ static int list_versions(struct store_s3 *s, struct versions *ret, struct err *e
 	int rc = 0;
 
 	while (more && rc == 0) {
-		struct buf query = {0}, answer = {0};
+		struct buf query = {0}, reply = {0};
 		xmlDoc *page = NULL;
 
 		buf_printf(&query, "key-marker=");
-		s3_encode(&query, key, "");
+		s3_uri_encode(&query, key, "");
 		buf_printf(&query, "&prefix=");
-		s3_encode(&query, s->prefix, "");
+		s3_uri_encode(&query, s->prefix, "");
 		if (*id) {
 			buf_printf(&query, "&version-id-marker=");
-			s3_encode(&query, id, "");
+			s3_uri_encode(&query, id, "");
 		}
 		buf_printf(&query, "&versions=");
-		rc = s3_do(s,
-			   &(struct s3_request){.verb = "list",
-						.what = "versions of objects",
-						.query = buf_str(&query),
-						.max = LIMIT_S3_LIST_BYTES},
-			   &answer, err);
+		rc = s3_request_with_retry(s,
+					   &(struct s3_request){.verb = "list",
+								.what = "versions of objects",
+								.query = buf_str(&query),
+								.max = LIMIT_S3_LIST_BYTES},
+					   &reply, err);
 		if (rc == 0)
-			page = s3_parse(&answer, 0);
+			page = s3_parse_xml(&reply, 0);
 		if (page) {
-			_cleanup_free_ char *truncated = s3_text(xmlDocGetRootElement(page), "IsTruncated");
+			_cleanup_free_ char *truncated = s3_xml_child_text(xmlDocGetRootElement(page), "IsTruncated");
 			_cleanup_free_ char *last = key;
 
 			add_versions(s, page, ret);
-			key = s3_text(xmlDocGetRootElement(page), "NextKeyMarker");
+			key = s3_xml_child_text(xmlDocGetRootElement(page), "NextKeyMarker");
 			free(id);
-			id = s3_text(xmlDocGetRootElement(page), "NextVersionIdMarker");
+			id = s3_xml_child_text(xmlDocGetRootElement(page), "NextVersionIdMarker");
 			more = strcmp(truncated, "true") == 0;
 			if (more && strcmp(key, last) == 0 && !*id)
 				rc = err_set(err, EPROTO, "%.200s: the server repeats a part of its list of versions",
@@ -452,13 +452,13 @@ static int list_versions(struct store_s3 *s, struct versions *ret, struct err *e
 			rc = err_set(err, EPROTO, "%.200s: the server's list of versions is not valid XML", s->server);
 		}
 		buf_free(&query);
-		buf_free(&answer);
+		buf_free(&reply);
 	}
 	return rc;
 }
 
 /* By name; of each object the newest version first, and the deletion of a version before it. */
-static int by_name_and_time(const void *a, const void *b)
+static int compare_versions(const void *a, const void *b)
 {
 	const struct version *x = a, *y = b;
 	int order = strcmp(x->name, y->name);
@@ -469,20 +469,20 @@ static int by_name_and_time(const void *a, const void *b)
 }
 
 /* Stores an old version again, because a newer one is locked, too. */
-static int store_again(struct store_s3 *s, const struct version *old, struct err *err)
+static int reupload_version(struct store_s3 *s, const struct version *old, struct err *err)
 {
 	struct buf query = {0}, content = {0};
 	int rc;
 
 	buf_printf(&query, "versionId=");
-	s3_encode(&query, old->id, "");
-	rc = s3_do(s,
-		   &(struct s3_request){.verb = "read an old version of",
-					.what = old->name,
-					.name = old->name,
-					.query = buf_str(&query),
-					.max = 2 * LIMIT_REPO_RECORD_BYTES},
-		   &content, err);
+	s3_uri_encode(&query, old->id, "");
+	rc = s3_request_with_retry(s,
+				   &(struct s3_request){.verb = "read an old version of",
+							.what = old->name,
+							.name = old->name,
+							.query = buf_str(&query),
+							.max = 2 * LIMIT_REPO_RECORD_BYTES},
+				   &content, err);
 	if (rc == 0)
 		rc = s->store.ops->put(&s->store, old->name, content.data, content.len, err);
 	buf_free(&query);
@@ -491,8 +491,8 @@ static int store_again(struct store_s3 *s, const struct version *old, struct err
 }
 
 /* Makes the version of that time the current one. v: all versions of an object. */
-static int recover_one(struct store_s3 *s, const struct version *v, size_t n, uint64_t since_s, uint64_t *ret_n,
-		       struct err *err)
+static int recover_object(struct store_s3 *s, const struct version *v, size_t n, uint64_t since_s, uint64_t *ret_n,
+			  struct err *err)
 {
 	bool is_locked = false;
 	size_t newer = 0;
@@ -509,7 +509,7 @@ static int recover_one(struct store_s3 *s, const struct version *v, size_t n, ui
 		is_locked |= rc < 0;
 	}
 	++*ret_n;
-	return is_locked ? store_again(s, &v[newer], err) : 0;
+	return is_locked ? reupload_version(s, &v[newer], err) : 0;
 }
 
 static int s3_recover(struct store *store, uint64_t since_s, uint64_t *ret_n, struct err *err)
@@ -520,11 +520,11 @@ static int s3_recover(struct store *store, uint64_t since_s, uint64_t *ret_n, st
 
 	*ret_n = 0;
 	if (v.n)
-		qsort(v.list, v.n, sizeof(*v.list), by_name_and_time);
+		qsort(v.list, v.n, sizeof(*v.list), compare_versions);
 	for (size_t i = 0, end; i < v.n && rc == 0; i = end) {
 		for (end = i + 1; end < v.n && strcmp(v.list[end].name, v.list[i].name) == 0;)
 			end++;
-		rc = recover_one(s, v.list + i, end - i, since_s, ret_n, err);
+		rc = recover_object(s, v.list + i, end - i, since_s, ret_n, err);
 	}
 	versions_free(&v);
 	return rc;
@@ -534,81 +534,82 @@ static int s3_recover(struct store *store, uint64_t since_s, uint64_t *ret_n, st
 
 static int s3_put(struct store *store, const char *name, const void *data, size_t len, struct err *err)
 {
-	struct buf answer = {0};
-	int rc = s3_do((struct store_s3 *)store,
-		       &(struct s3_request){.verb = "store",
-					    .what = name,
-					    .method = "PUT",
-					    .name = name,
-					    .body = len > 0 ? data : "",
-					    .body_len = len,
-					    .max = LIMIT_S3_ERROR_BYTES},
-		       &answer, err);
+	struct buf reply = {0};
+	int rc = s3_request_with_retry((struct store_s3 *)store,
+				       &(struct s3_request){.verb = "store",
+							    .what = name,
+							    .method = "PUT",
+							    .name = name,
+							    .body = len > 0 ? data : "",
+							    .body_len = len,
+							    .max = LIMIT_S3_ERROR_BYTES},
+				       &reply, err);
 
-	buf_free(&answer);
+	buf_free(&reply);
 	return rc;
 }
 
 static int s3_get(struct store *store, const char *name, size_t max, struct buf *ret, struct err *err)
 {
-	return s3_do((struct store_s3 *)store,
-		     &(struct s3_request){.verb = "read", .what = name, .name = name, .max = max}, ret, err);
+	return s3_request_with_retry((struct store_s3 *)store,
+				     &(struct s3_request){.verb = "read", .what = name, .name = name, .max = max}, ret,
+				     err);
 }
 
 static int s3_exists(struct store *store, const char *name, uint64_t *ret_size, struct err *err)
 {
 	struct store_s3 *s = (struct store_s3 *)store;
-	struct buf answer = {0};
+	struct buf reply = {0};
 	curl_off_t size = 0;
-	int rc = s3_do(s, &(struct s3_request){.verb = "find", .what = name, .method = "HEAD", .name = name}, &answer,
-		       err);
+	int rc = s3_request_with_retry(
+		s, &(struct s3_request){.verb = "find", .what = name, .method = "HEAD", .name = name}, &reply, err);
 
 	if (rc == 0 && curl_easy_getinfo(s->curl, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &size) == CURLE_OK && ret_size)
 		*ret_size = size > 0 ? (uint64_t)size : 0;
-	buf_free(&answer);
+	buf_free(&reply);
 	return rc;
 }
 
 static int s3_remove(struct store *store, const char *name, struct err *err)
 {
-	struct buf answer = {0};
-	int rc = s3_do(
+	struct buf reply = {0};
+	int rc = s3_request_with_retry(
 		(struct store_s3 *)store,
 		&(struct s3_request){
 			.verb = "delete", .what = name, .method = "DELETE", .name = name, .max = LIMIT_S3_ERROR_BYTES},
-		&answer, err);
+		&reply, err);
 
-	buf_free(&answer);
+	buf_free(&reply);
 	return rc == -ENOENT ? 0 : rc;
 }
 
-/* Requests the objects below the folder ("": the prefix) whose keys are greater than the marker. */
-static int s3_list_page(struct store_s3 *s, const char *folder, const char *marker, xmlDoc **ret, struct err *err)
+/* Requests the objects below the directory ("": the prefix) whose keys are greater than the marker. */
+static int s3_list_page(struct store_s3 *s, const char *directory, const char *marker, xmlDoc **ret, struct err *err)
 {
-	struct s3_request r = {.verb = "list", .what = folder, .max = LIMIT_S3_LIST_BYTES};
-	struct buf query = {0}, answer = {0};
+	struct s3_request r = {.verb = "list", .what = directory, .max = LIMIT_S3_LIST_BYTES};
+	struct buf query = {0}, reply = {0};
 
-	if (!*folder) {
+	if (!*directory) {
 		r.verb = "list bucket";
 		r.what = strrchr(s->bucket, '/') + 1;
 	}
 	buf_printf(&query, "marker=");
-	s3_encode(&query, marker, "");
+	s3_uri_encode(&query, marker, "");
 	buf_printf(&query, "&prefix=");
-	s3_encode(&query, s->prefix, "");
-	s3_encode(&query, folder, "");
-	buf_printf(&query, *folder ? "%%2F" : "");
+	s3_uri_encode(&query, s->prefix, "");
+	s3_uri_encode(&query, directory, "");
+	buf_printf(&query, *directory ? "%%2F" : "");
 	r.query = buf_str(&query);
-	int rc = s3_do(s, &r, &answer, err);
+	int rc = s3_request_with_retry(s, &r, &reply, err);
 	if (rc == 0) {
-		*ret = s3_parse(&answer, 0);
+		*ret = s3_parse_xml(&reply, 0);
 		if (!*ret)
 			rc = err_set(err, EPROTO,
 				     "%.200s: the server's list of objects is not valid XML; check the address",
 				     s->server);
 	}
 	buf_free(&query);
-	buf_free(&answer);
+	buf_free(&reply);
 	return rc;
 }
 
@@ -622,8 +623,8 @@ static int s3_list_add(const struct store_s3 *s, const xmlDoc *page, char **mark
 	for (const xmlNode *n = xmlDocGetRootElement(page)->children; n && rc == 0; n = n->next) {
 		if (n->type != XML_ELEMENT_NODE || strcmp((const char *)n->name, "Contents") != 0)
 			continue;
-		_cleanup_free_ char *key = s3_text(n, "Key");
-		_cleanup_free_ char *size = s3_text(n, "Size");
+		_cleanup_free_ char *key = s3_xml_child_text(n, "Key");
+		_cleanup_free_ char *size = s3_xml_child_text(n, "Size");
 		if (strncmp(key, s->prefix, prefix_len) == 0)
 			rc = add(data, key + prefix_len, strtoull(size, NULL, 10));
 		str_set(marker, key);
@@ -631,7 +632,7 @@ static int s3_list_add(const struct store_s3 *s, const xmlDoc *page, char **mark
 	return rc;
 }
 
-static int s3_list(struct store *store, const char *folder, int (*add)(void *data, const char *name, uint64_t size),
+static int s3_list(struct store *store, const char *directory, int (*add)(void *data, const char *name, uint64_t size),
 		   void *data, struct err *err)
 {
 	struct store_s3 *s = (struct store_s3 *)store;
@@ -643,10 +644,10 @@ static int s3_list(struct store *store, const char *folder, int (*add)(void *dat
 		_cleanup_free_ char *last = str_dup(marker);
 		xmlDoc *page;
 
-		rc = s3_list_page(s, folder, marker, &page, err);
+		rc = s3_list_page(s, directory, marker, &page, err);
 		if (rc < 0)
 			break;
-		_cleanup_free_ char *truncated = s3_text(xmlDocGetRootElement(page), "IsTruncated");
+		_cleanup_free_ char *truncated = s3_xml_child_text(xmlDocGetRootElement(page), "IsTruncated");
 		more = strcmp(truncated, "true") == 0;
 		rc = s3_list_add(s, page, &marker, add, data);
 		xmlFreeDoc(page);
@@ -683,7 +684,7 @@ static const struct store_ops s3_ops = {
 };
 
 /* Returns the beginning of all keys for the rest of an address: "", "/" or "/PREFIX", maybe with a last '/'. */
-static char *s3_prefix(const char *path)
+static char *s3_key_prefix(const char *path)
 {
 	size_t len = strlen(path += strspn(path, "/"));
 
@@ -725,7 +726,7 @@ int store_s3_open(const Gantry__Repository *r, struct store **ret, struct err *e
 	int bucket_len = server_len + 1 + (int)strcspn(server + server_len + 1, "/");
 	s->server = str_printf("%.*s", server_len, server);
 	s->bucket = str_printf("%s://%.*s", r->http ? "http" : "https", bucket_len, server);
-	s->prefix = s3_prefix(server + bucket_len);
+	s->prefix = s3_key_prefix(server + bucket_len);
 	s->signer = str_printf("aws:amz:%s:s3", *r->region ? r->region : S3_REGION);
 	s->access_key = str_dup(r->access_key);
 	s->secret_key = str_dup(r->secret_key);

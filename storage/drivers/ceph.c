@@ -17,7 +17,7 @@
 #include "lib/cluster/pool_kind.h"
 #include "lib/pb/pb.h"
 #include "storage/drivers/ceph.h"
-#include "storage/pool_mark.h"
+#include "storage/pool_marker.h"
 #include "storage/run_command.h"
 #include "storage/volume.h"
 
@@ -28,18 +28,18 @@
 #define FILE_STEP_BYTES (256ull << 20)
 #define CLOSED_WITHIN_MS 35000
 #define TRY_EVERY_MS 1000
-#define ANSWER_MAX_BYTES (8u << 20)
-#define FOLDER PATH_RUN "/ceph"
+#define REPLY_MAX_BYTES (8u << 20)
+#define CEPH_RUN_DIR PATH_RUN "/ceph"
 
-static struct ceph *ceph(struct pool_fs *fs)
+static struct ceph *to_ceph(struct pool_fs *fs)
 {
 	return (struct ceph *)fs;
 }
 
 /* What librados reads. A colon would end the name in an address of QEMU. Owner: caller. */
-static char *conf_of(const Gantry__Pool *pool)
+static char *ceph_conf_path(const Gantry__Pool *pool)
 {
-	char *path = str_printf(FOLDER "/%s.conf", pool->name);
+	char *path = str_printf(CEPH_RUN_DIR "/%s.conf", pool->name);
 
 	for (char *colon = path; (colon = strchr(colon, ':')); colon++)
 		*colon = '%';
@@ -49,7 +49,7 @@ static char *conf_of(const Gantry__Pool *pool)
 /* ---- images ---- */
 
 /* *ret: 0 if the image has no such number. */
-static int get_number(struct ceph *c, rbd_image_t image, const char *key, uint64_t *ret)
+static int get_image_meta_u64(struct ceph *c, rbd_image_t image, const char *key, uint64_t *ret)
 {
 	char text[NUMBER_CHARS] = "";
 	size_t len = sizeof(text) - 1;
@@ -59,16 +59,16 @@ static int get_number(struct ceph *c, rbd_image_t image, const char *key, uint64
 	return rc == -ENOENT ? 0 : rc;
 }
 
-static int set_number(struct ceph *c, rbd_image_t image, const char *key, uint64_t number)
+static int set_image_meta_u64(struct ceph *c, rbd_image_t image, const char *key, uint64_t number)
 {
 	_cleanup_free_ char *text = str_printf("%" PRIu64, number);
 
 	return c->lib->rbd_metadata_set(image, key, text);
 }
 
-static int open_image_length(struct ceph *c, rbd_image_t image, uint64_t *ret)
+static int length_of_open_image(struct ceph *c, rbd_image_t image, uint64_t *ret)
 {
-	int rc = get_number(c, image, LENGTH, ret);
+	int rc = get_image_meta_u64(c, image, LENGTH, ret);
 
 	return rc == 0 && *ret == 0 ? c->lib->rbd_get_size(image, ret) : rc;
 }
@@ -80,7 +80,7 @@ static int image_length(struct ceph *c, const char *name, uint64_t *ret, struct 
 
 	if (rc < 0)
 		return rc;
-	rc = open_image_length(c, image, ret);
+	rc = length_of_open_image(c, image, ret);
 	c->lib->rbd_close(image);
 	return rc < 0 ? ceph__error(err, rc, "learn its size") : 0;
 }
@@ -88,13 +88,13 @@ static int image_length(struct ceph *c, const char *name, uint64_t *ret, struct 
 /* Calls add() for each image. */
 static int list_images(struct ceph *c, int (*add)(void *data, const char *name), void *data, struct err *err)
 {
-	size_t room = 256, n;
-	rbd_image_spec_t *images = mem_alloc(room * sizeof(*images));
+	size_t capacity = 256, n;
+	rbd_image_spec_t *images = mem_alloc(capacity * sizeof(*images));
 	int rc;
 
-	while ((rc = c->lib->rbd_list2(c->io, images, (n = room, &n))) == -ERANGE) {
-		room = n + 16; /* others may add some meanwhile */
-		images = mem_realloc(images, room * sizeof(*images));
+	while ((rc = c->lib->rbd_list2(c->io, images, (n = capacity, &n))) == -ERANGE) {
+		capacity = n + 16; /* others may add some meanwhile */
+		images = mem_realloc(images, capacity * sizeof(*images));
 	}
 	if (rc < 0) {
 		free(images);
@@ -111,22 +111,22 @@ static int list_images(struct ceph *c, int (*add)(void *data, const char *name),
 
 static void stream_close(struct pool_fs *fs)
 {
-	ceph(fs)->lib->rbd_close(ceph(fs)->stream);
-	ceph(fs)->stream = NULL;
+	to_ceph(fs)->lib->rbd_close(to_ceph(fs)->stream);
+	to_ceph(fs)->stream = NULL;
 }
 
 static int stream_open(struct pool_fs *fs, const char *name, bool create, struct err *err)
 {
-	struct ceph *c = ceph(fs);
+	struct ceph *c = to_ceph(fs);
 	int order = 0, rc = create ? c->lib->rbd_create(c->io, name, 0, &order) : 0;
 
 	if (rc < 0)
 		return ceph__error(err, rc, "create it");
 	rc = ceph__open_image(c, name, create, &c->stream, err);
-	c->room = c->length = 0;
+	c->capacity = c->length = 0;
 	if (rc < 0 || create)
 		return rc;
-	rc = open_image_length(c, c->stream, &c->length);
+	rc = length_of_open_image(c, c->stream, &c->length);
 	if (rc < 0)
 		stream_close(fs);
 	return rc < 0 ? ceph__error(err, rc, "learn its size") : 0;
@@ -134,12 +134,12 @@ static int stream_open(struct pool_fs *fs, const char *name, bool create, struct
 
 static int stream_write(struct pool_fs *fs, uint64_t offset, const void *data, size_t len, struct err *err)
 {
-	struct ceph *c = ceph(fs);
+	struct ceph *c = to_ceph(fs);
 	int rc = 0;
 
-	if (offset + len > c->room) {
-		c->room = offset + len + FILE_STEP_BYTES;
-		rc = c->lib->rbd_resize(c->stream, c->room);
+	if (offset + len > c->capacity) {
+		c->capacity = offset + len + FILE_STEP_BYTES;
+		rc = c->lib->rbd_resize(c->stream, c->capacity);
 	}
 	for (size_t done = 0; rc == 0 && done < len;) {
 		ssize_t n = c->lib->rbd_write(c->stream, offset + done, len - done, (const char *)data + done);
@@ -154,17 +154,17 @@ static int stream_write(struct pool_fs *fs, uint64_t offset, const void *data, s
 
 static int stream_sync(struct pool_fs *fs, struct err *err)
 {
-	struct ceph *c = ceph(fs);
+	struct ceph *c = to_ceph(fs);
 	int rc = c->lib->rbd_flush(c->stream);
 
 	if (rc == 0)
-		rc = set_number(c, c->stream, LENGTH, c->length);
+		rc = set_image_meta_u64(c, c->stream, LENGTH, c->length);
 	return rc < 0 ? ceph__error(err, rc, "write it") : 0;
 }
 
 static int stream_read(struct pool_fs *fs, uint64_t offset, void *into, size_t max, size_t *ret_got, struct err *err)
 {
-	struct ceph *c = ceph(fs);
+	struct ceph *c = to_ceph(fs);
 	uint64_t left = offset < c->length ? c->length - offset : 0;
 	ssize_t n = left && max ? c->lib->rbd_read(c->stream, offset, left < max ? left : max, into) : 0;
 
@@ -226,7 +226,7 @@ static int drop_snapshots(struct ceph *c, rbd_image_t image)
 }
 
 /* Returns the image that this one is a clone of, and the snapshot there. Owner of both: caller. NULL: none. */
-static char *parent_of(struct ceph *c, rbd_image_t image, char **ret_snapshot)
+static char *get_clone_parent(struct ceph *c, rbd_image_t image, char **ret_snapshot)
 {
 	rbd_linked_image_spec_t parent;
 	rbd_snap_spec_t snapshot;
@@ -250,7 +250,7 @@ static int remove_image(struct ceph *c, const char *name, struct err *err)
 
 	if (rc < 0)
 		return rc;
-	parent = parent_of(c, image, &snapshot);
+	parent = get_clone_parent(c, image, &snapshot);
 	rc = drop_snapshots(c, image);
 	c->lib->rbd_close(image);
 	if (rc < 0)
@@ -266,14 +266,14 @@ static int remove_image(struct ceph *c, const char *name, struct err *err)
 	return 0;
 }
 
-/* ---- small files. One in a folder is a record, any other one an image. ---- */
+/* ---- small files. One in a directory is a record, any other one an image. ---- */
 
-/* Returns the key of the record; NULL: it is an image. *ret_folder: owned by the caller. */
-static const char *split(const char *name, char **ret_folder)
+/* Returns the key of the record; NULL: it is an image. *ret_directory: owned by the caller. */
+static const char *split_record_path(const char *name, char **ret_directory)
 {
 	const char *slash = strrchr(name, '/');
 
-	*ret_folder = slash ? str_printf("%.*s", (int)(slash - name), name) : NULL;
+	*ret_directory = slash ? str_printf("%.*s", (int)(slash - name), name) : NULL;
 	return slash ? slash + 1 : NULL;
 }
 
@@ -296,10 +296,11 @@ static int image_read(struct ceph *c, const char *name, size_t max, struct buf *
 
 static int ceph_read(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
 {
-	_cleanup_free_ char *folder = NULL;
-	const char *key = split(name, &folder);
+	_cleanup_free_ char *directory = NULL;
+	const char *key = split_record_path(name, &directory);
 
-	return key ? ceph__record_get(ceph(fs), folder, key, max, ret, err) : image_read(ceph(fs), name, max, ret, err);
+	return key ? ceph__record_get(to_ceph(fs), directory, key, max, ret, err)
+		   : image_read(to_ceph(fs), name, max, ret, err);
 }
 
 /* No domain uses the image. A program that was killed, here or with its host, counts as a user for 30 s. */
@@ -307,10 +308,10 @@ static int image_remove(struct ceph *c, const char *name, struct err *err)
 {
 	int rc = remove_image(c, name, err);
 
-	if (rc == -EBUSY && ceph__shut_out(c, name, false, err) == 0)
+	if (rc == -EBUSY && ceph__fence_image_clients(c, name, false, err) == 0)
 		rc = remove_image(c, name, err);
 	for (unsigned waited = 0; rc == -EBUSY && waited < CLOSED_WITHIN_MS; waited += TRY_EVERY_MS) {
-		command_pause(TRY_EVERY_MS);
+		command_retry_sleep(TRY_EVERY_MS);
 		rc = remove_image(c, name, err);
 	}
 	return rc == -EBUSY ? err_set(err, EBUSY, "a program has it open: 'rbd status %s/%s' shows its address",
@@ -320,10 +321,10 @@ static int image_remove(struct ceph *c, const char *name, struct err *err)
 
 static int ceph_remove(struct pool_fs *fs, const char *name, struct err *err)
 {
-	_cleanup_free_ char *folder = NULL;
-	const char *key = split(name, &folder);
+	_cleanup_free_ char *directory = NULL;
+	const char *key = split_record_path(name, &directory);
 
-	return key ? ceph__record_remove(ceph(fs), folder, key, err) : image_remove(ceph(fs), name, err);
+	return key ? ceph__record_remove(to_ceph(fs), directory, key, err) : image_remove(to_ceph(fs), name, err);
 }
 
 /* An image with exactly this content, as QEMU compares the length of UEFI variables. */
@@ -346,32 +347,32 @@ static int image_create(struct ceph *c, const char *name, const void *data, size
 
 static int ceph_create(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
 {
-	_cleanup_free_ char *folder = NULL;
-	const char *key = split(name, &folder);
+	_cleanup_free_ char *directory = NULL;
+	const char *key = split_record_path(name, &directory);
 
-	return key ? ceph__record_put(ceph(fs), folder, key, data, len, CEPH_PUT_NEW, err)
-		   : image_create(ceph(fs), name, data, len, err);
+	return key ? ceph__record_put(to_ceph(fs), directory, key, data, len, CEPH_PUT_NEW, err)
+		   : image_create(to_ceph(fs), name, data, len, err);
 }
 
 static int ceph_overwrite(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
 {
-	_cleanup_free_ char *folder = NULL;
-	const char *key = split(name, &folder);
+	_cleanup_free_ char *directory = NULL;
+	const char *key = split_record_path(name, &directory);
 
-	return key ? ceph__record_put(ceph(fs), folder, key, data, len, CEPH_PUT_OLD, err)
+	return key ? ceph__record_put(to_ceph(fs), directory, key, data, len, CEPH_PUT_OLD, err)
 		   : err_set(err, ENOTSUP, "an image is not overwritten");
 }
 
 static int ceph_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
 {
-	_cleanup_free_ char *folder = NULL;
-	const char *key = split(name, &folder);
+	_cleanup_free_ char *directory = NULL;
+	const char *key = split_record_path(name, &directory);
 	struct buf content = {0};
 	int rc;
 
 	if (!key)
-		return image_length(ceph(fs), name, ret, err);
-	rc = ceph__record_get(ceph(fs), folder, key, SIZE_MAX, &content, err);
+		return image_length(to_ceph(fs), name, ret, err);
+	rc = ceph__record_get(to_ceph(fs), directory, key, SIZE_MAX, &content, err);
 	*ret = content.len;
 	buf_free(&content);
 	return rc;
@@ -389,23 +390,23 @@ static int add_record(void *data, const char *key, const char *value, size_t len
 	return l->add(l->data, key);
 }
 
-static int ceph_list(struct pool_fs *fs, const char *folder, int (*add)(void *data, const char *name), void *data,
+static int ceph_list(struct pool_fs *fs, const char *directory, int (*add)(void *data, const char *name), void *data,
 		     struct err *err)
 {
 	struct listing l = {add, data};
 
-	return strcmp(folder, ".") == 0 ? list_images(ceph(fs), add, data, err)
-					: ceph__record_list(ceph(fs), folder, add_record, &l, err);
+	return strcmp(directory, ".") == 0 ? list_images(to_ceph(fs), add, data, err)
+					   : ceph__record_list(to_ceph(fs), directory, add_record, &l, err);
 }
 
 static int ceph_mkdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return ceph__folder_make(ceph(fs), name, err);
+	return ceph__directory_create(to_ceph(fs), name, err);
 }
 
 static int ceph_rmdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return ceph__folder_remove(ceph(fs), name, err);
+	return ceph__directory_remove(to_ceph(fs), name, err);
 }
 
 /* Ceph has answered each write, so that it is durable. */
@@ -416,38 +417,38 @@ static int ceph_sync(struct pool_fs *fs, const char *name, struct err *err)
 
 static int ceph_rename(struct pool_fs *fs, const char *from, const char *to, struct err *err)
 {
-	int rc = ceph(fs)->lib->rbd_rename(ceph(fs)->io, from, to);
+	int rc = to_ceph(fs)->lib->rbd_rename(to_ceph(fs)->io, from, to);
 
 	return rc < 0 ? ceph__error(err, rc, "rename it") : 0;
 }
 
-/* ---- room ---- */
+/* ---- space ---- */
 
 /* Asks the monitors. Owner of the result: caller. */
-static int ask(struct ceph *c, const char *command, json_t **ret, struct err *err)
+static int run_mon_command(struct ceph *c, const char *command, json_t **ret, struct err *err)
 {
-	char *answer = NULL, *status = NULL;
-	size_t answer_len = 0, status_len = 0;
-	int rc = c->lib->rados_mon_command(c->cluster, &command, 1, "", 0, &answer, &answer_len, &status, &status_len);
+	char *reply = NULL, *status = NULL;
+	size_t reply_len = 0, status_len = 0;
+	int rc = c->lib->rados_mon_command(c->cluster, &command, 1, "", 0, &reply, &reply_len, &status, &status_len);
 
-	*ret = rc == 0 && answer_len <= ANSWER_MAX_BYTES ? json_loadb(answer, answer_len, 0, NULL) : NULL;
-	c->lib->rados_buffer_free(answer);
+	*ret = rc == 0 && reply_len <= REPLY_MAX_BYTES ? json_loadb(reply, reply_len, 0, NULL) : NULL;
+	c->lib->rados_buffer_free(reply);
 	c->lib->rados_buffer_free(status);
 	if (rc < 0)
 		return ceph__error(err, rc, "ask its monitors");
 	return *ret ? 0 : err_set(err, EBADMSG, "its monitors give no valid answer");
 }
 
-/* Reads how much room there is. Without an active manager Ceph does not know. */
-static int read_room(struct ceph *c, struct ceph_room *ret, struct err *err)
+/* Reads how much space there is. Without an active manager Ceph does not know. */
+static int read_capacity(struct ceph *c, struct ceph_capacity *ret, struct err *err)
 {
 	json_t *df = NULL, *health = NULL;
-	int rc = ask(c, "{\"prefix\": \"df\", \"detail\": \"detail\", \"format\": \"json\"}", &df, err);
+	int rc = run_mon_command(c, "{\"prefix\": \"df\", \"detail\": \"detail\", \"format\": \"json\"}", &df, err);
 
 	if (rc == 0)
-		rc = ask(c, "{\"prefix\": \"health\", \"format\": \"json\"}", &health, err);
+		rc = run_mon_command(c, "{\"prefix\": \"health\", \"format\": \"json\"}", &health, err);
 	if (rc == 0)
-		ceph_room_read(df, health, c->pool, ret);
+		ceph_capacity_read(df, health, c->pool, ret);
 	json_decref(df);
 	json_decref(health);
 	return rc;
@@ -458,7 +459,7 @@ static int read_room(struct ceph *c, struct ceph_room *ret, struct err *err)
 static int check_osd(struct ceph *c, struct err *err)
 {
 	struct buf nothing = {0};
-	int rc = ceph__record_get(c, POOL_MARK_FOLDER, "-", 0, &nothing, NULL);
+	int rc = ceph__record_get(c, POOL_MARK_DIRECTORY, "-", 0, &nothing, NULL);
 
 	buf_free(&nothing);
 	return rc < 0 && rc != -ENOENT ? ceph__error(err, rc, "reach its OSDs") : 0;
@@ -466,57 +467,57 @@ static int check_osd(struct ceph *c, struct err *err)
 
 static int ceph_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
 {
-	struct ceph *c = ceph(fs);
-	int rc = check_osd(c, err) ?: read_room(c, &c->room_now, err);
+	struct ceph *c = to_ceph(fs);
+	int rc = check_osd(c, err) ?: read_capacity(c, &c->capacity_now, err);
 
 	if (rc < 0)
 		return rc;
-	fs->warning = c->room_now.warning[0] ? c->room_now.warning : NULL;
-	*ret_total = c->room_now.total_bytes;
-	*ret_free = c->room_now.free_bytes;
+	fs->warning = c->capacity_now.warning[0] ? c->capacity_now.warning : NULL;
+	*ret_total = c->capacity_now.total_bytes;
+	*ret_free = c->capacity_now.free_bytes;
 	return 0;
 }
 
-/* When Ceph is full, writes get neither an answer nor an error. So nothing begins that could fill it. Images take room
+/* When Ceph is full, writes get neither an answer nor an error. So nothing begins that could fill it. Images take space
  * only as they are written, and all of them together may be larger than the pool. */
-static int check_room(struct ceph *c, uint64_t bytes, struct err *err)
+static int check_free_space(struct ceph *c, uint64_t bytes, struct err *err)
 {
-	struct ceph_room room;
-	int rc = read_room(c, &room, err);
+	struct ceph_capacity capacity;
+	int rc = read_capacity(c, &capacity, err);
 
-	if (rc < 0 || !room.known)
+	if (rc < 0 || !capacity.known)
 		return rc;
-	if (room.nearly_full)
+	if (capacity.nearly_full)
 		return err_set(err, ENOSPC, "%s; guests hang when it is full: delete something, or add disks",
-			       room.warning);
-	return bytes > room.free_bytes
+			       capacity.warning);
+	return bytes > capacity.free_bytes
 		       ? err_set(err, ENOSPC, "it needs %" PRIu64 " MiB, and the pool has %" PRIu64 " MiB free",
-				 bytes >> 20, room.free_bytes >> 20)
+				 bytes >> 20, capacity.free_bytes >> 20)
 		       : 0;
 }
 
 /* ---- volumes ---- */
 
 /* qemu-img creates the image. */
-static int image_make(struct pool_fs *fs, const char *name, uint64_t bytes, uint64_t task, struct err *err)
+static int image_prepare_create(struct pool_fs *fs, const char *name, uint64_t bytes, uint64_t task, struct err *err)
 {
 	uint64_t size;
-	int rc = image_length(ceph(fs), name, &size, err);
+	int rc = image_length(to_ceph(fs), name, &size, err);
 
 	if (rc == 0)
 		return err_set(err, EEXIST, "it exists");
-	return rc == -ENOENT ? check_room(ceph(fs), bytes, err) : rc;
+	return rc == -ENOENT ? check_free_space(to_ceph(fs), bytes, err) : rc;
 }
 
 static int image_publish(struct pool_fs *fs, const char *half, const char *name, uint64_t task, struct err *err)
 {
-	struct ceph *c = ceph(fs);
+	struct ceph *c = to_ceph(fs);
 	rbd_image_t image;
 	int rc = ceph__open_image(c, half, true, &image, err);
 
 	if (rc < 0)
 		return rc;
-	rc = task ? set_number(c, image, MADE_BY, task) : 0;
+	rc = task ? set_image_meta_u64(c, image, MADE_BY, task) : 0;
 	c->lib->rbd_close(image);
 	if (rc < 0)
 		return ceph__error(err, rc, "note who has created it");
@@ -526,22 +527,22 @@ static int image_publish(struct pool_fs *fs, const char *half, const char *name,
 	return rc;
 }
 
-static int image_maker(struct pool_fs *fs, const char *name, uint64_t *ret_task, struct err *err)
+static int image_get_creator_task(struct pool_fs *fs, const char *name, uint64_t *ret_task, struct err *err)
 {
-	struct ceph *c = ceph(fs);
+	struct ceph *c = to_ceph(fs);
 	rbd_image_t image;
 	int rc = ceph__open_image(c, name, false, &image, err);
 
 	if (rc < 0)
 		return rc;
-	rc = get_number(c, image, MADE_BY, ret_task);
+	rc = get_image_meta_u64(c, image, MADE_BY, ret_task);
 	c->lib->rbd_close(image);
 	return rc < 0 ? ceph__error(err, rc, "learn who has created it") : 0;
 }
 
-static int image_forget_maker(struct pool_fs *fs, const char *name, uint64_t task, struct err *err)
+static int image_clear_creator_task(struct pool_fs *fs, const char *name, uint64_t task, struct err *err)
 {
-	struct ceph *c = ceph(fs);
+	struct ceph *c = to_ceph(fs);
 	rbd_image_t image;
 	int rc = ceph__open_image(c, name, true, &image, err);
 
@@ -554,33 +555,34 @@ static int image_forget_maker(struct pool_fs *fs, const char *name, uint64_t tas
 
 static int image_clone(struct pool_fs *fs, const char *base, const char *name, struct err *err)
 {
-	return ceph_clone(ceph(fs), base, name, err);
+	return ceph_clone(to_ceph(fs), base, name, err);
 }
 
 static int image_resize(struct pool_fs *fs, const char *name, uint64_t from, uint64_t *to, struct err *err)
 {
-	return *to > from ? check_room(ceph(fs), *to - from, err) : 0;
+	return *to > from ? check_free_space(to_ceph(fs), *to - from, err) : 0;
 }
 
 static int image_activate(struct pool_fs *fs, const char *name, enum volume_use use, struct err *err)
 {
-	struct ceph *c = ceph(fs);
-	struct ceph_room room;
+	struct ceph *c = to_ceph(fs);
+	struct ceph_capacity capacity;
 	rbd_image_t image;
 	int rc;
 
 	/* A qcow2 image would have to grow: QEMU then sets the size that it remembers, which may be smaller. */
-	if (volume_file_is(name, "qcow2"))
+	if (volume_file_has_format(name, "qcow2"))
 		return err_set(err, ENOTSUP, "volumes in a Ceph pool are raw");
 	rc = use == VOLUME_INCOMING_BESIDE ? 0 : ceph__open_image(c, name, false, &image, err);
 	if (rc == 0 && use != VOLUME_INCOMING_BESIDE)
 		c->lib->rbd_close(image);
 	if (rc == 0 && use == VOLUME_CHANGE_DEAD)
-		return ceph__shut_out(c, name, true, err);
+		return ceph__fence_image_clients(c, name, true, err);
 	if (rc < 0 || (use != VOLUME_RUN && use != VOLUME_INCOMING))
 		return rc;
-	rc = read_room(c, &room, err);
-	return rc == 0 && room.known && room.free_bytes == 0 ? err_set(err, ENOSPC, "%s", room.warning) : rc;
+	rc = read_capacity(c, &capacity, err);
+	return rc == 0 && capacity.known && capacity.free_bytes == 0 ? err_set(err, ENOSPC, "%s", capacity.warning)
+								     : rc;
 }
 
 static int image_deactivate(struct pool_fs *fs, const char *name, struct err *err)
@@ -590,21 +592,21 @@ static int image_deactivate(struct pool_fs *fs, const char *name, struct err *er
 
 static char *image_address(const Gantry__Pool *pool, const char *name)
 {
-	_cleanup_free_ char *conf = conf_of(pool);
+	_cleanup_free_ char *conf = ceph_conf_path(pool);
 	struct ceph_location place;
 
 	/* The model has checked the target. */
 	return ceph_location_parse(pool->target + strlen(CEPH_SCHEME), &place)
-		       ? ceph_address_text(place.pool, name, pool->ceph_user, conf)
+		       ? ceph_address_to_string(place.pool, name, pool->ceph_user, conf)
 		       : str_dup("");
 }
 
 const struct volume_ops ceph__volumes = {
-	.create = image_make,
+	.create = image_prepare_create,
 	.clone = image_clone,
 	.publish = image_publish,
-	.maker = image_maker,
-	.forget_maker = image_forget_maker,
+	.maker = image_get_creator_task,
+	.forget_maker = image_clear_creator_task,
 	.remove = ceph_remove,
 	.size = ceph_size,
 	.resize = image_resize,
@@ -612,14 +614,14 @@ const struct volume_ops ceph__volumes = {
 	.deactivate = image_deactivate,
 	.peek = ceph_read,
 	.address = image_address,
-	.facts = files__facts,
+	.facts = files__read_pool_facts,
 };
 
 /* ---- the connection ---- */
 
 static void ceph_close(struct pool_fs *fs)
 {
-	struct ceph *c = ceph(fs);
+	struct ceph *c = to_ceph(fs);
 
 	ceph__clients_close(c);
 	if (c->io)
@@ -652,34 +654,34 @@ static const struct pool_fs_ops ceph_ops = {
 
 static int write_file(const char *path, const char *text, mode_t mode, struct err *err)
 {
-	return atomic_file_is(path, text) ? 0 : atomic_file_write(path, text, strlen(text), mode, err);
+	return atomic_file_has_content(path, text) ? 0 : atomic_file_write(path, text, strlen(text), mode, err);
 }
 
 /* Writes what librados reads, here, in qemu-img and in QEMU. Only root can read the key; a QEMU that has given up root
  * gets it from the agent (qemu_plug.c). */
-static int write_files(const Gantry__Pool *pool, const char *monitors, struct err *err)
+static int write_conf_and_keyring(const Gantry__Pool *pool, const char *monitors, struct err *err)
 {
-	_cleanup_free_ char *conf = conf_of(pool), *keyring = ceph_keyring_path(conf);
+	_cleanup_free_ char *conf = ceph_conf_path(pool), *keyring = ceph_keyring_path(conf);
 	_cleanup_free_ char *text = str_printf("[global]\nmon_host = %s\nkeyring = %s\n", monitors, keyring);
 	_cleanup_free_ char *key = str_printf("[client.%s]\n\tkey = %s\n", pool->ceph_user, pool->ceph_key);
-	int rc = path_make_dirs(FOLDER, 0755, err);
+	int rc = path_make_dirs(CEPH_RUN_DIR, 0755, err);
 
 	if (rc == 0)
 		rc = write_file(keyring, key, 0600, err);
 	return rc == 0 ? write_file(conf, text, 0644, err) : rc;
 }
 
-static int connect_to(struct ceph *c, const Gantry__Pool *pool, struct err *err)
+static int connect_to_cluster(struct ceph *c, const Gantry__Pool *pool, struct err *err)
 {
 	/* Without them a call waits as long as Ceph does. */
 	static const char *const timeouts[] = {"client_mount_timeout", "rados_mon_op_timeout", "rados_osd_op_timeout"};
-	_cleanup_free_ char *conf = conf_of(pool);
+	_cleanup_free_ char *conf = ceph_conf_path(pool);
 	int rc = c->lib->rados_create(&c->cluster, pool->ceph_user);
 
 	if (rc == 0)
 		rc = c->lib->rados_conf_read_file(c->cluster, conf);
 	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(timeouts); i++)
-		rc = c->lib->rados_conf_set(c->cluster, timeouts[i], CEPH_ANSWER_S);
+		rc = c->lib->rados_conf_set(c->cluster, timeouts[i], CEPH_TIMEOUT_S);
 	if (rc == 0)
 		rc = c->lib->rados_connect(c->cluster);
 	if (rc == -EACCES || rc == -EPERM)
@@ -698,23 +700,23 @@ static int connect_to(struct ceph *c, const Gantry__Pool *pool, struct err *err)
 
 int ceph__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 {
-	const struct ceph_lib *lib = ceph__lib(err);
+	const struct ceph_lib *lib = ceph__load_library(err);
 	struct ceph_location place;
 	struct ceph *c;
 	int rc;
 
 	if (!lib)
 		return -ENOTSUP;
-	if (!ceph_location_parse(pool->target + strlen(CEPH_SCHEME), &place) || !pool_kind_account_ok(pool))
+	if (!ceph_location_parse(pool->target + strlen(CEPH_SCHEME), &place) || !pool_kind_account_is_valid(pool))
 		return err_set(err, EINVAL, "its target or account is invalid");
-	rc = write_files(pool, place.monitors, err);
+	rc = write_conf_and_keyring(pool, place.monitors, err);
 	if (rc < 0)
 		return rc;
 	c = mem_alloc(sizeof(*c));
 	c->fs.ops = &ceph_ops;
 	c->lib = lib;
 	c->pool = str_dup(place.pool);
-	rc = connect_to(c, pool, err);
+	rc = connect_to_cluster(c, pool, err);
 	if (rc < 0)
 		ceph_close(&c->fs);
 	else
@@ -723,9 +725,9 @@ int ceph__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 }
 
 /* A running QEMU has read these files. */
-int ceph__forget(const Gantry__Pool *pool, struct err *err)
+int ceph__remove_config(const Gantry__Pool *pool, struct err *err)
 {
-	_cleanup_free_ char *conf = conf_of(pool), *keyring = ceph_keyring_path(conf);
+	_cleanup_free_ char *conf = ceph_conf_path(pool), *keyring = ceph_keyring_path(conf);
 
 	unlink(conf);
 	unlink(keyring);

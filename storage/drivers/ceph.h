@@ -1,14 +1,14 @@
 /* What the files of the Ceph driver share: the connection, and small records beside the images. All functions block for
- * at most CEPH_ANSWER_S. */
+ * at most CEPH_TIMEOUT_S. */
 #pragma once
 
 #include <rados/librados.h>
 #include <rbd/librbd.h>
 
-#include "storage/drivers/ceph_room.h"
+#include "storage/drivers/ceph_capacity.h"
 #include "storage/drivers/drivers_internal.h"
 
-#define CEPH_ANSWER_S "10"
+#define CEPH_TIMEOUT_S "10"
 
 /* librados and librbd are loaded when a pool needs them: with them each agent would be larger and start later. */
 #define CEPH_FUNCTIONS(USE)                                                                                            \
@@ -85,18 +85,18 @@ struct ceph {
 	const struct ceph_lib *lib;
 	rados_t cluster;
 	rados_ioctx_t io;
-	char *pool;		   /* its name in Ceph */
-	struct ceph_room room_now; /* at the last call of space() */
-	struct ceph_noted *noted;  /* ceph_clients.c */
+	char *pool;			   /* its name in Ceph */
+	struct ceph_capacity capacity_now; /* at the last call of space() */
+	struct ceph_noted *noted;	   /* ceph_clients.c */
 	bool welcomed;
 
 	/* The file that is open. */
 	rbd_image_t stream;
-	uint64_t room, length;
+	uint64_t capacity, length;
 };
 
 /* Loads librados and librbd. Returns NULL, with the text in err, if they are missing. */
-const struct ceph_lib *ceph__lib(struct err *err);
+const struct ceph_lib *ceph__load_library(struct err *err);
 /* Sets "cannot WHAT: " and the reason; rc: a negative errno, which is returned. Cannot fail itself. */
 int ceph__error(struct err *err, int rc, const char *what);
 /* Opens an image, which the caller closes. -ENOENT: there is none. Also fails like rbd_open(). */
@@ -109,25 +109,26 @@ int ceph__open_image(struct ceph *c, const char *name, bool writes, rbd_image_t 
 
 /* Nobody may use the image: refuses the clients of this host that have it open, which were killed; others: all. Fails
  * like ceph__open_image(), rbd_watchers_list() or rados_break_lock(). */
-int ceph__shut_out(struct ceph *c, const char *file, bool others, struct err *err);
+int ceph__fence_image_clients(struct ceph *c, const char *file, bool others, struct err *err);
 void ceph__clients_close(struct ceph *c);
 
-/* ---- records: up to some hundred bytes, with a key in a folder. An object of RADOS is the folder, its omap the
+/* ---- records: up to some hundred bytes, with a key in a directory. An object of RADOS is the directory, its omap the
  * records: so all of them are read at once, and nothing searches the whole pool. No content is empty. */
-enum ceph_put { CEPH_PUT_NEW, CEPH_PUT_OLD, CEPH_PUT_ANY }; /* -EEXIST; -ENOENT; creates the folder as well */
+enum ceph_put { CEPH_PUT_NEW, CEPH_PUT_OLD, CEPH_PUT_ANY }; /* -EEXIST; -ENOENT; creates the directory as well */
 /* Writes a record. -EEXIST: CEPH_PUT_NEW finds one; -ENOENT: CEPH_PUT_OLD finds none. Also fails like
  * rados_write_op_operate2(). */
-int ceph__record_put(struct ceph *c, const char *folder, const char *key, const void *data, size_t len,
+int ceph__record_put(struct ceph *c, const char *directory, const char *key, const void *data, size_t len,
 		     enum ceph_put how, struct err *err);
 /* Removes a record. -ENOENT: there is none. Also fails like rados_write_op_operate2(). */
-int ceph__record_remove(struct ceph *c, const char *folder, const char *key, struct err *err);
-/* Calls each() until it fails. -ENOENT: no such folder. */
-int ceph__record_list(struct ceph *c, const char *folder,
+int ceph__record_remove(struct ceph *c, const char *directory, const char *key, struct err *err);
+/* Calls each() until it fails. -ENOENT: no such directory. */
+int ceph__record_list(struct ceph *c, const char *directory,
 		      int (*each)(void *data, const char *key, const char *value, size_t len), void *data,
 		      struct err *err);
 /* Appends at most max bytes of a record to ret. -ENOENT: there is none. Also fails like rados_read_op_operate(). */
-int ceph__record_get(struct ceph *c, const char *folder, const char *key, size_t max, struct buf *ret, struct err *err);
+int ceph__record_get(struct ceph *c, const char *directory, const char *key, size_t max, struct buf *ret,
+		     struct err *err);
 /* Creates a directory of records. -EEXIST: there is one. Also fails like rados_write_op_operate2(). */
-int ceph__folder_make(struct ceph *c, const char *folder, struct err *err);
+int ceph__directory_create(struct ceph *c, const char *directory, struct err *err);
 /* Removes it. -ENOENT: there is none; -ENOTEMPTY: it has records. Also fails like rados_write_op_operate2(). */
-int ceph__folder_remove(struct ceph *c, const char *folder, struct err *err);
+int ceph__directory_remove(struct ceph *c, const char *directory, struct err *err);

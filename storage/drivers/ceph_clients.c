@@ -22,7 +22,7 @@
  * that was blocklisted. */
 #define CLIENTS ".gantry-clients"
 #define REFUSED ".gantry-refused"
-#define REFUSED_WORD " refused"
+#define REFUSED_SUFFIX " refused"
 #define BOOT PATH_RUN "/ceph/boot"
 #define BOOT_CHARS 36
 #define ADDRESS_CHARS 80
@@ -50,7 +50,7 @@ struct ceph_noted {
 	time_t again_s;
 };
 
-static struct ceph *ceph(struct pool_fs *fs)
+static struct ceph *to_ceph(struct pool_fs *fs)
 {
 	return (struct ceph *)fs;
 }
@@ -81,7 +81,7 @@ static void set_address(struct client *client, const char *text)
 	snprintf(client->address, sizeof(client->address), "%s", digits ? digits + 1 : text);
 }
 
-static size_t ip_chars(const char *address)
+static size_t ip_text_length(const char *address)
 {
 	size_t len = strcspn(address, "/");
 
@@ -91,7 +91,7 @@ static size_t ip_chars(const char *address)
 }
 
 /* Whether a client is on this host: all have the same way to Ceph. */
-static bool is_here(struct ceph *c, const struct client *client)
+static bool is_local_client(struct ceph *c, const struct client *client)
 {
 	struct client self = {0};
 	char *text = NULL;
@@ -101,26 +101,26 @@ static bool is_here(struct ceph *c, const struct client *client)
 		return false;
 	set_address(&self, text + (*text == '['));
 	c->lib->rados_buffer_free(text);
-	len = ip_chars(self.address);
-	return len == ip_chars(client->address) && strncmp(self.address, client->address, len) == 0;
+	len = ip_text_length(self.address);
+	return len == ip_text_length(client->address) && strncmp(self.address, client->address, len) == 0;
 }
 
 /* ---- who uses an image ---- */
 
-static struct client *find(struct client *list, const char *file, const char *address)
+static struct client *find_client(struct client *list, const char *file, const char *address)
 {
 	while (list && (strcmp(list->address, address) != 0 || (list->file && strcmp(list->file, file) != 0)))
 		list = list->next;
 	return list;
 }
 
-static void add_user(struct client **list, const char *file, const char *text)
+static void add_image_client(struct client **list, const char *file, const char *text)
 {
 	struct client *client = mem_alloc(sizeof(*client));
 
 	client->file = str_dup(file);
 	set_address(client, text);
-	if (find(*list, file, client->address)) {
+	if (find_client(*list, file, client->address)) {
 		clients_free(client);
 		return;
 	}
@@ -136,7 +136,7 @@ static int add_watchers(struct ceph *c, rbd_image_t image, const char *file, str
 	int rc = c->lib->rbd_watchers_list(image, watchers, &n);
 
 	for (size_t i = 0; rc == 0 && i < n; i++)
-		add_user(list, file, watchers[i].addr);
+		add_image_client(list, file, watchers[i].addr);
 	if (rc == 0)
 		c->lib->rbd_watchers_list_cleanup(watchers, n);
 	return rc;
@@ -148,7 +148,7 @@ struct lock {
 	bool held;
 };
 
-static int read_lock(struct ceph *c, rbd_image_t image, struct lock *ret)
+static int read_lock_owner(struct ceph *c, rbd_image_t image, struct lock *ret)
 {
 	char id[64] = "", tag[64];
 	size_t tag_len = sizeof(tag), client = sizeof(ret->client), cookie = sizeof(ret->cookie),
@@ -181,7 +181,7 @@ static int add_record(void *data, const char *key, const char *value, size_t len
 	client->file = str_printf("%.*s", (int)(blank - key), key);
 	snprintf(client->address, sizeof(client->address), "%s", blank + 1);
 	sscanf(text, "%36s %" SCNu64 " %64s %36s", client->uuid, &client->generation, client->host, client->boot);
-	client->refused = strstr(text, REFUSED_WORD) != NULL;
+	client->refused = strstr(text, REFUSED_SUFFIX) != NULL;
 	client->next = *list;
 	*list = client;
 	return 0;
@@ -198,12 +198,12 @@ static int write_record(struct ceph *c, const struct client *client, struct err 
 {
 	_cleanup_free_ char *key = str_printf("%s %s", client->file, client->address);
 	_cleanup_free_ char *value = str_printf("%s %" PRIu64 " %s %s%s", client->uuid, client->generation,
-						client->host, client->boot, client->refused ? REFUSED_WORD : "");
+						client->host, client->boot, client->refused ? REFUSED_SUFFIX : "");
 
 	return ceph__record_put(c, CLIENTS, key, value, strlen(value), CEPH_PUT_ANY, err);
 }
 
-static int forget_record(struct ceph *c, const struct client *client, struct err *err)
+static int remove_client_record(struct ceph *c, const struct client *client, struct err *err)
 {
 	_cleanup_free_ char *key = str_printf("%s %s", client->file, client->address);
 	int rc = client->noted ? ceph__record_remove(c, CLIENTS, key, err) : 0;
@@ -212,7 +212,7 @@ static int forget_record(struct ceph *c, const struct client *client, struct err
 }
 
 /* Returns a text that is another one after each boot of this host. */
-static int boot_of_host(char ret[BOOT_CHARS + 1], struct err *err)
+static int host_boot_id(char ret[BOOT_CHARS + 1], struct err *err)
 {
 	struct buf text = {0};
 	int rc = atomic_file_read(BOOT, BOOT_CHARS + 1, &text, err);
@@ -236,7 +236,7 @@ struct refusal {
 	int rc;
 };
 
-static void *refuse(void *data)
+static void *blocklist_client(void *data)
 {
 	struct refusal *r = data;
 
@@ -245,8 +245,8 @@ static void *refuse(void *data)
 	return NULL;
 }
 
-/* The host of the client removes the entry after its next boot (welcome_back()). */
-static int note_refused(struct ceph *c, const struct client *client, struct err *err)
+/* The host of the client removes the entry after its next boot (unblocklist_after_reboot()). */
+static int record_blocklisted(struct ceph *c, const struct client *client, struct err *err)
 {
 	_cleanup_free_ char *value = str_printf("%s %s", client->host, client->boot);
 
@@ -255,7 +255,7 @@ static int note_refused(struct ceph *c, const struct client *client, struct err 
 }
 
 /* All at the same time: the monitors decide about once a second, however many ask. */
-static int refuse_all(struct ceph *c, struct client *list, struct err *err)
+static int blocklist_clients(struct ceph *c, struct client *list, struct err *err)
 {
 	struct refusal all[REFUSED_AT_ONCE];
 	int rc = 0;
@@ -265,10 +265,10 @@ static int refuse_all(struct ceph *c, struct client *list, struct err *err)
 
 		for (; list && n < REFUSED_AT_ONCE && rc == 0; list = list->next) {
 			all[n] = (struct refusal){.c = c, .client = list};
-			rc = list->refused ? 0 : note_refused(c, list, err);
+			rc = list->refused ? 0 : record_blocklisted(c, list, err);
 			if (rc < 0 || list->refused)
 				continue;
-			rc = -pthread_create(&all[n].thread, NULL, refuse, &all[n]);
+			rc = -pthread_create(&all[n].thread, NULL, blocklist_client, &all[n]);
 			if (rc < 0)
 				ceph__error(err, rc, "have Ceph refuse the former host");
 			else
@@ -287,7 +287,7 @@ static int refuse_all(struct ceph *c, struct client *list, struct err *err)
 
 /* Moves those of `all` that must not write any more to the result: the domain has a newer generation, or another domain
  * has the volume. With the other disks of the domain, as one round of the monitors is enough for all. */
-static struct client *take_former(struct client **all, const struct volume_lock *l)
+static struct client *extract_stale_clients(struct client **all, const struct volume_lock *l)
 {
 	struct client *former = NULL;
 
@@ -309,18 +309,18 @@ static struct client *take_former(struct client **all, const struct volume_lock 
 }
 
 /* Adds the clients of other hosts that have the image open and no record: their host died before it could note them. */
-static int add_strangers(struct ceph *c, rbd_image_t image, const struct lock *lock, const char *file, const char *host,
-			 struct client **list)
+static int add_unrecorded_clients(struct ceph *c, rbd_image_t image, const struct lock *lock, const char *file,
+				  const char *host, struct client **list)
 {
 	struct client *users = NULL;
 	int rc = add_watchers(c, image, file, &users);
 
 	if (lock->held)
-		add_user(&users, file, lock->address);
+		add_image_client(&users, file, lock->address);
 	for (struct client *user = users; user; user = user->next) {
-		if (is_here(c, user) || find(*list, file, user->address))
+		if (is_local_client(c, user) || find_client(*list, file, user->address))
 			continue;
-		add_user(list, file, user->address);
+		add_image_client(list, file, user->address);
 		snprintf((*list)->host, sizeof((*list)->host), "%s", host);
 	}
 	clients_free(users);
@@ -337,13 +337,13 @@ static int break_lock(struct ceph *c, const struct lock *lock)
 }
 
 /* The records of this file are no longer needed. Those of others wait for their lease. */
-static int settle_records(struct ceph *c, const struct client *former, const char *file, struct err *err)
+static int remove_obsolete_records(struct ceph *c, const struct client *former, const char *file, struct err *err)
 {
 	int rc = 0;
 
 	for (; former && rc == 0; former = former->next)
 		if (strcmp(former->file, file) == 0)
-			rc = forget_record(c, former, err);
+			rc = remove_client_record(c, former, err);
 		else
 			rc = write_record(c, former, err);
 	return rc;
@@ -351,31 +351,31 @@ static int settle_records(struct ceph *c, const struct client *former, const cha
 
 /* After a migration the source has handed over its lease, and its QEMU is paused and has nothing left to write: it
  * needs not be refused. The guest waits meanwhile. */
-static int replace_former(struct ceph *c, const struct volume_lock *l, rbd_image_t image, struct err *err)
+static int fence_previous_clients(struct ceph *c, const struct volume_lock *l, rbd_image_t image, struct err *err)
 {
 	struct client *all = NULL, *former = NULL, owner = {0};
 	struct lock lock;
 	int rc = read_records(c, &all, err);
 
 	if (rc == 0) {
-		former = take_former(&all, l);
-		rc = read_lock(c, image, &lock);
+		former = extract_stale_clients(&all, l);
+		rc = read_lock_owner(c, image, &lock);
 		if (rc == 0 && l->brk && !l->moved)
-			rc = add_strangers(c, image, &lock, l->file, l->brk->host, &former);
+			rc = add_unrecorded_clients(c, image, &lock, l->file, l->brk->host, &former);
 		if (rc < 0)
 			ceph__error(err, rc, "learn who has it open");
 	}
 	if (rc == 0 && !l->moved)
-		rc = refuse_all(c, former, err);
+		rc = blocklist_clients(c, former, err);
 	if (rc == 0 && lock.held) {
 		set_address(&owner, lock.address);
-		if (find(former, l->file, owner.address) || (l->moved && !is_here(c, &owner)))
+		if (find_client(former, l->file, owner.address) || (l->moved && !is_local_client(c, &owner)))
 			rc = break_lock(c, &lock);
 		if (rc < 0)
 			ceph__error(err, rc, "break the lock of the former host");
 	}
 	if (rc == 0)
-		rc = settle_records(c, former, l->file, err);
+		rc = remove_obsolete_records(c, former, l->file, err);
 	clients_free(all);
 	clients_free(former);
 	return rc;
@@ -383,7 +383,7 @@ static int replace_former(struct ceph *c, const struct volume_lock *l, rbd_image
 
 /* ---- the clients of this host ---- */
 
-static struct ceph_noted **noted_place(struct ceph *c, const char *file)
+static struct ceph_noted **find_tracked_image(struct ceph *c, const char *file)
 {
 	struct ceph_noted **at = &c->noted;
 
@@ -392,7 +392,7 @@ static struct ceph_noted **noted_place(struct ceph *c, const char *file)
 	return at;
 }
 
-static void noted_drop(struct ceph_noted **at)
+static void untrack_image(struct ceph_noted **at)
 {
 	struct ceph_noted *old = *at;
 
@@ -406,7 +406,7 @@ static void noted_drop(struct ceph_noted **at)
 void ceph__clients_close(struct ceph *c)
 {
 	while (c->noted)
-		noted_drop(&c->noted);
+		untrack_image(&c->noted);
 }
 
 struct comeback {
@@ -415,7 +415,7 @@ struct comeback {
 	struct client *list;
 };
 
-static int add_comeback(void *data, const char *address, const char *value, size_t len)
+static int collect_pre_reboot_client(void *data, const char *address, const char *value, size_t len)
 {
 	struct comeback *b = data;
 	_cleanup_free_ char *text = str_printf("%.*s", (int)len, value);
@@ -423,43 +423,43 @@ static int add_comeback(void *data, const char *address, const char *value, size
 
 	if (boot && strncmp(text, b->host, (size_t)(boot - text)) == 0 && b->host[boot - text] == '\0' &&
 	    strcmp(boot + 1, b->boot) != 0)
-		add_user(&b->list, "", address);
+		add_image_client(&b->list, "", address);
 	return 0;
 }
 
 /* This host has booted since some of its clients were refused: none of them exists any more, and Ceph may forget them.
  * Without the right to say so, their entries stay until they expire. */
-static void welcome_back(struct ceph *c, const char *host, const char *boot)
+static void unblocklist_after_reboot(struct ceph *c, const char *host, const char *boot)
 {
 	struct comeback b = {.c = c, .host = host, .boot = boot};
 
 	if (!c->welcomed)
-		ceph__record_list(c, REFUSED, add_comeback, &b, NULL);
+		ceph__record_list(c, REFUSED, collect_pre_reboot_client, &b, NULL);
 	c->welcomed = true;
 	for (const struct client *client = b.list; client; client = client->next) {
 		_cleanup_free_ char *command = str_printf(
 			"{\"prefix\": \"osd blocklist\", \"blocklistop\": \"rm\", \"addr\": \"%s\"}", client->address);
-		const char *words = command;
+		const char *text = command;
 
-		if (c->lib->rados_mon_command(c->cluster, &words, 1, "", 0, NULL, NULL, NULL, NULL) == 0)
+		if (c->lib->rados_mon_command(c->cluster, &text, 1, "", 0, NULL, NULL, NULL, NULL) == 0)
 			ceph__record_remove(c, REFUSED, client->address, NULL);
 	}
 	clients_free(b.list);
 }
 
 /* Notes which clients of this host have the image open. */
-static int note(struct ceph *c, const struct volume_lock *l, rbd_image_t image, struct err *err)
+static int record_local_clients(struct ceph *c, const struct volume_lock *l, rbd_image_t image, struct err *err)
 {
-	struct ceph_noted **at = noted_place(c, l->file);
+	struct ceph_noted **at = find_tracked_image(c, l->file);
 	struct client *users = NULL;
 	char boot[BOOT_CHARS + 1];
 	bool any = false;
-	int rc = boot_of_host(boot, err);
+	int rc = host_boot_id(boot, err);
 
 	if (rc == 0 && (rc = add_watchers(c, image, l->file, &users)) < 0)
 		ceph__error(err, rc, "learn who has it open");
 	for (struct client *user = users; user && rc == 0; user = user->next) {
-		if (!is_here(c, user))
+		if (!is_local_client(c, user))
 			continue;
 		snprintf(user->uuid, sizeof(user->uuid), "%s", l->id->domain_uuid);
 		snprintf(user->host, sizeof(user->host), "%s", l->id->host);
@@ -481,60 +481,60 @@ static int note(struct ceph *c, const struct volume_lock *l, rbd_image_t image, 
 
 /* ---- the locks ---- */
 
-static int with_image(struct pool_fs *fs, const struct volume_lock *l, bool takes, struct err *err)
+static int with_open_image(struct pool_fs *fs, const struct volume_lock *l, bool takes, struct err *err)
 {
-	struct ceph *c = ceph(fs);
+	struct ceph *c = to_ceph(fs);
 	rbd_image_t image;
 	int rc = ceph__open_image(c, l->file, false, &image, err);
 
 	/* The file is created after this (storage_files.c). */
 	if (rc < 0)
 		return rc == -ENOENT && l->beside ? 0 : err_prefix(err, rc, "volume '%s'", l->id->volume);
-	rc = takes ? replace_former(c, l, image, err) : 0;
+	rc = takes ? fence_previous_clients(c, l, image, err) : 0;
 	if (rc == 0)
-		rc = note(c, l, image, err);
+		rc = record_local_clients(c, l, image, err);
 	c->lib->rbd_close(image);
 	return rc < 0 ? err_prefix(err, rc, "volume '%s'", l->id->volume) : 0;
 }
 
-static int take(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int ceph_lock_acquire(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
 	int rc = lease_locks.take(fs, l, err);
 
 	/* Of a QEMU that has left this host. */
-	noted_drop(noted_place(ceph(fs), l->file));
+	untrack_image(find_tracked_image(to_ceph(fs), l->file));
 	/* A new file has no domain yet. */
-	return rc < 0 || !l->id->domain_uuid ? rc : with_image(fs, l, true, err);
+	return rc < 0 || !l->id->domain_uuid ? rc : with_open_image(fs, l, true, err);
 }
 
-static int renew(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int ceph_lock_renew(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
-	struct ceph_noted *noted = *noted_place(ceph(fs), l->file);
+	struct ceph_noted *noted = *find_tracked_image(to_ceph(fs), l->file);
 	int rc = lease_locks.renew(fs, l, err);
 	char boot[BOOT_CHARS + 1];
 
 	if (rc < 0 || (noted && now_s() < noted->again_s))
 		return rc;
-	rc = with_image(fs, l, false, err);
+	rc = with_open_image(fs, l, false, err);
 	if (rc == 0)
-		rc = boot_of_host(boot, err);
+		rc = host_boot_id(boot, err);
 	if (rc == 0)
-		welcome_back(ceph(fs), l->id->host, boot);
+		unblocklist_after_reboot(to_ceph(fs), l->id->host, boot);
 	return rc;
 }
 
 /* QEMU has ended. If it was killed, its lock is left, and the next owner refuses it. */
-static int forget_own(struct ceph *c, const struct volume_lock *l, struct err *err)
+static int remove_own_client_records(struct ceph *c, const struct volume_lock *l, struct err *err)
 {
 	struct client *all = NULL, owner = {0};
 	struct lock lock = {0};
 	rbd_image_t image;
 	int rc = ceph__open_image(c, l->file, false, &image, err);
 
-	noted_drop(noted_place(c, l->file));
+	untrack_image(find_tracked_image(c, l->file));
 	if (rc < 0)
 		return rc;
-	rc = read_lock(c, image, &lock);
+	rc = read_lock_owner(c, image, &lock);
 	c->lib->rbd_close(image);
 	if (rc == 0)
 		rc = read_records(c, &all, err);
@@ -542,70 +542,70 @@ static int forget_own(struct ceph *c, const struct volume_lock *l, struct err *e
 	for (struct client *client = all; client && rc == 0; client = client->next)
 		if (strcmp(client->file, l->file) == 0 && strcmp(client->uuid, l->id->domain_uuid) == 0 &&
 		    client->generation == l->id->generation && strcmp(client->address, owner.address) != 0)
-			rc = forget_record(c, client, err);
+			rc = remove_client_record(c, client, err);
 	clients_free(all);
 	return rc;
 }
 
-static int release(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int ceph_lock_release(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
 	/* A record that is left only makes the next owner more careful. */
-	forget_own(ceph(fs), l, NULL);
+	remove_own_client_records(to_ceph(fs), l, NULL);
 	return lease_locks.release(fs, l, err);
 }
 
-static int share(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int ceph_lock_share(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
 	return lease_locks.share(fs, l, err);
 }
 
-static int hand_over(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int ceph_lock_hand_over(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
 	return lease_locks.hand_over(fs, l, err);
 }
 
-static int drop(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int ceph_lock_drop(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
 	return lease_locks.drop(fs, l, err);
 }
 
-static int check_free(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err)
+static int ceph_lock_check_free(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err)
 {
 	return lease_locks.check_free(fs, volume, err);
 }
 
-static int remove_all(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err)
+static int ceph_lock_remove_all(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err)
 {
 	_cleanup_free_ char *file = volume_file_name(volume);
 	struct client *all = NULL;
 	int rc = lease_locks.remove(fs, volume, err);
 
 	if (rc == 0 && volume->dead_holder[0])
-		rc = ceph__shut_out(ceph(fs), file, true, err);
+		rc = ceph__fence_image_clients(to_ceph(fs), file, true, err);
 	if (rc == 0 || rc == -ENOENT)
-		rc = read_records(ceph(fs), &all, err);
+		rc = read_records(to_ceph(fs), &all, err);
 	for (struct client *client = all; client && rc == 0; client = client->next)
 		if (strcmp(client->file, file) == 0)
-			rc = forget_record(ceph(fs), client, err);
+			rc = remove_client_record(to_ceph(fs), client, err);
 	clients_free(all);
 	return rc;
 }
 
 const struct volume_locks ceph__locks = {
-	.take = take,
-	.renew = renew,
+	.take = ceph_lock_acquire,
+	.renew = ceph_lock_renew,
 	.notes_clients = true,
-	.share = share,
-	.hand_over = hand_over,
-	.release = release,
-	.drop = drop,
-	.check_free = check_free,
-	.remove = remove_all,
+	.share = ceph_lock_share,
+	.hand_over = ceph_lock_hand_over,
+	.release = ceph_lock_release,
+	.drop = ceph_lock_drop,
+	.check_free = ceph_lock_check_free,
+	.remove = ceph_lock_remove_all,
 };
 
 /* ---- an image that nobody may use ---- */
 
-int ceph__shut_out(struct ceph *c, const char *file, bool others, struct err *err)
+int ceph__fence_image_clients(struct ceph *c, const char *file, bool others, struct err *err)
 {
 	struct client *users = NULL, *wanted = NULL;
 	struct lock lock;
@@ -614,19 +614,19 @@ int ceph__shut_out(struct ceph *c, const char *file, bool others, struct err *er
 
 	if (rc < 0)
 		return rc;
-	rc = read_lock(c, image, &lock);
+	rc = read_lock_owner(c, image, &lock);
 	if (rc == 0)
 		rc = add_watchers(c, image, file, &users);
 	c->lib->rbd_close(image);
 	if (rc == 0 && lock.held)
-		add_user(&users, file, lock.address);
+		add_image_client(&users, file, lock.address);
 	for (struct client *user = users; user && rc == 0; user = user->next)
-		if (others || is_here(c, user))
-			add_user(&wanted, file, user->address);
+		if (others || is_local_client(c, user))
+			add_image_client(&wanted, file, user->address);
 	if (rc < 0)
 		ceph__error(err, rc, "learn who has it open");
 	else
-		rc = refuse_all(c, wanted, err);
+		rc = blocklist_clients(c, wanted, err);
 	if (rc == 0 && lock.held && wanted)
 		rc = break_lock(c, &lock);
 	clients_free(users);

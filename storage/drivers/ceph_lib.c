@@ -15,7 +15,7 @@ static struct ceph_lib lib;
 static char why[200];
 
 /* librbd uses librados: both are found through it. */
-static void load(void)
+static void dlopen_librbd(void)
 {
 	void *handle = dlopen("librbd.so.1", RTLD_NOW | RTLD_LOCAL), **functions = (void **)&lib;
 
@@ -28,11 +28,11 @@ static void load(void)
 		snprintf(why, sizeof(why), "%s", dlerror());
 }
 
-const struct ceph_lib *ceph__lib(struct err *err)
+const struct ceph_lib *ceph__load_library(struct err *err)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 
-	pthread_once(&once, load);
+	pthread_once(&once, dlopen_librbd);
 	if (!why[0])
 		return &lib;
 	err_set(err, ENOTSUP, "this host lacks Ceph's libraries (%s): install librbd1", why);

@@ -8,7 +8,7 @@
 #include "lib/base/limits.h"
 #include "storage/drivers/ceph.h"
 
-int ceph__record_put(struct ceph *c, const char *folder, const char *key, const void *data, size_t len,
+int ceph__record_put(struct ceph *c, const char *directory, const char *key, const void *data, size_t len,
 		     enum ceph_put how, struct err *err)
 {
 	const struct ceph_lib *lib = c->lib;
@@ -22,14 +22,15 @@ int ceph__record_put(struct ceph *c, const char *folder, const char *key, const 
 		lib->rados_write_op_omap_cmp(
 			op, key, how == CEPH_PUT_NEW ? LIBRADOS_CMPXATTR_OP_EQ : LIBRADOS_CMPXATTR_OP_GT, "", 0, NULL);
 	lib->rados_write_op_omap_set(op, &key, &value, &len, 1);
-	rc = lib->rados_write_op_operate2(op, c->io, folder, NULL, LIBRADOS_OPERATION_NOFLAG);
+	rc = lib->rados_write_op_operate2(op, c->io, directory, NULL, LIBRADOS_OPERATION_NOFLAG);
 	lib->rados_release_write_op(op);
 	if (rc == -ECANCELED)
 		rc = how == CEPH_PUT_NEW ? -EEXIST : -ENOENT;
 	return rc < 0 ? ceph__error(err, rc, "write it") : 0;
 }
 
-int ceph__record_get(struct ceph *c, const char *folder, const char *key, size_t max, struct buf *ret, struct err *err)
+int ceph__record_get(struct ceph *c, const char *directory, const char *key, size_t max, struct buf *ret,
+		     struct err *err)
 {
 	rados_read_op_t op = c->lib->rados_create_read_op();
 	char *found = NULL, *value = NULL;
@@ -38,7 +39,7 @@ int ceph__record_get(struct ceph *c, const char *folder, const char *key, size_t
 	int rc;
 
 	c->lib->rados_read_op_omap_get_vals_by_keys(op, &key, 1, &records, NULL);
-	rc = c->lib->rados_read_op_operate(op, c->io, folder, LIBRADOS_OPERATION_NOFLAG);
+	rc = c->lib->rados_read_op_operate(op, c->io, directory, LIBRADOS_OPERATION_NOFLAG);
 	if (rc == 0)
 		rc = c->lib->rados_omap_get_next(records, &found, &value, &len);
 	if (rc == 0 && !found)
@@ -50,21 +51,21 @@ int ceph__record_get(struct ceph *c, const char *folder, const char *key, size_t
 	return rc < 0 ? ceph__error(err, rc, "read it") : 0;
 }
 
-int ceph__record_remove(struct ceph *c, const char *folder, const char *key, struct err *err)
+int ceph__record_remove(struct ceph *c, const char *directory, const char *key, struct err *err)
 {
 	rados_write_op_t op = c->lib->rados_create_write_op();
 	int rc;
 
 	c->lib->rados_write_op_omap_cmp(op, key, LIBRADOS_CMPXATTR_OP_GT, "", 0, NULL);
 	c->lib->rados_write_op_omap_rm_keys(op, &key, 1);
-	rc = c->lib->rados_write_op_operate2(op, c->io, folder, NULL, LIBRADOS_OPERATION_NOFLAG);
+	rc = c->lib->rados_write_op_operate2(op, c->io, directory, NULL, LIBRADOS_OPERATION_NOFLAG);
 	c->lib->rados_release_write_op(op);
 	return rc < 0 ? ceph__error(err, rc == -ECANCELED ? -ENOENT : rc, "remove it") : 0;
 }
 
 /* Calls each() for the records behind `after`, as many as one answer of Ceph has. */
-static int list_some(struct ceph *c, const char *folder, char **after, bool *ret_more,
-		     int (*each)(void *data, const char *key, const char *value, size_t len), void *data)
+static int list_records_page(struct ceph *c, const char *directory, char **after, bool *ret_more,
+			     int (*each)(void *data, const char *key, const char *value, size_t len), void *data)
 {
 	rados_read_op_t op = c->lib->rados_create_read_op();
 	char *key = NULL, *value = NULL;
@@ -73,8 +74,8 @@ static int list_some(struct ceph *c, const char *folder, char **after, bool *ret
 	size_t len = 0;
 	int rc;
 
-	c->lib->rados_read_op_omap_get_vals2(op, *after, "", LIMIT_POOL_FOLDER_ENTRIES, &records, &more, NULL);
-	rc = c->lib->rados_read_op_operate(op, c->io, folder, LIBRADOS_OPERATION_NOFLAG);
+	c->lib->rados_read_op_omap_get_vals2(op, *after, "", LIMIT_POOL_DIRECTORY_ENTRIES, &records, &more, NULL);
+	rc = c->lib->rados_read_op_operate(op, c->io, directory, LIBRADOS_OPERATION_NOFLAG);
 	while (rc == 0 && (rc = c->lib->rados_omap_get_next(records, &key, &value, &len)) == 0 && key) {
 		str_set(after, key);
 		rc = each(data, key, value, len);
@@ -85,7 +86,7 @@ static int list_some(struct ceph *c, const char *folder, char **after, bool *ret
 	return rc;
 }
 
-int ceph__record_list(struct ceph *c, const char *folder,
+int ceph__record_list(struct ceph *c, const char *directory,
 		      int (*each)(void *data, const char *key, const char *value, size_t len), void *data,
 		      struct err *err)
 {
@@ -94,30 +95,30 @@ int ceph__record_list(struct ceph *c, const char *folder,
 	int rc = 0;
 
 	while (rc == 0 && more)
-		rc = list_some(c, folder, &after, &more, each, data);
+		rc = list_records_page(c, directory, &after, &more, each, data);
 	free(after);
 	return rc < 0 ? ceph__error(err, rc, "list it") : 0;
 }
 
-int ceph__folder_make(struct ceph *c, const char *folder, struct err *err)
+int ceph__directory_create(struct ceph *c, const char *directory, struct err *err)
 {
 	rados_write_op_t op = c->lib->rados_create_write_op();
 	int rc;
 
 	c->lib->rados_write_op_create(op, LIBRADOS_CREATE_EXCLUSIVE, NULL);
-	rc = c->lib->rados_write_op_operate2(op, c->io, folder, NULL, LIBRADOS_OPERATION_NOFLAG);
+	rc = c->lib->rados_write_op_operate2(op, c->io, directory, NULL, LIBRADOS_OPERATION_NOFLAG);
 	c->lib->rados_release_write_op(op);
 	return rc < 0 ? ceph__error(err, rc, "create it") : 0;
 }
 
-static int any(void *data, const char *key, const char *value, size_t len)
+static int on_record_found(void *data, const char *key, const char *value, size_t len)
 {
 	return -ENOTEMPTY;
 }
 
-int ceph__folder_remove(struct ceph *c, const char *folder, struct err *err)
+int ceph__directory_remove(struct ceph *c, const char *directory, struct err *err)
 {
-	int rc = ceph__record_list(c, folder, any, NULL, err);
+	int rc = ceph__record_list(c, directory, on_record_found, NULL, err);
 	rados_write_op_t op;
 
 	if (rc < 0)
@@ -126,7 +127,7 @@ int ceph__folder_remove(struct ceph *c, const char *folder, struct err *err)
 	op = c->lib->rados_create_write_op();
 	c->lib->rados_write_op_assert_version(op, c->lib->rados_get_last_version(c->io));
 	c->lib->rados_write_op_remove(op);
-	rc = c->lib->rados_write_op_operate2(op, c->io, folder, NULL, LIBRADOS_OPERATION_NOFLAG);
+	rc = c->lib->rados_write_op_operate2(op, c->io, directory, NULL, LIBRADOS_OPERATION_NOFLAG);
 	c->lib->rados_release_write_op(op);
 	if (rc == -ERANGE || rc == -EOVERFLOW)
 		rc = -ENOTEMPTY;

@@ -16,7 +16,7 @@
 #define QUEUES "queue_if_no_path" /* a feature in the table of a multipath map */
 
 /* Disks with the same identity are paths to one disk. */
-static size_t count_paths(const char *wwid)
+static size_t count_disk_paths(const char *wwid)
 {
 	glob_t disks = {0};
 	char line[SYSFS_LINE];
@@ -24,23 +24,24 @@ static size_t count_paths(const char *wwid)
 
 	if (glob("/sys/block/*/device", 0, NULL, &disks) == 0)
 		for (size_t i = 0; i < disks.gl_pathc; i++)
-			n += strcmp(sysfs_line(disks.gl_pathv[i], "wwid", line), wwid) == 0;
+			n += strcmp(sysfs_read_line(disks.gl_pathv[i], "wwid", line), wwid) == 0;
 	globfree(&disks);
 	return n;
 }
 
-void device_facts(Gantry__PoolDevice *d, Gantry__PoolFacts *facts)
+void device_read_facts(Gantry__PoolDevice *d, Gantry__PoolFacts *facts)
 {
 	_cleanup_free_ char *real = realpath(d->name, NULL);
 	const char *name = real ? strrchr(real, '/') + 1 : "";
-	_cleanup_free_ char *folder = str_printf("/sys/block/%s", name), *below = str_printf("%s/slaves/*", folder);
+	_cleanup_free_ char *directory = str_printf("/sys/block/%s", name),
+			    *below = str_printf("%s/slaves/*", directory);
 	const char *table[] = {"dmsetup", "table", d->name, NULL};
 	char line[SYSFS_LINE], path[SYSFS_LINE];
-	bool map = strncmp(sysfs_line(folder, "dm/uuid", line), "mpath-", 6) == 0;
+	bool map = strncmp(sysfs_read_line(directory, "dm/uuid", line), "mpath-", 6) == 0;
 
-	pb_set_string(&d->wwid, sysfs_line(map ? sysfs_find(below, path) : folder, "device/wwid", line));
-	d->single_path = !map && d->wwid[0] && count_paths(d->wwid) > 1;
-	if (map && command_line(table, COMMAND_MS, line, NULL, NULL) == 0 && !strstr(line, QUEUES))
+	pb_set_string(&d->wwid, sysfs_read_line(map ? sysfs_find(below, path) : directory, "device/wwid", line));
+	d->single_path = !map && d->wwid[0] && count_disk_paths(d->wwid) > 1;
+	if (map && command_run_first_line(table, COMMAND_MS, line, NULL, NULL) == 0 && !strstr(line, QUEUES))
 		facts->fails_without_path = true;
 }
 
@@ -53,7 +54,7 @@ int device_check_empty(const char *device, struct err *err)
 
 	if (stat(device, &st) < 0 || !S_ISBLK(st.st_mode))
 		return err_set(err, ENOTBLK, "%s is not a disk of this host", device);
-	rc = command_line(argv, COMMAND_MS, found, NULL, err);
+	rc = command_run_first_line(argv, COMMAND_MS, found, NULL, err);
 	if (rc < 0 || *found == '\0')
 		return rc;
 	return err_set(err, EEXIST, "the disk %s is not empty: it has %.60s. If nobody needs that: wipefs -a %s",

@@ -22,7 +22,7 @@ struct end {
 	uint64_t length; /* little-endian, like all supported hosts */
 };
 
-static struct device_files *files(struct pool_fs *fs)
+static struct device_files *to_device_files(struct pool_fs *fs)
 {
 	return (struct device_files *)fs;
 }
@@ -31,7 +31,7 @@ static struct device_files *files(struct pool_fs *fs)
 
 static void file_close(struct pool_fs *fs)
 {
-	struct device_files *f = files(fs);
+	struct device_files *f = to_device_files(fs);
 
 	if (f->fd >= 0)
 		close(f->fd);
@@ -42,24 +42,24 @@ static void file_close(struct pool_fs *fs)
 	f->name = NULL;
 }
 
-static int read_room(struct device_files *f, struct err *err)
+static int read_capacity(struct device_files *f, struct err *err)
 {
 	off_t size = lseek(f->fd, 0, SEEK_END);
 
 	if (size < 0)
 		return dir__sys_error(err, "learn its size");
-	f->room = size > END_BYTES ? (uint64_t)size - END_BYTES : 0;
+	f->capacity = size > END_BYTES ? (uint64_t)size - END_BYTES : 0;
 	return 0;
 }
 
 static int read_length(struct device_files *f, struct err *err)
 {
 	struct end end;
-	ssize_t n = pread(f->fd, &end, sizeof(end), (off_t)f->room);
+	ssize_t n = pread(f->fd, &end, sizeof(end), (off_t)f->capacity);
 
 	if (n < 0)
 		return dir__sys_error(err, "read its end");
-	if ((size_t)n < sizeof(end) || memcmp(end.mark, MARK, sizeof(MARK)) != 0 || end.length > f->room)
+	if ((size_t)n < sizeof(end) || memcmp(end.mark, MARK, sizeof(MARK)) != 0 || end.length > f->capacity)
 		return err_set(err, EBADMSG, "it was not written to its end");
 	f->length = end.length;
 	return 0;
@@ -68,7 +68,7 @@ static int read_length(struct device_files *f, struct err *err)
 /* The device is active. */
 static int file_open(struct pool_fs *fs, const char *name, bool writes, struct err *err)
 {
-	struct device_files *f = files(fs);
+	struct device_files *f = to_device_files(fs);
 	_cleanup_free_ char *path = str_printf("%s/%s", f->target, name);
 	int rc;
 
@@ -76,7 +76,7 @@ static int file_open(struct pool_fs *fs, const char *name, bool writes, struct e
 	f->length = 0;
 	f->writes = writes;
 	f->fd = open(path, (writes ? O_RDWR : O_RDONLY) | O_CLOEXEC);
-	rc = f->fd < 0 ? dir__sys_error(err, "open its device") : read_room(f, err);
+	rc = f->fd < 0 ? dir__sys_error(err, "open its device") : read_capacity(f, err);
 	if (rc == 0 && !writes)
 		rc = read_length(f, err);
 	if (rc < 0)
@@ -84,21 +84,21 @@ static int file_open(struct pool_fs *fs, const char *name, bool writes, struct e
 	return rc;
 }
 
-static int make_room(struct pool_fs *fs, uint64_t length, struct err *err)
+static int ensure_capacity(struct pool_fs *fs, uint64_t length, struct err *err)
 {
-	struct device_files *f = files(fs);
+	struct device_files *f = to_device_files(fs);
 	uint64_t spare = length < MOST_SPARE_BYTES ? length : MOST_SPARE_BYTES;
 	int rc = fs->driver->volumes->grow(fs, f->name, length + spare + END_BYTES, err);
 
 	if (rc == -ENOSPC)
 		rc = fs->driver->volumes->grow(fs, f->name, length + END_BYTES, err);
-	return rc < 0 ? rc : read_room(f, err);
+	return rc < 0 ? rc : read_capacity(f, err);
 }
 
 static int stream_write(struct pool_fs *fs, uint64_t offset, const void *data, size_t len, struct err *err)
 {
-	struct device_files *f = files(fs);
-	int rc = offset + len > f->room ? make_room(fs, offset + len, err) : 0;
+	struct device_files *f = to_device_files(fs);
+	int rc = offset + len > f->capacity ? ensure_capacity(fs, offset + len, err) : 0;
 
 	if (rc == 0)
 		rc = dir__write_at(f->fd, offset, data, len, err);
@@ -109,16 +109,16 @@ static int stream_write(struct pool_fs *fs, uint64_t offset, const void *data, s
 
 static int stream_sync(struct pool_fs *fs, struct err *err)
 {
-	struct device_files *f = files(fs);
+	struct device_files *f = to_device_files(fs);
 	struct end end = {.mark = MARK, .length = f->length};
-	int rc = dir__write_at(f->fd, f->room, &end, sizeof(end), err);
+	int rc = dir__write_at(f->fd, f->capacity, &end, sizeof(end), err);
 
 	return rc == 0 && fsync(f->fd) < 0 ? dir__sys_error(err, "fsync") : rc;
 }
 
 static int stream_read(struct pool_fs *fs, uint64_t offset, void *into, size_t max, size_t *ret_got, struct err *err)
 {
-	struct device_files *f = files(fs);
+	struct device_files *f = to_device_files(fs);
 	uint64_t left = offset < f->length ? f->length - offset : 0;
 	ssize_t n;
 
@@ -148,16 +148,16 @@ static int file_read(struct pool_fs *fs, const char *name, size_t max, struct bu
 	int rc = stream_open(fs, name, false, err);
 
 	/* A TPM writes behind the length that its store was created with. */
-	if (rc == 0 && volume_file_is(name, &FIRMWARE_STORE_END[1]) && files(fs)->length == FIRMWARE_VARS_BYTES &&
-	    files(fs)->room >= FIRMWARE_STORE_BYTES)
-		files(fs)->length = FIRMWARE_STORE_BYTES;
+	if (rc == 0 && volume_file_has_format(name, &FIRMWARE_STORE_END[1]) &&
+	    to_device_files(fs)->length == FIRMWARE_VARS_BYTES && to_device_files(fs)->capacity >= FIRMWARE_STORE_BYTES)
+		to_device_files(fs)->length = FIRMWARE_STORE_BYTES;
 	for (uint64_t at = 0; rc == 0 && at < max; at += got) {
 		rc = stream_read(fs, at, buf_reserve(ret, max - at), max - at, &got, err);
 		if (rc < 0 || got == 0)
 			break;
 		ret->len += got;
 	}
-	if (files(fs)->name)
+	if (to_device_files(fs)->name)
 		file_close(fs);
 	return rc;
 }
@@ -218,23 +218,23 @@ static const struct pool_fs_ops device_ops = {
 int device_files__resize(struct pool_fs *fs, const char *name, uint64_t from, uint64_t *to, struct err *err)
 {
 	const struct volume_ops *devices = fs->driver->volumes;
-	bool raw = volume_file_is(name, "raw");
+	bool raw = volume_file_has_format(name, "raw");
 	uint64_t has;
 	int rc = devices->size(fs, name, &has, err);
 
-	/* A qcow2 volume with less room than its guest could fill gets more when the guest needs it. */
+	/* A qcow2 volume with less space than its guest could fill gets more when the guest needs it. */
 	if (rc < 0 || (!raw && has < from))
 		return rc;
-	rc = devices->grow(fs, name, *to + (raw ? 0 : volume_qcow2_tables(*to)), err);
+	rc = devices->grow(fs, name, *to + (raw ? 0 : volume_qcow2_metadata_bytes(*to)), err);
 	/* The guest sees all of a raw device. */
 	if (rc == 0 && raw)
 		rc = devices->size(fs, name, to, err);
 	return rc < 0 ? rc : raw;
 }
 
-int device_files__peek(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
+int device_files__read_head(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
 {
-	_cleanup_free_ char *path = str_printf("%s/%s", files(fs)->target, name);
+	_cleanup_free_ char *path = str_printf("%s/%s", to_device_files(fs)->target, name);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
 	ssize_t n = fd < 0 ? -1 : read(fd, buf_reserve(ret, max), max);
 

@@ -1,5 +1,5 @@
-/* A pool in a folder of this host, or of a cluster file system that is mounted at the same path everywhere. All access
- * is relative to the open folder, and follows no symbolic link out of it. */
+/* A pool in a directory of this host, or of a cluster file system that is mounted at the same path everywhere. All
+ * access is relative to the open directory, and follows no symbolic link out of it. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -48,7 +48,7 @@ static int open_beneath(struct pool_fs *fs, const char *name, int flags, mode_t 
 	return (int)syscall(SYS_openat2, dir_root(fs), name, &how, sizeof(how));
 }
 
-/* Opens the folder of the file; *ret_last: the last part of its name. */
+/* Opens the directory of the file; *ret_last: the last part of its name. */
 static int open_parent(struct pool_fs *fs, const char *name, const char **ret_last)
 {
 	const char *slash = strrchr(name, '/');
@@ -95,14 +95,14 @@ static int dir_create(struct pool_fs *fs, const char *name, const void *data, si
 	int rc;
 
 	if (parent < 0)
-		return dir__sys_error(err, "open the folder");
+		return dir__sys_error(err, "open the directory");
 	fd = openat(parent, last, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0644);
 	if (fd < 0)
 		return dir__sys_error(err, "create");
 	rc = write_and_sync(fd, data, len, err);
 	if (rc < 0)
 		return rc;
-	return fsync(parent) < 0 ? dir__sys_error(err, "fsync the folder") : 0;
+	return fsync(parent) < 0 ? dir__sys_error(err, "fsync the directory") : 0;
 }
 
 static int dir_overwrite(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
@@ -112,29 +112,29 @@ static int dir_overwrite(struct pool_fs *fs, const char *name, const void *data,
 	return fd < 0 ? dir__sys_error(err, "open") : write_and_sync(fd, data, len, err);
 }
 
-static int unlink_flags(struct pool_fs *fs, const char *name, int flags, struct err *err)
+static int unlink_with_flags(struct pool_fs *fs, const char *name, int flags, struct err *err)
 {
 	const char *last;
 	_cleanup_close_ int parent = open_parent(fs, name, &last);
 
 	if (parent < 0)
-		return dir__sys_error(err, "open the folder");
+		return dir__sys_error(err, "open the directory");
 	if (unlinkat(parent, last, flags) < 0) {
 		if (errno == EEXIST)
 			errno = ENOTEMPTY;
 		return dir__sys_error(err, "remove");
 	}
-	return fsync(parent) < 0 ? dir__sys_error(err, "fsync the folder") : 0;
+	return fsync(parent) < 0 ? dir__sys_error(err, "fsync the directory") : 0;
 }
 
 static int dir_remove(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return unlink_flags(fs, name, 0, err);
+	return unlink_with_flags(fs, name, 0, err);
 }
 
 static int dir_rmdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return unlink_flags(fs, name, AT_REMOVEDIR, err);
+	return unlink_with_flags(fs, name, AT_REMOVEDIR, err);
 }
 
 static int dir_mkdir(struct pool_fs *fs, const char *name, struct err *err)
@@ -143,10 +143,10 @@ static int dir_mkdir(struct pool_fs *fs, const char *name, struct err *err)
 	_cleanup_close_ int parent = open_parent(fs, name, &last);
 
 	if (parent < 0)
-		return dir__sys_error(err, "open the folder");
+		return dir__sys_error(err, "open the directory");
 	if (mkdirat(parent, last, 0755) < 0)
-		return dir__sys_error(err, "create the folder");
-	return fsync(parent) < 0 ? dir__sys_error(err, "fsync the folder") : 0;
+		return dir__sys_error(err, "create the directory");
+	return fsync(parent) < 0 ? dir__sys_error(err, "fsync the directory") : 0;
 }
 
 static int dir_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
@@ -160,16 +160,16 @@ static int dir_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct 
 	return 0;
 }
 
-static int dir_list(struct pool_fs *fs, const char *folder, int (*add)(void *data, const char *name), void *data,
+static int dir_list(struct pool_fs *fs, const char *directory, int (*add)(void *data, const char *name), void *data,
 		    struct err *err)
 {
-	int fd = open_beneath(fs, folder, O_RDONLY | O_DIRECTORY, 0);
+	int fd = open_beneath(fs, directory, O_RDONLY | O_DIRECTORY, 0);
 	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
 	struct dirent *entry;
 	int rc = 0;
 
 	if (!dir) {
-		rc = dir__sys_error(err, "open the folder");
+		rc = dir__sys_error(err, "open the directory");
 		if (fd >= 0)
 			close(fd);
 		return rc;
@@ -179,7 +179,7 @@ static int dir_list(struct pool_fs *fs, const char *folder, int (*add)(void *dat
 		entry = readdir(dir);
 		if (!entry) {
 			if (errno)
-				rc = dir__sys_error(err, "read the folder");
+				rc = dir__sys_error(err, "read the directory");
 			break;
 		}
 		if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
@@ -200,18 +200,19 @@ static int dir_sync(struct pool_fs *fs, const char *name, struct err *err)
 	return fsync(fd) < 0 || fsync(parent) < 0 ? dir__sys_error(err, "fsync") : 0;
 }
 
-static int dir_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
+static int dir_get_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
 {
 	const char *path = ((struct dir_fs *)fs)->path;
 	struct stat held, now;
 	struct statvfs vfs;
 
-	/* If something was mounted there since we opened the folder, QEMU would open other files than those we lease.
+	/* If something was mounted there since we opened the directory, QEMU would open other files than those we
+	 * lease.
 	 */
 	if (fstat(dir_root(fs), &held) < 0 || stat(path, &now) < 0)
-		return dir__sys_error(err, "look at its folder");
+		return dir__sys_error(err, "look at its directory");
 	if (held.st_dev != now.st_dev || held.st_ino != now.st_ino)
-		return err_set(err, ENXIO, "folder '%s' is another one than before: was something mounted there?",
+		return err_set(err, ENXIO, "directory '%s' is another one than before: was something mounted there?",
 			       path);
 	if (fstatvfs(dir_root(fs), &vfs) < 0)
 		return dir__sys_error(err, "look at its space");
@@ -227,10 +228,10 @@ static int dir_rename(struct pool_fs *fs, const char *from, const char *to, stru
 	_cleanup_close_ int parent_to = parent_from < 0 ? -1 : open_parent(fs, to, &last_to);
 
 	if (parent_to < 0)
-		return dir__sys_error(err, "open the folder");
+		return dir__sys_error(err, "open the directory");
 	if (renameat(parent_from, last_from, parent_to, last_to) < 0)
 		return dir__sys_error(err, "rename");
-	return fsync(parent_to) < 0 || fsync(parent_from) < 0 ? dir__sys_error(err, "fsync the folder") : 0;
+	return fsync(parent_to) < 0 || fsync(parent_from) < 0 ? dir__sys_error(err, "fsync the directory") : 0;
 }
 
 static int dir_stream_open(struct pool_fs *fs, const char *name, bool create, struct err *err)
@@ -240,7 +241,7 @@ static int dir_stream_open(struct pool_fs *fs, const char *name, bool create, st
 	_cleanup_close_ int parent = open_parent(fs, name, &last);
 
 	if (parent < 0)
-		return dir__sys_error(err, "open the folder");
+		return dir__sys_error(err, "open the directory");
 	if (create)
 		d->stream = openat(parent, last, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
 	else
@@ -308,7 +309,7 @@ static const struct pool_fs_ops dir_ops = {
 	.mkdir = dir_mkdir,
 	.rmdir = dir_rmdir,
 	.sync = dir_sync,
-	.space = dir_space,
+	.space = dir_get_space,
 	.rename = dir_rename,
 	.stream_open = dir_stream_open,
 	.stream_write = dir_stream_write,
@@ -328,8 +329,8 @@ int dir__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 	if (fd < 0) {
 		int errnum = errno;
 
-		return err_set(err, errnum, "cannot open folder '%s' on this host: %s; make or mount it", pool->target,
-			       strerror(errnum));
+		return err_set(err, errnum, "cannot open directory '%s' on this host: %s; make or mount it",
+			       pool->target, strerror(errnum));
 	}
 	d = mem_alloc(sizeof(*d));
 	d->fs.ops = &dir_ops;

@@ -6,11 +6,11 @@
 #include "storage/drivers/drivers_internal.h"
 #include "storage/drivers/sanlock.h"
 #include "storage/pool_fs.h"
-#include "storage/pool_mark.h"
+#include "storage/pool_marker.h"
 
 #define TYPE(x) GANTRY__POOL_TYPE__POOL_TYPE_##x
 
-static int open_unknown(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
+static int open_unknown_pool_type(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 {
 	return err_set(err, ENOTSUP, "this release does not support pools of type %d", (int)pool->type);
 }
@@ -20,14 +20,14 @@ static const struct pool_driver drivers[] = {
 	{TYPE(NFS), nfs__open, NULL, &files__volumes, &lease_locks},		/* by libnfs, without a mount */
 	{TYPE(NFS4), nfs4__open, nfs4__unmount, &files__volumes, &lease_locks}, /* mounted by the kernel */
 	{TYPE(LVM), lvm__open, NULL, &lvm__volumes, &lease_locks},
-	{TYPE(LVM_SHARED), lvm__open, lvm__forget, &lvm__volumes, &lvm__locks},
-	{TYPE(CEPH), ceph__open, ceph__forget, &ceph__volumes, &ceph__locks},
+	{TYPE(LVM_SHARED), lvm__open, lvm__clean_up_host, &lvm__volumes, &lvm__locks},
+	{TYPE(CEPH), ceph__open, ceph__remove_config, &ceph__volumes, &ceph__locks},
 };
 
 const struct pool_driver *pool_driver(const Gantry__Pool *pool)
 {
 	static const struct pool_driver unknown = {
-		.open = open_unknown, .volumes = &files__volumes, .locks = &lease_locks};
+		.open = open_unknown_pool_type, .volumes = &files__volumes, .locks = &lease_locks};
 
 	for (size_t i = 0; i < ARRAY_SIZE(drivers); i++)
 		if (drivers[i].type == pool->type)
@@ -40,14 +40,14 @@ void pool_drivers_set_hosts(const Gantry__AgentGoals *goals)
 	sanlock_set_hosts(goals);
 }
 
-bool pool_fs_has_to_forget(const Gantry__Pool *pool)
+bool pool_fs_needs_host_cleanup(const Gantry__Pool *pool)
 {
 	return pool_driver(pool)->forget != NULL;
 }
 
-int pool_fs_forget(const Gantry__Pool *pool, struct err *err)
+int pool_fs_clean_up_host(const Gantry__Pool *pool, struct err *err)
 {
-	return pool_fs_has_to_forget(pool) ? pool_driver(pool)->forget(pool, err) : 0;
+	return pool_fs_needs_host_cleanup(pool) ? pool_driver(pool)->forget(pool, err) : 0;
 }
 
 int pool_fs_open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
@@ -59,7 +59,7 @@ int pool_fs_open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err
 		return err_prefix(err, rc, "pool '%s'", pool->name);
 	fs->driver = pool_driver(pool);
 	fs->pool_name = str_dup(pool->name);
-	rc = pool_mark_check(fs, pool, err);
+	rc = pool_marker_check(fs, pool, err);
 	if (rc < 0) {
 		pool_fs_close(fs);
 		return rc;

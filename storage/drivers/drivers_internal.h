@@ -11,20 +11,20 @@ int dir__sys_error(struct err *err, const char *what);
 /* Writes all of the data at offset. Fails with the errno of pwrite(2); -EIO: a write made no progress. */
 int dir__write_at(int fd, uint64_t offset, const void *data, size_t len, struct err *err);
 
-/* Opens a pool with libnfs. -EINVAL: its target is no NFS address. Also fails like nfs_server_run(). Owner of *ret:
- * caller. */
+/* Opens a pool with libnfs. -EINVAL: its target is no NFS address. Also fails like nfs_server_run_with_retry(). Owner
+ * of *ret: caller. */
 int nfs__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err);
-/* Mounts the pool's export, unless it is mounted, and opens it. Fails like path_make_dirs(), command_line() or
- * dir__open(). Owner of *ret: caller. */
+/* Mounts the pool's export, unless it is mounted, and opens it. Fails like path_make_dirs(), command_run_first_line()
+ * or dir__open(). Owner of *ret: caller. */
 int nfs4__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err);
 /* Unmounts it, if it is mounted. Fails with the errno of umount2(2). */
 int nfs4__unmount(const Gantry__Pool *pool, struct err *err);
 
-/* Opens a pool in a volume group. -ENOENT: there is no such group. Also fails like san_reach(), lvm_lockspace_check(),
- * lvm_lockspace_join() or lvm_run(). Owner of *ret: caller. */
+/* Opens a pool in a volume group. -ENOENT: there is no such group. Also fails like san_connect(),
+ * lvm_lockspace_check(), lvm_lockspace_join() or lvm_run(). Owner of *ret: caller. */
 int lvm__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err);
-/* Removes the pool's SAN disk from this host. Fails like iscsi_lun_parse() or san_leave(). */
-int lvm__forget(const Gantry__Pool *pool, struct err *err);
+/* Removes the pool's SAN disk from this host. Fails like iscsi_lun_parse() or san_disconnect(). */
+int lvm__clean_up_host(const Gantry__Pool *pool, struct err *err);
 extern const struct volume_ops lvm__volumes;
 extern const struct volume_locks lvm__locks;
 
@@ -33,17 +33,17 @@ extern const struct volume_locks lvm__locks;
  * Owner of *ret: caller. */
 int ceph__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err);
 /* Deletes the pool's configuration file and keyring on this host. Cannot fail. */
-int ceph__forget(const Gantry__Pool *pool, struct err *err);
+int ceph__remove_config(const Gantry__Pool *pool, struct err *err);
 extern const struct volume_ops ceph__volumes;
 extern const struct volume_locks ceph__locks;
 
 extern const struct volume_ops files__volumes;
 /* Collects the facts of a pool of files, for `pool check`. Fails with the errors of fs->ops->list(). */
-int files__facts(struct pool_fs *fs, const Gantry__Pool *pool, Gantry__PoolFacts *facts, struct err *err);
+int files__read_pool_facts(struct pool_fs *fs, const Gantry__Pool *pool, Gantry__PoolFacts *facts, struct err *err);
 /* Returns "TARGET/NAME". Owner: caller. */
-char *files__address(const Gantry__Pool *pool, const char *name);
+char *files__volume_uri(const Gantry__Pool *pool, const char *name);
 
-/* The small files of a pool whose volumes are devices in the folder `target`. The first member of the driver's own
+/* The small files of a pool whose volumes are devices in the directory `target`. The first member of the driver's own
  * struct. */
 struct device_files {
 	struct pool_fs fs;
@@ -53,7 +53,7 @@ struct device_files {
 	/* The file that is open. */
 	int fd;
 	char *name;
-	uint64_t room, length;
+	uint64_t capacity, length;
 	bool writes;
 };
 /* Initializes a pool whose volumes are devices. f: all zeros. The driver's close() frees f->target. */
@@ -62,4 +62,4 @@ void device_files__init(struct device_files *f, const char *target);
  * errors of volume_ops.size() and grow(). */
 int device_files__resize(struct pool_fs *fs, const char *name, uint64_t from, uint64_t *to, struct err *err);
 /* Reads at most max bytes from the start of a volume's device. Fails with the errno of open(2) or read(2). */
-int device_files__peek(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err);
+int device_files__read_head(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err);

@@ -20,20 +20,21 @@ static int add_name(void *data, const char *name)
 {
 	Gantry__PoolFacts *facts = data;
 
-	if ((volume_file_is(name, "raw") || volume_file_is(name, "qcow2")) && facts->n_names < LIMIT_POOL_FACTS_NAMES)
+	if ((volume_file_has_format(name, "raw") || volume_file_has_format(name, "qcow2")) &&
+	    facts->n_names < LIMIT_POOL_FACTS_NAMES)
 		pb_string_append(&facts->names, &facts->n_names, name);
 	return 0;
 }
 
-const char *file_facts_mount_lacks(const char *options)
+const char *file_facts_missing_mount_opt(const char *options)
 {
-	/* A lease lists a folder, and has to see files that another host has just created. */
+	/* A lease lists a directory, and has to see files that another host has just created. */
 	if (!strstr(options, "lookupcache=none"))
 		return "lookupcache=none";
 	return strstr(options, "acdirmax=0") || strstr(options, "noac") ? "" : "actimeo=0";
 }
 
-static void mount_facts(const char *folder, Gantry__PoolFacts *facts)
+static void read_mount_facts(const char *directory, Gantry__PoolFacts *facts)
 {
 	FILE *mounts = fopen(MOUNTS, "re");
 	unsigned major, minor;
@@ -41,21 +42,21 @@ static void mount_facts(const char *folder, Gantry__PoolFacts *facts)
 	struct stat st;
 	char line[4096];
 
-	if (statfs(folder, &vfs) == 0 && vfs.f_type == NFS_MAGIC && stat(folder, &st) == 0)
+	if (statfs(directory, &vfs) == 0 && vfs.f_type == NFS_MAGIC && stat(directory, &st) == 0)
 		while (mounts && fgets(line, sizeof(line), mounts)) {
 			const char *end = strstr(line, " - ");
 
 			if (end && sscanf(line, "%*u %*u %u:%u", &major, &minor) == 2 &&
 			    makedev(major, minor) == st.st_dev)
-				pb_set_string(&facts->mount_options, file_facts_mount_lacks(end));
+				pb_set_string(&facts->mount_options, file_facts_missing_mount_opt(end));
 		}
 	if (mounts)
 		fclose(mounts);
 }
 
-int files__facts(struct pool_fs *fs, const Gantry__Pool *pool, Gantry__PoolFacts *facts, struct err *err)
+int files__read_pool_facts(struct pool_fs *fs, const Gantry__Pool *pool, Gantry__PoolFacts *facts, struct err *err)
 {
 	if (pool->shared && pool->target[0] == '/')
-		mount_facts(pool->target, facts);
+		read_mount_facts(pool->target, facts);
 	return fs->ops->list(fs, ".", add_name, facts, err);
 }

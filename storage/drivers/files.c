@@ -12,19 +12,21 @@
 
 #define MAKER_BYTES 24 /* a task's number */
 #define PROBE_BYTES 512
-#define LEASE_ROOM_BYTES (64u << 10) /* each acquisition of a lease creates a file, and old ones are removed later */
+#define LEASE_RESERVE_BYTES                                                                                            \
+	(64u << 10) /* each acquisition of a lease creates a file, and old ones are removed later                      \
+		     */
 #define QCOW2_SPARE_BYTES (16u << 20)
 
 /* The task that has created a volume is noted in a file beside it until the cluster knows that the volume exists: if
  * agent or host die before, the next one finds that the volume is complete. */
-static char *maker_file(const char *name)
+static char *creator_task_file(const char *name)
 {
 	return str_printf("%s.made", name);
 }
 
-static int files_forget_maker(struct pool_fs *fs, const char *name, uint64_t task, struct err *err)
+static int files_clear_creator_task(struct pool_fs *fs, const char *name, uint64_t task, struct err *err)
 {
-	_cleanup_free_ char *file = maker_file(name);
+	_cleanup_free_ char *file = creator_task_file(name);
 
 	fs->ops->remove(fs, file, NULL);
 	return 0;
@@ -34,12 +36,12 @@ static int files_remove(struct pool_fs *fs, const char *name, struct err *err)
 {
 	int rc = fs->ops->remove(fs, name, err);
 
-	return rc == 0 || rc == -ENOENT ? files_forget_maker(fs, name, 0, NULL), rc : rc;
+	return rc == 0 || rc == -ENOENT ? files_clear_creator_task(fs, name, 0, NULL), rc : rc;
 }
 
-static int files_maker(struct pool_fs *fs, const char *name, uint64_t *ret_task, struct err *err)
+static int files_get_creator_task(struct pool_fs *fs, const char *name, uint64_t *ret_task, struct err *err)
 {
-	_cleanup_free_ char *file = maker_file(name), *half = str_printf("%s" VOLUME_HALF, name);
+	_cleanup_free_ char *file = creator_task_file(name), *half = str_printf("%s" VOLUME_HALF, name);
 	struct buf task = {0};
 	uint64_t size = 0, half_size;
 	int rc = fs->ops->size(fs, name, &size, err);
@@ -70,7 +72,7 @@ static int files_create(struct pool_fs *fs, const char *name, uint64_t bytes, ui
  */
 static int files_publish(struct pool_fs *fs, const char *half, const char *name, uint64_t task, struct err *err)
 {
-	_cleanup_free_ char *file = maker_file(name), *maker = str_printf("%" PRIu64, task);
+	_cleanup_free_ char *file = creator_task_file(name), *maker = str_printf("%" PRIu64, task);
 	int rc = fs->ops->sync(fs, half, err);
 
 	if (rc == 0)
@@ -98,7 +100,7 @@ static int files_resize(struct pool_fs *fs, const char *name, uint64_t from, uin
 	uint64_t total, available;
 	int rc = fs->ops->space(fs, &total, &available, err);
 
-	if (rc == 0 && !volume_file_is(name, "qcow2") && *to - from > available)
+	if (rc == 0 && !volume_file_has_format(name, "qcow2") && *to - from > available)
 		rc = err_set(err, ENOSPC, "it needs %" PRIu64 " MiB more, and the pool has %" PRIu64 " MiB free",
 			     (*to - from) >> 20, available >> 20);
 	return rc;
@@ -113,10 +115,10 @@ static int extend_for_incoming(struct pool_fs *fs, const char *name, const struc
 	uint64_t size, snapshots, length, has;
 	int rc;
 
-	if (!fs->ops->extend || !volume_file_is(name, "qcow2") ||
-	    !qcow2_sizes(head->data, head->len, &size, &snapshots))
+	if (!fs->ops->extend || !volume_file_has_format(name, "qcow2") ||
+	    !qcow2_parse_sizes(head->data, head->len, &size, &snapshots))
 		return 0;
-	length = volume_qcow2_most(size, snapshots + 1) + (snapshots + 2) * QCOW2_SPARE_BYTES;
+	length = volume_qcow2_max_bytes(size, snapshots + 1) + (snapshots + 2) * QCOW2_SPARE_BYTES;
 	rc = fs->ops->size(fs, name, &has, err);
 	return rc < 0 || has >= length ? rc : fs->ops->extend(fs, name, length, err);
 }
@@ -135,7 +137,7 @@ static int files_activate(struct pool_fs *fs, const char *name, enum volume_use 
 	/* Checked now, and not when a guest is paused in the middle of a migration and the destination cannot create
 	 * its lease. */
 	rc = fs->ops->space(fs, &total, &available, err);
-	return rc == 0 && available < LEASE_ROOM_BYTES ? err_set(err, ENOSPC, "the pool is full") : rc;
+	return rc == 0 && available < LEASE_RESERVE_BYTES ? err_set(err, ENOSPC, "the pool is full") : rc;
 }
 
 static int files_deactivate(struct pool_fs *fs, const char *name, struct err *err)
@@ -143,12 +145,12 @@ static int files_deactivate(struct pool_fs *fs, const char *name, struct err *er
 	return 0;
 }
 
-static int files_peek(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
+static int files_read_head(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
 {
 	return fs->ops->read(fs, name, max, ret, err);
 }
 
-char *files__address(const Gantry__Pool *pool, const char *name)
+char *files__volume_uri(const Gantry__Pool *pool, const char *name)
 {
 	size_t len = strlen(pool->target);
 
@@ -158,14 +160,14 @@ char *files__address(const Gantry__Pool *pool, const char *name)
 const struct volume_ops files__volumes = {
 	.create = files_create,
 	.publish = files_publish,
-	.maker = files_maker,
-	.forget_maker = files_forget_maker,
+	.maker = files_get_creator_task,
+	.forget_maker = files_clear_creator_task,
 	.remove = files_remove,
 	.size = files_size,
 	.resize = files_resize,
 	.activate = files_activate,
 	.deactivate = files_deactivate,
-	.peek = files_peek,
-	.address = files__address,
-	.facts = files__facts,
+	.peek = files_read_head,
+	.address = files__volume_uri,
+	.facts = files__read_pool_facts,
 };

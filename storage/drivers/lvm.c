@@ -1,6 +1,6 @@
 /* A pool in a volume group of LVM2. Each volume is a logical volume with its name and format ("web1.raw"). There are
- * two kinds. A group on the disks of one host: its volumes stay active, and their leases are files in a folder of the
- * host. A group that every host sees: lvmlockd protects the metadata of the group, and the lock of a volume is its
+ * two kinds. A group on the disks of one host: its volumes stay active, and their leases are files in a directory of
+ * the host. A group that every host sees: lvmlockd protects the metadata of the group, and the lock of a volume is its
  * lease. A volume that is active exclusively cannot be opened on another host, whatever anybody believes; a migration
  * shares it between the two hosts (lvmlockd(8)). The locks of a dead host are released when its death is confirmed
  * (docs/internals/storage.md). */
@@ -73,43 +73,43 @@ struct lvm {
 	struct held *held;
 };
 
-static struct lvm *lvm(struct pool_fs *fs)
+static struct lvm *to_lvm(struct pool_fs *fs)
 {
 	return (struct lvm *)fs;
 }
 
-static char *path_of(struct pool_fs *fs, const char *name)
+static char *lv_path(struct pool_fs *fs, const char *name)
 {
-	return str_printf("%s/%s", lvm(fs)->group, name);
+	return str_printf("%s/%s", to_lvm(fs)->group, name);
 }
 
 /* ---- what is active here ---- */
 
-static struct held *held_find(struct pool_fs *fs, const char *name)
+static struct held *find_active_lv(struct pool_fs *fs, const char *name)
 {
-	struct held *h = lvm(fs)->held;
+	struct held *h = to_lvm(fs)->held;
 
 	while (h && strcmp(h->name, name) != 0)
 		h = h->next;
 	return h;
 }
 
-static struct held *held_add(struct pool_fs *fs, const char *name)
+static struct held *track_active_lv(struct pool_fs *fs, const char *name)
 {
-	struct held *h = held_find(fs, name);
+	struct held *h = find_active_lv(fs, name);
 
 	if (h)
 		return h;
 	h = mem_alloc(sizeof(*h));
 	h->name = str_dup(name);
-	h->next = lvm(fs)->held;
-	lvm(fs)->held = h;
+	h->next = to_lvm(fs)->held;
+	to_lvm(fs)->held = h;
 	return h;
 }
 
-static void held_drop(struct pool_fs *fs, const char *name)
+static void untrack_active_lv(struct pool_fs *fs, const char *name)
 {
-	for (struct held **at = &lvm(fs)->held; *at; at = &(*at)->next) {
+	for (struct held **at = &to_lvm(fs)->held; *at; at = &(*at)->next) {
 		struct held *h = *at;
 
 		if (strcmp(h->name, name) != 0)
@@ -121,57 +121,57 @@ static void held_drop(struct pool_fs *fs, const char *name)
 	}
 }
 
-/* A host that had to join again has lost its locks: lvm_renew() takes them anew. */
-static int join(struct pool_fs *fs, struct err *err)
+/* A host that had to join again has lost its locks: lvm_lock_renew() takes them anew. */
+static int join_lockspace(struct pool_fs *fs, struct err *err)
 {
-	uint64_t before = lvm(fs)->joined;
-	int rc = lvm_lockspace_join(&lvm(fs)->scope, lvm(fs)->group, &lvm(fs)->joined, err);
+	uint64_t before = to_lvm(fs)->joined;
+	int rc = lvm_lockspace_join(&to_lvm(fs)->scope, to_lvm(fs)->group, &to_lvm(fs)->joined, err);
 
-	for (struct held *h = lvm(fs)->held; h && lvm(fs)->joined != before; h = h->next)
+	for (struct held *h = to_lvm(fs)->held; h && to_lvm(fs)->joined != before; h = h->next)
 		if (h->taken && h->alone_ms == 0)
 			h->alone_ms = clock_monotonic_ms();
 	return rc;
 }
 
 /* Without its lock space nothing in a shared group can be changed or activated. */
-static int start_locks(struct pool_fs *fs, struct err *err)
+static int start_lockspace(struct pool_fs *fs, struct err *err)
 {
-	return lvm(fs)->joined ? 0 : join(fs, err);
+	return to_lvm(fs)->joined ? 0 : join_lockspace(fs, err);
 }
 
 /* Retries while another host or a dying QEMU uses the volume. */
-static int run_within(struct pool_fs *fs, const char *const *argv, unsigned within_ms, struct err *err)
+static int run_retrying_while_busy(struct pool_fs *fs, const char *const *argv, unsigned within_ms, struct err *err)
 {
-	int rc = start_locks(fs, err);
+	int rc = start_lockspace(fs, err);
 
 	if (rc == 0)
-		rc = lvm_run(&lvm(fs)->scope, argv, err);
+		rc = lvm_run(&to_lvm(fs)->scope, argv, err);
 	for (unsigned waited = 0; rc == -EBUSY && waited < within_ms; waited += TRY_EVERY_MS) {
-		command_pause(TRY_EVERY_MS);
-		rc = lvm_run(&lvm(fs)->scope, argv, err);
+		command_retry_sleep(TRY_EVERY_MS);
+		rc = lvm_run(&to_lvm(fs)->scope, argv, err);
 	}
 	return rc;
 }
 
 /* how: "-aey" (exclusive), "-asy" (shared), "-ay" or "-an" (off). */
-static int activate(struct pool_fs *fs, const char *name, const char *how, unsigned within_ms, struct err *err)
+static int set_lv_activation(struct pool_fs *fs, const char *name, const char *how, unsigned within_ms, struct err *err)
 {
-	_cleanup_free_ char *path = path_of(fs, name);
+	_cleanup_free_ char *path = lv_path(fs, name);
 	const char *argv[] = {"lvchange", how, path, NULL};
 
-	return run_within(fs, argv, within_ms, err);
+	return run_retrying_while_busy(fs, argv, within_ms, err);
 }
 
 /* ---- volumes ---- */
 
 static bool is_volume(const char *name)
 {
-	return volume_file_is(name, "raw") || volume_file_is(name, "qcow2");
+	return volume_file_has_format(name, "raw") || volume_file_has_format(name, "qcow2");
 }
 
-static int zero(struct pool_fs *fs, const char *name, uint64_t from, struct err *err)
+static int zero_lv_range(struct pool_fs *fs, const char *name, uint64_t from, struct err *err)
 {
-	_cleanup_free_ char *path = str_printf(DEVICES "%s/%s", lvm(fs)->group, name);
+	_cleanup_free_ char *path = str_printf(DEVICES "%s/%s", to_lvm(fs)->group, name);
 	_cleanup_close_ int fd = open(path, O_WRONLY | O_CLOEXEC);
 	uint64_t size = 0;
 
@@ -187,65 +187,65 @@ static int zero(struct pool_fs *fs, const char *name, uint64_t from, struct err 
 }
 
 /* Returns a size in sectors, for LVM. Owner: caller. */
-static char *size_words(uint64_t bytes)
+static char *format_size_arg(uint64_t bytes)
 {
 	return str_printf("%llus", (unsigned long long)(bytes / SECTOR_BYTES + (bytes % SECTOR_BYTES != 0)));
 }
 
 /* Owner: caller. */
-static char *tag_of(const char *begins, uint64_t number)
+static char *format_lv_tag(const char *begins, uint64_t number)
 {
 	return str_printf("%s%" PRIu64, begins, number);
 }
 
 static int lvm_create(struct pool_fs *fs, const char *name, uint64_t bytes, uint64_t task, struct err *err)
 {
-	_cleanup_free_ char *size = size_words(bytes);
-	_cleanup_free_ char *made_by = task ? tag_of(MADE_BY, task) : str_dup(LVM_TAG);
-	const char *argv[] = {"lvcreate", lvm(fs)->scope.shared ? "-aey" : "-ay",
+	_cleanup_free_ char *size = format_size_arg(bytes);
+	_cleanup_free_ char *made_by = task ? format_lv_tag(MADE_BY, task) : str_dup(LVM_TAG);
+	const char *argv[] = {"lvcreate", to_lvm(fs)->scope.shared ? "-aey" : "-ay",
 			      "-y",	  "-Wy",
 			      "-Zy",	  "-L",
 			      size,	  "-n",
 			      name,	  "--addtag",
 			      LVM_TAG,	  "--addtag",
-			      made_by,	  lvm(fs)->group,
+			      made_by,	  to_lvm(fs)->group,
 			      NULL};
-	int rc = start_locks(fs, err);
+	int rc = start_lockspace(fs, err);
 
 	if (rc == 0)
-		rc = lvm_run(&lvm(fs)->scope, argv, err);
+		rc = lvm_run(&to_lvm(fs)->scope, argv, err);
 	if (rc < 0)
 		return rc;
-	held_add(fs, name)->taken = true;
+	track_active_lv(fs, name)->taken = true;
 	/* A guest must not read the data of another one. In a qcow2 image it cannot. */
-	return volume_file_is(name, "raw") ? zero(fs, name, 0, err) : 0;
+	return volume_file_has_format(name, "raw") ? zero_lv_range(fs, name, 0, err) : 0;
 }
 
-static int reach_one(struct pool_fs *fs, const char *name, unsigned within_ms, struct err *err)
+static int activate_backing_lv(struct pool_fs *fs, const char *name, unsigned within_ms, struct err *err)
 {
-	int rc = activate(fs, name, lvm(fs)->scope.shared ? "-asy" : "-ay", within_ms, err);
+	int rc = set_lv_activation(fs, name, to_lvm(fs)->scope.shared ? "-asy" : "-ay", within_ms, err);
 
-	if (rc == 0 && lvm(fs)->scope.shared)
-		held_add(fs, name)->unused = false;
+	if (rc == 0 && to_lvm(fs)->scope.shared)
+		track_active_lv(fs, name)->unused = false;
 	return rc;
 }
 
 /* A program that opens a volume also opens its backing volumes (volume.c). Nobody writes those, so all hosts may have
  * them active; deactivate_unused() notices when they are no longer needed. */
-static int reach_below(struct pool_fs *fs, const char *name, struct err *err)
+static int activate_backing_chain(struct pool_fs *fs, const char *name, struct err *err)
 {
-	_cleanup_free_ char *folder = str_printf(DEVICES "%s/", lvm(fs)->group);
-	_cleanup_free_ char *path = str_printf("%s%s", folder, name);
+	_cleanup_free_ char *directory = str_printf(DEVICES "%s/", to_lvm(fs)->group);
+	_cleanup_free_ char *path = str_printf("%s%s", directory, name);
 
-	for (int n = 0; volume_file_is(path, "qcow2"); n++) {
-		char *below = qcow2_backing(path);
+	for (int n = 0; volume_file_has_format(path, "qcow2"); n++) {
+		char *below = qcow2_read_backing_file(path);
 		int rc;
 
 		free(path);
 		path = below;
-		if (!below || strncmp(below, folder, strlen(folder)) != 0)
+		if (!below || strncmp(below, directory, strlen(directory)) != 0)
 			return 0;
-		rc = n < MOST_BELOW ? reach_one(fs, below + strlen(folder), 0, err)
+		rc = n < MOST_BELOW ? activate_backing_lv(fs, below + strlen(directory), 0, err)
 				    : err_set(err, ELOOP, "it has more than %d backing volumes", MOST_BELOW);
 		if (rc < 0)
 			return err_prefix(err, rc, "its backing volume %s", below);
@@ -253,89 +253,90 @@ static int reach_below(struct pool_fs *fs, const char *name, struct err *err)
 	return 0;
 }
 
-static bool is_active(struct pool_fs *fs, const char *name)
+static bool is_lv_active(struct pool_fs *fs, const char *name)
 {
-	_cleanup_free_ char *path = str_printf(DEVICES "%s/%s", lvm(fs)->group, name);
+	_cleanup_free_ char *path = str_printf(DEVICES "%s/%s", to_lvm(fs)->group, name);
 
 	return access(path, F_OK) == 0;
 }
 
-static int refresh(struct pool_fs *fs, const char *name, struct err *err)
+static int refresh_lv(struct pool_fs *fs, const char *name, struct err *err)
 {
-	_cleanup_free_ char *path = path_of(fs, name);
+	_cleanup_free_ char *path = lv_path(fs, name);
 	const char *argv[] = {"lvchange", "--refresh", path, NULL};
 
-	return lvm_run(&lvm(fs)->scope, argv, err);
+	return lvm_run(&to_lvm(fs)->scope, argv, err);
 }
 
 /* The other host may have extended the volume and written there after it was activated here: QEMU would see the old end
  * and read zeros behind it. The guest is paused meanwhile, so LVM is asked only if necessary. */
-static int catch_up(struct pool_fs *fs, const char *name, struct err *err)
+static int refresh_if_extended(struct pool_fs *fs, const char *name, struct err *err)
 {
-	_cleanup_free_ char *path = str_printf(DEVICES "%s/%s", lvm(fs)->group, name);
+	_cleanup_free_ char *path = str_printf(DEVICES "%s/%s", to_lvm(fs)->group, name);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
 	uint64_t size, end;
 
-	if (!volume_file_is(name, "qcow2"))
+	if (!volume_file_has_format(name, "qcow2"))
 		return 0;
 	if (fd < 0 || ioctl(fd, BLKGETSIZE64, &size) < 0)
 		return err_set(err, errno, "cannot open %s: %s", path, strerror(errno));
-	return qcow2_end(fd, &end) && end <= size ? 0 : refresh(fs, name, err);
+	return qcow2_find_end_offset(fd, &end) && end <= size ? 0 : refresh_lv(fs, name, err);
 }
 
-/* After a migration the guest is paused until this is done. The volume is active here already, and lvm_renew() makes
- * that exclusive later. */
-static int take(struct pool_fs *fs, const char *name, bool confirmed, bool moved, struct err *err)
+/* After a migration the guest is paused until this is done. The volume is active here already, and lvm_lock_renew()
+ * makes that exclusive later. */
+static int acquire_lv(struct pool_fs *fs, const char *name, bool confirmed, bool moved, struct err *err)
 {
-	bool both = moved && is_active(fs, name);
+	bool both = moved && is_lv_active(fs, name);
 	struct held *h;
 	int rc;
 
-	if (confirmed && !both && lvm(fs)->scope.sanlock)
-		sanlock_release_dead(lvm(fs)->group);
-	rc = both ? catch_up(fs, name, err) : activate(fs, name, "-aey", confirmed ? FREED_WITHIN_MS : 0, err);
+	if (confirmed && !both && to_lvm(fs)->scope.sanlock)
+		sanlock_release_dead_hosts(to_lvm(fs)->group);
+	rc = both ? refresh_if_extended(fs, name, err)
+		  : set_lv_activation(fs, name, "-aey", confirmed ? FREED_WITHIN_MS : 0, err);
 	if (rc == -EBUSY)
 		return err_set(err, EBUSY, "a domain on another host uses it");
 	if (rc < 0)
 		return rc;
-	h = held_add(fs, name);
+	h = track_active_lv(fs, name);
 	h->taken = true;
 	h->alone_ms = both ? clock_monotonic_ms() : 0;
-	return both ? 0 : reach_below(fs, name, err);
+	return both ? 0 : activate_backing_chain(fs, name, err);
 }
 
-static int release(struct pool_fs *fs, const char *name, struct err *err)
+static int release_lv(struct pool_fs *fs, const char *name, struct err *err)
 {
-	int rc = activate(fs, name, "-an", CLOSED_WITHIN_MS, err);
+	int rc = set_lv_activation(fs, name, "-an", CLOSED_WITHIN_MS, err);
 
 	if (rc == 0 || rc == -ENOENT)
-		held_drop(fs, name);
+		untrack_active_lv(fs, name);
 	return rc == -ENOENT ? 0 : rc;
 }
 
 static int lvm_activate(struct pool_fs *fs, const char *name, enum volume_use use, struct err *err)
 {
-	bool incoming = use == VOLUME_INCOMING || use == VOLUME_INCOMING_BESIDE, shared = lvm(fs)->scope.shared;
+	bool incoming = use == VOLUME_INCOMING || use == VOLUME_INCOMING_BESIDE, shared = to_lvm(fs)->scope.shared;
 	int rc;
 
 	if (shared && use == VOLUME_RUN)
-		return 0; /* lvm_take() does it */
+		return 0; /* lvm_lock_acquire() does it */
 	if (shared && (use == VOLUME_CHANGE || use == VOLUME_CHANGE_DEAD))
-		return take(fs, name, use == VOLUME_CHANGE_DEAD, false, err);
-	rc = reach_one(fs, name, incoming ? SHARED_WITHIN_MS : 0, err);
-	return rc < 0 ? rc : reach_below(fs, name, err);
+		return acquire_lv(fs, name, use == VOLUME_CHANGE_DEAD, false, err);
+	rc = activate_backing_lv(fs, name, incoming ? SHARED_WITHIN_MS : 0, err);
+	return rc < 0 ? rc : activate_backing_chain(fs, name, err);
 }
 
 static int lvm_deactivate(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return lvm(fs)->scope.shared ? release(fs, name, err) : 0;
+	return to_lvm(fs)->scope.shared ? release_lv(fs, name, err) : 0;
 }
 
 /* ---- the locks of a shared group ---- */
 
-static int lvm_take(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int lvm_lock_acquire(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
-	int rc = take(fs, l->file, l->brk != NULL, l->moved, err);
+	int rc = acquire_lv(fs, l->file, l->brk != NULL, l->moved, err);
 
 	/* The file is created after this (storage_files.c). */
 	if (rc == -ENOENT && l->beside)
@@ -343,64 +344,64 @@ static int lvm_take(struct pool_fs *fs, const struct volume_lock *l, struct err 
 	return rc < 0 ? err_prefix(err, rc, "volume '%s'", l->id->volume) : 0;
 }
 
-/* lvmlockd keeps the lock. This only makes it exclusive again, after a migration or join(). An agent that has restarted
- * does not know whether it is, and asks once. */
-static int lvm_renew(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+/* lvmlockd keeps the lock. This only makes it exclusive again, after a migration or join_lockspace(). An agent that has
+ * restarted does not know whether it is, and asks once. */
+static int lvm_lock_renew(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
-	struct held *h = held_find(fs, l->file);
+	struct held *h = find_active_lv(fs, l->file);
 	int rc;
 
 	if (h && (h->alone_ms == 0 || clock_monotonic_ms() < h->alone_ms))
 		return 0;
-	rc = activate(fs, l->file, "-aey", 0, err);
+	rc = set_lv_activation(fs, l->file, "-aey", 0, err);
 	if (rc < 0 && rc != -EBUSY)
 		return rc;
-	h = held_add(fs, l->file);
+	h = track_active_lv(fs, l->file);
 	h->taken = true;
 	h->alone_ms = rc == -EBUSY ? clock_monotonic_ms() + ALONE_EVERY_MS : 0;
 	return 0;
 }
 
-static int lvm_share(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int lvm_lock_share(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
-	int rc = activate(fs, l->file, "-asy", 0, err);
+	int rc = set_lv_activation(fs, l->file, "-asy", 0, err);
 
 	if (rc == 0)
-		held_add(fs, l->file)->alone_ms = clock_monotonic_ms() + SHARED_FOR_MS;
+		track_active_lv(fs, l->file)->alone_ms = clock_monotonic_ms() + SHARED_FOR_MS;
 	return rc;
 }
 
-static int lvm_release(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int lvm_lock_release(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
-	return release(fs, l->file, err);
+	return release_lv(fs, l->file, err);
 }
 
 /* LVM itself refuses to touch a volume that another host has active. */
-static int lvm_check_free(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err)
+static int lvm_lock_check_free(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err)
 {
 	return 0;
 }
 
 const struct volume_locks lvm__locks = {
-	.take = lvm_take,
-	.renew = lvm_renew,
-	.share = lvm_share,
-	.release = lvm_release,
-	.drop = lvm_release,
-	.check_free = lvm_check_free,
-	.remove = lvm_check_free,
+	.take = lvm_lock_acquire,
+	.renew = lvm_lock_renew,
+	.share = lvm_lock_share,
+	.release = lvm_lock_release,
+	.drop = lvm_lock_release,
+	.check_free = lvm_lock_check_free,
+	.remove = lvm_lock_check_free,
 };
 
 /* ---- what was left active ---- */
 
 /* Tags a volume that was created by hand and adopted. */
-static void mark(struct pool_fs *fs, struct held *h)
+static void tag_adopted_lv(struct pool_fs *fs, struct held *h)
 {
-	_cleanup_free_ char *path = path_of(fs, h->name);
+	_cleanup_free_ char *path = lv_path(fs, h->name);
 	const char *argv[] = {"lvchange", "--addtag", LVM_TAG, path, NULL};
 
 	if (!h->marked)
-		lvm_run(&lvm(fs)->scope, argv, NULL);
+		lvm_run(&to_lvm(fs)->scope, argv, NULL);
 	h->marked = true;
 }
 
@@ -410,22 +411,22 @@ static int deactivate_unused(struct pool_fs *fs, struct err *err)
 {
 	struct lvm_volume *volumes;
 	size_t n;
-	int rc = lvm_list_volumes(&lvm(fs)->scope, lvm(fs)->group, &volumes, &n, err);
+	int rc = lvm_list_volumes(&to_lvm(fs)->scope, to_lvm(fs)->group, &volumes, &n, err);
 
 	for (size_t i = 0; rc == 0 && i < n; i++) {
 		const struct lvm_volume *v = &volumes[i];
-		struct held *h = held_find(fs, v->name);
+		struct held *h = find_active_lv(fs, v->name);
 
 		if (h && h->taken && !v->ours)
-			mark(fs, h);
+			tag_adopted_lv(fs, h);
 		if (!v->active || !(v->ours || h) || (h && h->taken))
 			continue;
 		if (v->open)
-			held_add(fs, v->name)->unused = false;
+			track_active_lv(fs, v->name)->unused = false;
 		else if (h && h->unused)
-			release(fs, v->name, NULL);
+			release_lv(fs, v->name, NULL);
 		else
-			held_add(fs, v->name)->unused = true;
+			track_active_lv(fs, v->name)->unused = true;
 	}
 	if (rc == 0)
 		lvm_free_volumes(volumes, n);
@@ -439,46 +440,46 @@ static int lvm_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free
 {
 	struct lvm_group g;
 	/* LVM would hang on a disk without a path, and could not be killed. */
-	int rc = lvm(fs)->san ? san_reach(lvm(fs)->san, err) : 0;
+	int rc = to_lvm(fs)->san ? san_connect(to_lvm(fs)->san, err) : 0;
 
 	if (rc == 0)
-		rc = lvm_group_read(&lvm(fs)->scope, lvm(fs)->group, &g, err);
-	if (rc == -ENOENT && lvm(fs)->san)
+		rc = lvm_group_read(&to_lvm(fs)->scope, to_lvm(fs)->group, &g, err);
+	if (rc == -ENOENT && to_lvm(fs)->san)
 		return err_set(err, ENOENT,
 			       "the disk %s (LUN %u) has no volume group '%s': --create makes one on an empty disk, "
 			       "--vg NAME takes another",
-			       lvm(fs)->san->wwid, lvm(fs)->san->lun.number, lvm(fs)->group);
+			       to_lvm(fs)->san->wwid, to_lvm(fs)->san->lun.number, to_lvm(fs)->group);
 
 	if (rc == 0)
-		rc = lvm_lockspace_check(&lvm(fs)->scope, lvm(fs)->group, g.lock, lvm(fs)->pool->sanlock, err);
+		rc = lvm_lockspace_check(&to_lvm(fs)->scope, to_lvm(fs)->group, g.lock, to_lvm(fs)->pool->sanlock, err);
 	if (rc == 0)
-		rc = join(fs, err);
+		rc = join_lockspace(fs, err);
 	if (rc < 0)
 		return rc;
-	fs->sanlock = lvm(fs)->scope.sanlock;
+	fs->sanlock = to_lvm(fs)->scope.sanlock;
 	*ret_total = g.size_bytes;
 	*ret_free = g.free_bytes;
-	return lvm(fs)->scope.shared ? deactivate_unused(fs, err) : 0;
+	return to_lvm(fs)->scope.shared ? deactivate_unused(fs, err) : 0;
 }
 
 static int lvm_make_pool(struct pool_fs *fs, char *const *devices, size_t n, struct err *err)
 {
 	const char *argv[LIMIT_POOL_DEVICES + 5] = {"vgcreate", "-y"};
-	struct lvm_scope scope = lvm(fs)->scope;
+	struct lvm_scope scope = to_lvm(fs)->scope;
 	size_t argc = 2;
 	int rc = 0;
 
-	if (lvm(fs)->san ? n > 0 : n == 0 || n > LIMIT_POOL_DEVICES)
+	if (to_lvm(fs)->san ? n > 0 : n == 0 || n > LIMIT_POOL_DEVICES)
 		return err_set(err, EINVAL,
 			       "name up to %d devices to create the group on; none if the pool is on a SAN",
 			       LIMIT_POOL_DEVICES);
 	if (scope.shared) {
 		argv[argc++] = "--shared";
-		rc = lvm_lockspace_prepare(&scope, lvm(fs)->group, err);
+		rc = lvm_lockspace_prepare(&scope, to_lvm(fs)->group, err);
 	}
-	argv[argc++] = lvm(fs)->group;
-	if (lvm(fs)->san)
-		argv[argc++] = lvm(fs)->san->device;
+	argv[argc++] = to_lvm(fs)->group;
+	if (to_lvm(fs)->san)
+		argv[argc++] = to_lvm(fs)->san->device;
 	for (size_t i = 0; i < n; i++)
 		argv[argc++] = devices[i];
 	for (size_t i = argc - (n ? n : 1); rc == 0 && i < argc; i++)
@@ -490,10 +491,10 @@ static int lvm_facts(struct pool_fs *fs, const Gantry__Pool *pool, Gantry__PoolF
 {
 	struct lvm_volume *volumes;
 	size_t n;
-	int rc = lvm_group_facts(&lvm(fs)->scope, lvm(fs)->group, facts, err);
+	int rc = lvm_group_facts(&to_lvm(fs)->scope, to_lvm(fs)->group, facts, err);
 
 	if (rc == 0)
-		rc = lvm_list_volumes(&lvm(fs)->scope, lvm(fs)->group, &volumes, &n, err);
+		rc = lvm_list_volumes(&to_lvm(fs)->scope, to_lvm(fs)->group, &volumes, &n, err);
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n; i++)
@@ -501,78 +502,78 @@ static int lvm_facts(struct pool_fs *fs, const Gantry__Pool *pool, Gantry__PoolF
 			pb_string_append(&facts->names, &facts->n_names, volumes[i].name);
 	lvm_free_volumes(volumes, n);
 	for (size_t i = 0; i < facts->n_devices; i++)
-		device_facts(facts->devices[i], facts);
-	if (lvm(fs)->scope.shared)
-		lvm_lockspace_facts(&lvm(fs)->scope, lvm(fs)->group, facts);
-	if (lvm(fs)->san)
-		san_facts(lvm(fs)->san, facts);
+		device_read_facts(facts->devices[i], facts);
+	if (to_lvm(fs)->scope.shared)
+		lvm_lockspace_facts(&to_lvm(fs)->scope, to_lvm(fs)->group, facts);
+	if (to_lvm(fs)->san)
+		san_facts(to_lvm(fs)->san, facts);
 	return 0;
 }
 
 /* Fails while somebody uses a volume. san.c removes the disk itself. */
 static int lvm_leave_pool(struct pool_fs *fs, struct err *err)
 {
-	const char *off[] = {"lvchange", "-an", "--select", "lv_tags=" LVM_TAG, lvm(fs)->group, NULL};
-	const char *stop[] = {"vgchange", "--lock-stop", lvm(fs)->group, NULL};
+	const char *off[] = {"lvchange", "-an", "--select", "lv_tags=" LVM_TAG, to_lvm(fs)->group, NULL};
+	const char *stop[] = {"vgchange", "--lock-stop", to_lvm(fs)->group, NULL};
 	int rc;
 
-	if (!lvm(fs)->san)
+	if (!to_lvm(fs)->san)
 		return 0;
 	/* LVM would wait forever for a disk that was removed before. */
-	san_wait_for_paths(lvm(fs)->san, false);
-	rc = lvm_run(&lvm(fs)->scope, off, err);
+	san_set_queue_if_no_path(to_lvm(fs)->san, false);
+	rc = lvm_run(&to_lvm(fs)->scope, off, err);
 	if (rc == 0 || rc == -ENOENT)
-		rc = lvm_run(&lvm(fs)->scope, stop, err);
+		rc = lvm_run(&to_lvm(fs)->scope, stop, err);
 	if (rc == 0 || rc == -ENOENT)
 		return 0;
-	san_wait_for_paths(lvm(fs)->san, true);
+	san_set_queue_if_no_path(to_lvm(fs)->san, true);
 	return rc;
 }
 
 static int lvm_remove(struct pool_fs *fs, const char *name, struct err *err)
 {
-	_cleanup_free_ char *path = path_of(fs, name);
+	_cleanup_free_ char *path = lv_path(fs, name);
 	const char *argv[] = {"lvremove", "-y", path, NULL};
-	int rc = run_within(fs, argv, lvm(fs)->scope.shared ? LET_GO_WITHIN_MS : 0, err);
+	int rc = run_retrying_while_busy(fs, argv, to_lvm(fs)->scope.shared ? LET_GO_WITHIN_MS : 0, err);
 
 	if (rc == 0)
-		held_drop(fs, name);
+		untrack_active_lv(fs, name);
 	return rc;
 }
 
 static int lvm_publish(struct pool_fs *fs, const char *from, const char *to, uint64_t task, struct err *err)
 {
-	const char *argv[] = {"lvrename", lvm(fs)->group, from, to, NULL};
-	int rc = lvm_run(&lvm(fs)->scope, argv, err);
+	const char *argv[] = {"lvrename", to_lvm(fs)->group, from, to, NULL};
+	int rc = lvm_run(&to_lvm(fs)->scope, argv, err);
 
 	if (rc < 0)
 		return rc;
 	fault_point("volume.named");
-	held_drop(fs, from);
-	return lvm(fs)->scope.shared ? activate(fs, to, "-an", CLOSED_WITHIN_MS, err) : 0;
+	untrack_active_lv(fs, from);
+	return to_lvm(fs)->scope.shared ? set_lv_activation(fs, to, "-an", CLOSED_WITHIN_MS, err) : 0;
 }
 
-static int extend(struct pool_fs *fs, const char *name, uint64_t bytes, struct err *err)
+static int extend_lv(struct pool_fs *fs, const char *name, uint64_t bytes, struct err *err)
 {
-	_cleanup_free_ char *path = path_of(fs, name), *size = size_words(bytes);
+	_cleanup_free_ char *path = lv_path(fs, name), *size = format_size_arg(bytes);
 	/* In a migration both hosts have the volume open. Its old part stays in place, so LVM needs no exclusive lock;
-	 * and the other host looks for itself (catch_up()), as it gets no notice from LVM. */
+	 * and the other host looks for itself (refresh_if_extended()), as it gets no notice from LVM. */
 	const char *shared[] = {"lvextend", "--lockopt", "shupdate,norefresh", "-L", size, path, NULL};
 	const char *own[] = {"lvextend", "-L", size, path, NULL};
-	int rc = start_locks(fs, err);
+	int rc = start_lockspace(fs, err);
 
 	if (rc == 0)
-		rc = lvm_run(&lvm(fs)->scope, lvm(fs)->scope.shared ? shared : own, err);
+		rc = lvm_run(&to_lvm(fs)->scope, to_lvm(fs)->scope.shared ? shared : own, err);
 	/* Another host has extended it, and this one may not know. */
-	return rc == -EALREADY ? refresh(fs, name, err) : rc;
+	return rc == -EALREADY ? refresh_lv(fs, name, err) : rc;
 }
 
 static int change_tag(struct pool_fs *fs, const char *name, const char *how, uint64_t from, struct err *err)
 {
-	_cleanup_free_ char *path = path_of(fs, name), *tag = tag_of(GROWN_FROM, from);
+	_cleanup_free_ char *path = lv_path(fs, name), *tag = format_lv_tag(GROWN_FROM, from);
 	const char *argv[] = {"lvchange", how, tag, path, NULL};
 
-	return lvm_run(&lvm(fs)->scope, argv, err);
+	return lvm_run(&to_lvm(fs)->scope, argv, err);
 }
 
 /* A guest must not read the data of another one in the new part. Nobody uses that part before this is done; the tag
@@ -580,24 +581,24 @@ static int change_tag(struct pool_fs *fs, const char *name, const char *how, uin
 static int extend_with_zeros(struct pool_fs *fs, const char *name, uint64_t bytes, struct err *err)
 {
 	uint64_t from = 0, size = 0;
-	int rc = lvm_volume_tag(&lvm(fs)->scope, lvm(fs)->group, name, GROWN_FROM, &from, err), zeroed;
+	int rc = lvm_volume_tag(&to_lvm(fs)->scope, to_lvm(fs)->group, name, GROWN_FROM, &from, err), zeroed;
 
 	if (rc == 0)
-		rc = lvm_volume_size(&lvm(fs)->scope, lvm(fs)->group, name, &size, err);
+		rc = lvm_volume_size(&to_lvm(fs)->scope, to_lvm(fs)->group, name, &size, err);
 	if (rc < 0 || (from == 0 && size >= bytes))
 		return rc;
 	if (from == 0) {
 		from = size;
-		rc = start_locks(fs, err);
+		rc = start_lockspace(fs, err);
 		rc = rc < 0 ? rc : change_tag(fs, name, "--addtag", from, err);
 	}
 	if (rc < 0)
 		return rc;
-	rc = extend(fs, name, bytes, err);
+	rc = extend_lv(fs, name, bytes, err);
 	if (rc < 0 && rc != -ENOSPC)
 		return rc;
 	/* Without space the size is unchanged, or was changed by an interrupted attempt. */
-	zeroed = zero(fs, name, from, rc == 0 ? err : NULL);
+	zeroed = zero_lv_range(fs, name, from, rc == 0 ? err : NULL);
 	if (zeroed == 0)
 		zeroed = change_tag(fs, name, "--deltag", from, rc == 0 ? err : NULL);
 	return rc < 0 ? rc : zeroed;
@@ -605,42 +606,43 @@ static int extend_with_zeros(struct pool_fs *fs, const char *name, uint64_t byte
 
 static int lvm_grow(struct pool_fs *fs, const char *name, uint64_t bytes, struct err *err)
 {
-	return volume_file_is(name, "raw") ? extend_with_zeros(fs, name, bytes, err) : extend(fs, name, bytes, err);
+	return volume_file_has_format(name, "raw") ? extend_with_zeros(fs, name, bytes, err)
+						   : extend_lv(fs, name, bytes, err);
 }
 
-static int lvm_maker(struct pool_fs *fs, const char *name, uint64_t *ret_task, struct err *err)
+static int lvm_get_creator_task(struct pool_fs *fs, const char *name, uint64_t *ret_task, struct err *err)
 {
-	return lvm_volume_tag(&lvm(fs)->scope, lvm(fs)->group, name, MADE_BY, ret_task, err);
+	return lvm_volume_tag(&to_lvm(fs)->scope, to_lvm(fs)->group, name, MADE_BY, ret_task, err);
 }
 
 /* The domain may be starting on another host at this moment. LVM would take the lock of the volume from it, which is
  * not necessary to change a tag (later releases of LVM2 do not). */
-static int lvm_forget_maker(struct pool_fs *fs, const char *name, uint64_t task, struct err *err)
+static int lvm_clear_creator_task(struct pool_fs *fs, const char *name, uint64_t task, struct err *err)
 {
-	_cleanup_free_ char *path = path_of(fs, name), *tag = tag_of(MADE_BY, task);
+	_cleanup_free_ char *path = lv_path(fs, name), *tag = format_lv_tag(MADE_BY, task);
 	const char *argv[] = {"lvchange", "--lockopt", "skiplv", "--deltag", tag, path, NULL};
 
-	return lvm_run(&lvm(fs)->scope, argv, err);
+	return lvm_run(&to_lvm(fs)->scope, argv, err);
 }
 
 static int lvm_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
 {
-	return lvm_volume_size(&lvm(fs)->scope, lvm(fs)->group, name, ret, err);
+	return lvm_volume_size(&to_lvm(fs)->scope, to_lvm(fs)->group, name, ret, err);
 }
 
 const struct volume_ops lvm__volumes = {
 	.create = lvm_create,
 	.publish = lvm_publish,
-	.maker = lvm_maker,
-	.forget_maker = lvm_forget_maker,
+	.maker = lvm_get_creator_task,
+	.forget_maker = lvm_clear_creator_task,
 	.remove = lvm_remove,
 	.size = lvm_size,
 	.resize = device_files__resize,
 	.grow = lvm_grow,
 	.activate = lvm_activate,
 	.deactivate = lvm_deactivate,
-	.peek = device_files__peek,
-	.address = files__address,
+	.peek = device_files__read_head,
+	.address = files__volume_uri,
 	.facts = lvm_facts,
 	.make_pool = lvm_make_pool,
 	.leave_pool = lvm_leave_pool,
@@ -648,21 +650,21 @@ const struct volume_ops lvm__volumes = {
 
 static void lvm_close(struct pool_fs *fs)
 {
-	while (lvm(fs)->held)
-		held_drop(fs, lvm(fs)->held->name);
-	free(lvm(fs)->files.target);
-	free(lvm(fs)->group);
-	free(lvm(fs)->san);
-	gantry__pool__free_unpacked(lvm(fs)->pool, NULL);
+	while (to_lvm(fs)->held)
+		untrack_active_lv(fs, to_lvm(fs)->held->name);
+	free(to_lvm(fs)->files.target);
+	free(to_lvm(fs)->group);
+	free(to_lvm(fs)->san);
+	gantry__pool__free_unpacked(to_lvm(fs)->pool, NULL);
 	free(fs);
 }
 
-/* Only this host has the group, so the leases can be in one of its folders. */
-static int open_leases(struct pool_fs *fs, const Gantry__Pool *pool, struct err *err)
+/* Only this host has the group, so the leases can be in one of its directories. */
+static int open_lease_directory(struct pool_fs *fs, const Gantry__Pool *pool, struct err *err)
 {
-	_cleanup_free_ char *folder = str_printf(PATH_POOLS "/%s", pool->name);
-	const Gantry__Pool files = {.target = folder};
-	int rc = path_make_dirs(folder, 0700, err);
+	_cleanup_free_ char *directory = str_printf(PATH_POOLS "/%s", pool->name);
+	const Gantry__Pool files = {.target = directory};
+	int rc = path_make_dirs(directory, 0700, err);
 
 	if (rc == 0)
 		rc = dir__open(&files, &fs->leases, err);
@@ -680,7 +682,7 @@ static int open_san(struct lvm *l, const Gantry__Pool *pool, struct err *err)
 	l->san->pool = l->pool;
 	rc = iscsi_lun_parse(pool->lun, &l->san->lun, err);
 	if (rc == 0)
-		rc = san_reach(l->san, err);
+		rc = san_connect(l->san, err);
 	l->scope.device = l->san->device;
 	l->files.fs.warning = l->san->warning;
 	l->files.fs.wwid = l->san->wwid;
@@ -701,7 +703,7 @@ int lvm__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 	l->scope.sanlock = pool->sanlock;
 	rc = pool->lun[0] ? open_san(l, pool, err) : 0;
 	if (rc == 0 && !l->scope.shared)
-		rc = open_leases(&l->files.fs, pool, err);
+		rc = open_lease_directory(&l->files.fs, pool, err);
 	if (rc < 0)
 		lvm_close(&l->files.fs);
 	else
@@ -709,7 +711,7 @@ int lvm__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 	return rc;
 }
 
-int lvm__forget(const Gantry__Pool *pool, struct err *err)
+int lvm__clean_up_host(const Gantry__Pool *pool, struct err *err)
 {
 	const char *drop[] = {"lvmlockctl", "--drop", pool->target + strlen(DEVICES), NULL};
 	struct san san = {.pool = pool};
@@ -717,9 +719,9 @@ int lvm__forget(const Gantry__Pool *pool, struct err *err)
 
 	if (rc < 0 || !pool->lun[0])
 		return rc;
-	rc = san_leave(&san, err);
+	rc = san_disconnect(&san, err);
 	/* LVM cannot stop the lock space of a group whose disk was removed before. */
 	if (rc == 0)
-		command_line(drop, FORGET_MS, NULL, NULL, NULL);
+		command_run_first_line(drop, FORGET_MS, NULL, NULL, NULL);
 	return rc;
 }

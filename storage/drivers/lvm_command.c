@@ -33,7 +33,7 @@ struct run {
 
 /* LVM has only texts for most errors: its exit status is nearly always 5. */
 static const struct {
-	const char *words;
+	const char *text;
 	int errnum;
 } meanings[] = {
 	{"locked by other host", EBUSY},
@@ -52,7 +52,7 @@ static const struct {
 };
 
 /* Returns the first line that is not a warning: the later ones only tell what LVM could not do because of it. */
-static const char *first_line(char *text)
+static const char *first_error_line(char *text)
 {
 	char *line = strtok_r(text, "\n", &text);
 
@@ -61,27 +61,27 @@ static const char *first_line(char *text)
 	return line ? line + strspn(line, " ") : "";
 }
 
-static int meaning(const struct subprocess_result *result, struct err *err)
+static int classify_lvm_error(const struct subprocess_result *result, struct err *err)
 {
 	_cleanup_free_ char *text = str_dup(result->err_out);
 	const char *line;
 
 	if (result->rc == 0 && result->exit_status == 0)
 		return 0;
-	line = first_line(text);
+	line = first_error_line(text);
 	if (result->rc < 0 || *line == '\0')
-		return subprocess_check(result, "lvm", err);
+		return subprocess_check_exit(result, "lvm", err);
 	for (size_t i = 0; i < ARRAY_SIZE(meanings); i++)
-		if (strstr(result->err_out, meanings[i].words))
+		if (strstr(result->err_out, meanings[i].text))
 			return err_set(err, meanings[i].errnum, "LVM: %s", line);
 	return err_set(err, EIO, "LVM: %s", line);
 }
 
-static void on_end(void *data, const struct subprocess_result *result)
+static void on_command_exit(void *data, const struct subprocess_result *result)
 {
 	struct run *r = data;
 
-	r->rc = meaning(result, r->err);
+	r->rc = classify_lvm_error(result, r->err);
 	if (r->rc == 0 && r->keep)
 		r->out = str_dup(result->out);
 }
@@ -108,17 +108,17 @@ static int run_once(const char *const *argv, struct run *r)
 	}
 	while (*argv && n + 1 < MOST_ARGS)
 		whole[n++] = *argv++;
-	rc = command_run(&options, on_end, r, r->err);
+	rc = command_run(&options, on_command_exit, r, r->err);
 	return rc < 0 ? rc : r->rc;
 }
 
 /* A lock space takes some seconds to start. */
-static int run(const char *const *argv, struct run *r)
+static int run_with_retry(const char *const *argv, struct run *r)
 {
 	int rc = run_once(argv, r);
 
 	for (unsigned waited = 0; rc == -EAGAIN && waited < LOCKS_WITHIN_MS; waited += TRY_EVERY_MS) {
-		command_pause(TRY_EVERY_MS);
+		command_retry_sleep(TRY_EVERY_MS);
 		rc = run_once(argv, r);
 	}
 	return rc;
@@ -128,17 +128,17 @@ int lvm_run(const struct lvm_scope *scope, const char *const *argv, struct err *
 {
 	struct run r = {.scope = scope, .err = err};
 
-	return run(argv, &r);
+	return run_with_retry(argv, &r);
 }
 
 /* ---- reports ---- */
 
 /* Returns the rows of a report ("vg" or "lv"). Owner of *ret_report: caller. */
-static int report(const struct lvm_scope *scope, const char *const *argv, const char *kind, json_t **ret_report,
-		  json_t **ret_rows, struct err *err)
+static int run_lvm_report(const struct lvm_scope *scope, const char *const *argv, const char *kind, json_t **ret_report,
+			  json_t **ret_rows, struct err *err)
 {
 	struct run r = {.scope = scope, .err = err, .keep = true};
-	int rc = run(argv, &r);
+	int rc = run_with_retry(argv, &r);
 	_cleanup_free_ char *out = r.out;
 
 	if (rc < 0)
@@ -151,7 +151,7 @@ static int report(const struct lvm_scope *scope, const char *const *argv, const 
 	return err_set(err, EBADMSG, "LVM's report cannot be read");
 }
 
-static const char *field(const json_t *row, const char *name)
+static const char *report_field(const json_t *row, const char *name)
 {
 	const char *text = json_string_value(json_object_get(row, name));
 
@@ -159,12 +159,12 @@ static const char *field(const json_t *row, const char *name)
 }
 
 /* Asks for some fields of a group or volume. */
-static int ask(const struct lvm_scope *scope, const char *command, const char *fields, const char *of, const char *kind,
-	       json_t **ret_report, json_t **ret_rows, struct err *err)
+static int query_fields(const struct lvm_scope *scope, const char *command, const char *fields, const char *of,
+			const char *kind, json_t **ret_report, json_t **ret_rows, struct err *err)
 {
 	const char *argv[] = {command, "--reportformat", "json", "--units", "b", "--nosuffix", "-o", fields, of, NULL};
 
-	return report(scope, argv, kind, ret_report, ret_rows, err);
+	return run_lvm_report(scope, argv, kind, ret_report, ret_rows, err);
 }
 
 /* Tags are separated by commas. */
@@ -181,13 +181,13 @@ static bool has_tag(const char *tags)
 int lvm_group_read(const struct lvm_scope *scope, const char *group, struct lvm_group *ret, struct err *err)
 {
 	json_t *whole, *rows;
-	int rc = ask(scope, "vgs", "vg_size,vg_free,vg_lock_type", group, "vg", &whole, &rows, err);
+	int rc = query_fields(scope, "vgs", "vg_size,vg_free,vg_lock_type", group, "vg", &whole, &rows, err);
 
 	if (rc < 0)
 		return rc;
-	ret->size_bytes = strtoull(field(json_array_get(rows, 0), "vg_size"), NULL, 10);
-	ret->free_bytes = strtoull(field(json_array_get(rows, 0), "vg_free"), NULL, 10);
-	snprintf(ret->lock, sizeof(ret->lock), "%s", field(json_array_get(rows, 0), "vg_lock_type"));
+	ret->size_bytes = strtoull(report_field(json_array_get(rows, 0), "vg_size"), NULL, 10);
+	ret->free_bytes = strtoull(report_field(json_array_get(rows, 0), "vg_free"), NULL, 10);
+	snprintf(ret->lock, sizeof(ret->lock), "%s", report_field(json_array_get(rows, 0), "vg_lock_type"));
 	json_decref(whole);
 	return 0;
 }
@@ -196,16 +196,16 @@ int lvm_group_facts(const struct lvm_scope *scope, const char *group, Gantry__Po
 {
 	json_t *whole, *rows, *row;
 	size_t i;
-	int rc = ask(scope, "vgs", "vg_uuid,pv_name,dev_size", group, "vg", &whole, &rows, err);
+	int rc = query_fields(scope, "vgs", "vg_uuid,pv_name,dev_size", group, "vg", &whole, &rows, err);
 
 	if (rc < 0)
 		return rc;
-	pb_set_string(&facts->group_uuid, field(json_array_get(rows, 0), "vg_uuid"));
+	pb_set_string(&facts->group_uuid, report_field(json_array_get(rows, 0), "vg_uuid"));
 	json_array_foreach (rows, i, row) {
 		Gantry__PoolDevice *d = PB_NEW(Gantry__PoolDevice, gantry__pool_device__init);
 
-		pb_set_string(&d->name, field(row, "pv_name"));
-		d->size_bytes = strtoull(field(row, "dev_size"), NULL, 10);
+		pb_set_string(&d->name, report_field(row, "pv_name"));
+		d->size_bytes = strtoull(report_field(row, "dev_size"), NULL, 10);
 		PB_APPEND(facts, devices, d);
 	}
 	json_decref(whole);
@@ -217,17 +217,19 @@ int lvm_list_volumes(const struct lvm_scope *scope, const char *group, struct lv
 {
 	json_t *whole, *rows, *row;
 	size_t i;
-	int rc = ask(scope, "lvs", "lv_name,lv_active,lv_device_open,lv_tags", group, "lv", &whole, &rows, err);
+	int rc =
+		query_fields(scope, "lvs", "lv_name,lv_active,lv_device_open,lv_tags", group, "lv", &whole, &rows, err);
 
 	if (rc < 0)
 		return rc;
 	*ret = mem_alloc((json_array_size(rows) + 1) * sizeof(**ret));
 	*ret_n = 0;
 	json_array_foreach (rows, i, row)
-		(*ret)[(*ret_n)++] = (struct lvm_volume){.name = str_dup(field(row, "lv_name")),
-							 .active = strcmp(field(row, "lv_active"), "active") == 0,
-							 .open = strcmp(field(row, "lv_device_open"), "open") == 0,
-							 .ours = has_tag(field(row, "lv_tags"))};
+		(*ret)[(*ret_n)++] =
+			(struct lvm_volume){.name = str_dup(report_field(row, "lv_name")),
+					    .active = strcmp(report_field(row, "lv_active"), "active") == 0,
+					    .open = strcmp(report_field(row, "lv_device_open"), "open") == 0,
+					    .ours = has_tag(report_field(row, "lv_tags"))};
 	json_decref(whole);
 	return 0;
 }
@@ -245,11 +247,11 @@ static int volume_field(const struct lvm_scope *scope, const char *group, const 
 {
 	_cleanup_free_ char *path = str_printf("%s/%s", group, volume);
 	json_t *whole, *rows;
-	int rc = ask(scope, "lvs", name, path, "lv", &whole, &rows, err);
+	int rc = query_fields(scope, "lvs", name, path, "lv", &whole, &rows, err);
 
 	if (rc < 0)
 		return rc;
-	*ret = str_dup(field(json_array_get(rows, 0), name));
+	*ret = str_dup(report_field(json_array_get(rows, 0), name));
 	json_decref(whole);
 	return 0;
 }

@@ -73,9 +73,9 @@ void lvm_lockspace_facts(const struct lvm_scope *scope, const char *group, Gantr
 	_cleanup_free_ char *space = str_printf("/sys/kernel/dlm/lvm_%s", group);
 
 	/* Each check of the pool has asked sanlock. */
-	if (!scope->sanlock && command_line(dlm, COMMAND_MS, NULL, NULL, NULL) < 0)
+	if (!scope->sanlock && command_run_first_line(dlm, COMMAND_MS, NULL, NULL, NULL) < 0)
 		pb_set_string(&facts->no_locks, "dlm_controld");
-	else if (command_line(lvmlockd, COMMAND_MS, NULL, NULL, NULL) < 0)
+	else if (command_run_first_line(lvmlockd, COMMAND_MS, NULL, NULL, NULL) < 0)
 		pb_set_string(&facts->no_locks, "lvmlockd");
 	else if (!scope->sanlock && access(space, F_OK) < 0)
 		pb_set_string(&facts->no_locks, "lock space");

@@ -16,14 +16,14 @@ struct nfs_fs {
 	struct nfs_server server;
 };
 
-static struct nfs_server *server_of(struct pool_fs *fs)
+static struct nfs_server *pool_nfs_server(struct pool_fs *fs)
 {
 	return &((struct nfs_fs *)fs)->server;
 }
 
 static int open_file(struct nfs_server *n, const char *path, int flags, struct err *err)
 {
-	struct nfs_call c = {.take = nfs_call_take_pointer, .into = &n->fh};
+	struct nfs_call c = {.take = nfs_call_store_pointer, .into = &n->fh};
 
 	return nfs_server_wait(n, &c, nfs_open_async(n->ctx, path, flags, nfs_call_done, &c), "open", err);
 }
@@ -71,23 +71,23 @@ static int write_file(struct nfs_server *n, struct file_args *a, struct err *err
 	return 0;
 }
 
-static void take_bytes(struct nfs_call *c, void *data)
+static void copy_read_result(struct nfs_call *c, void *data)
 {
 	buf_append(c->into, data, (size_t)c->status);
 }
 
 /* A file that stays open costs nothing, neither here nor on the server (NFSv3 has no open files). */
-static void forget_file(struct nfs_server *n, const char *path)
+static void evict_file_handle(struct nfs_server *n, const char *path)
 {
-	struct nfsfh *fh = nfs_kept_take(&n->kept, path);
+	struct nfsfh *fh = nfs_handle_cache_take(&n->kept, path);
 
 	if (fh)
 		nfs_close_async(n->ctx, fh, nfs_call_done, NULL);
 }
 
-static int keep_file(struct nfs_server *n, const char *path)
+static int cache_file_handle(struct nfs_server *n, const char *path)
 {
-	struct nfsfh *last = nfs_kept_put(&n->kept, path, n->fh);
+	struct nfsfh *last = nfs_handle_cache_put(&n->kept, path, n->fh);
 
 	n->fh = NULL;
 	if (last)
@@ -97,25 +97,25 @@ static int keep_file(struct nfs_server *n, const char *path)
 
 /* Uses the file handle of the last operation, if there is one. If another host has removed that file since, it is
  * opened again by its name. */
-static int with_file(struct nfs_server *n, struct file_args *a, int flags,
-		     int (*act)(struct nfs_server *n, struct file_args *a, struct err *err), struct err *err)
+static int with_cached_handle(struct nfs_server *n, struct file_args *a, int flags,
+			      int (*act)(struct nfs_server *n, struct file_args *a, struct err *err), struct err *err)
 {
 	int rc = -ESTALE;
 
-	n->fh = nfs_kept_take(&n->kept, a->path);
+	n->fh = nfs_handle_cache_take(&n->kept, a->path);
 	n->may_be_gone = n->fh != NULL;
 	if (n->fh)
 		rc = act(n, a, err);
 	n->may_be_gone = false;
 	if (rc == 0)
-		return keep_file(n, a->path);
+		return cache_file_handle(n, a->path);
 	if (rc == -ESTALE) {
 		close_file(n, rc, err);
 		rc = open_file(n, a->path, flags, err);
 		if (rc == 0)
 			rc = act(n, a, err);
 	}
-	return rc == 0 && flags != O_RDONLY ? keep_file(n, a->path) : close_file(n, rc, err);
+	return rc == 0 && flags != O_RDONLY ? cache_file_handle(n, a->path) : close_file(n, rc, err);
 }
 
 static int read_file(struct nfs_server *n, struct file_args *a, struct err *err)
@@ -125,7 +125,7 @@ static int read_file(struct nfs_server *n, struct file_args *a, struct err *err)
 
 	while (rc == 0 && got.len < a->len) {
 		size_t part = a->len - got.len < NFS_READ_CHUNK ? a->len - got.len : NFS_READ_CHUNK;
-		struct nfs_call c = {.take = take_bytes, .into = &got};
+		struct nfs_call c = {.take = copy_read_result, .into = &got};
 
 		rc = nfs_server_wait(n, &c, nfs_pread_async(n->ctx, n->fh, got.len, part, nfs_call_done, &c), "read",
 				     err);
@@ -140,25 +140,25 @@ static int read_file(struct nfs_server *n, struct file_args *a, struct err *err)
 
 static int attempt_read(struct nfs_server *n, void *data, struct err *err)
 {
-	return with_file(n, data, O_RDONLY, read_file, err);
+	return with_cached_handle(n, data, O_RDONLY, read_file, err);
 }
 
 static int attempt_create(struct nfs_server *n, void *data, struct err *err)
 {
 	struct file_args *a = data;
-	struct nfs_call c = {.take = nfs_call_take_pointer, .into = &n->fh};
+	struct nfs_call c = {.take = nfs_call_store_pointer, .into = &n->fh};
 	int rc = nfs_server_wait(n, &c,
 				 nfs_create_async(n->ctx, a->path, O_EXCL | O_RDWR | O_SYNC, 0644, nfs_call_done, &c),
 				 "create", err);
 
 	if (rc == 0)
 		rc = write_file(n, a, err);
-	return rc == 0 && a->len ? keep_file(n, a->path) : close_file(n, rc, err);
+	return rc == 0 && a->len ? cache_file_handle(n, a->path) : close_file(n, rc, err);
 }
 
 static int attempt_overwrite(struct nfs_server *n, void *data, struct err *err)
 {
-	return with_file(n, data, O_RDWR | O_SYNC, write_file, err);
+	return with_cached_handle(n, data, O_RDWR | O_SYNC, write_file, err);
 }
 
 static int attempt_sync(struct nfs_server *n, void *data, struct err *err)
@@ -177,7 +177,7 @@ static int attempt_remove(struct nfs_server *n, void *data, struct err *err)
 	struct file_args *a = data;
 	struct nfs_call c = {0};
 
-	forget_file(n, a->path);
+	evict_file_handle(n, a->path);
 	return nfs_server_wait(n, &c, nfs_unlink_async(n->ctx, a->path, nfs_call_done, &c), "remove", err);
 }
 
@@ -185,10 +185,11 @@ static int attempt_rmdir(struct nfs_server *n, void *data, struct err *err)
 {
 	struct file_args *a = data;
 	struct nfs_call c = {0};
-	int rc = nfs_server_wait(n, &c, nfs_rmdir_async(n->ctx, a->path, nfs_call_done, &c), "remove the folder", err);
+	int rc = nfs_server_wait(n, &c, nfs_rmdir_async(n->ctx, a->path, nfs_call_done, &c), "remove the directory",
+				 err);
 
-	/* Servers on some file systems return EEXIST for a folder that is not empty. */
-	return rc == -EEXIST ? err_set(err, ENOTEMPTY, "cannot remove the folder: %s", strerror(ENOTEMPTY)) : rc;
+	/* Servers on some file systems return EEXIST for a directory that is not empty. */
+	return rc == -EEXIST ? err_set(err, ENOTEMPTY, "cannot remove the directory: %s", strerror(ENOTEMPTY)) : rc;
 }
 
 static int attempt_mkdir(struct nfs_server *n, void *data, struct err *err)
@@ -196,54 +197,55 @@ static int attempt_mkdir(struct nfs_server *n, void *data, struct err *err)
 	struct file_args *a = data;
 	struct nfs_call c = {0};
 
-	return nfs_server_wait(n, &c, nfs_mkdir2_async(n->ctx, a->path, 0755, nfs_call_done, &c), "create the folder",
-			       err);
+	return nfs_server_wait(n, &c, nfs_mkdir2_async(n->ctx, a->path, 0755, nfs_call_done, &c),
+			       "create the directory", err);
 }
 
-static int run_file(struct pool_fs *fs, nfs_attempt attempt, const char *name, struct file_args *a, struct err *err)
+static int run_file_operation(struct pool_fs *fs, nfs_attempt attempt, const char *name, struct file_args *a,
+			      struct err *err)
 {
 	_cleanup_free_ char *path = str_printf("/%s", name);
 
 	a->path = path;
-	return nfs_server_run(server_of(fs), attempt, a, err);
+	return nfs_server_run_with_retry(pool_nfs_server(fs), attempt, a, err);
 }
 
 static int nfs_fs_read(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
 {
-	return run_file(fs, attempt_read, name, &(struct file_args){.len = max, .into = ret}, err);
+	return run_file_operation(fs, attempt_read, name, &(struct file_args){.len = max, .into = ret}, err);
 }
 
 static int nfs_fs_create(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
 {
-	return run_file(fs, attempt_create, name, &(struct file_args){.data = data, .len = len}, err);
+	return run_file_operation(fs, attempt_create, name, &(struct file_args){.data = data, .len = len}, err);
 }
 
 static int nfs_fs_overwrite(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
 {
-	return run_file(fs, attempt_overwrite, name, &(struct file_args){.data = data, .len = len}, err);
+	return run_file_operation(fs, attempt_overwrite, name, &(struct file_args){.data = data, .len = len}, err);
 }
 
 static int nfs_fs_remove(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return run_file(fs, attempt_remove, name, &(struct file_args){0}, err);
+	return run_file_operation(fs, attempt_remove, name, &(struct file_args){0}, err);
 }
 
 static int nfs_fs_rmdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return run_file(fs, attempt_rmdir, name, &(struct file_args){0}, err);
+	return run_file_operation(fs, attempt_rmdir, name, &(struct file_args){0}, err);
 }
 
 static int nfs_fs_mkdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return run_file(fs, attempt_mkdir, name, &(struct file_args){0}, err);
+	return run_file_operation(fs, attempt_mkdir, name, &(struct file_args){0}, err);
 }
 
 static int nfs_fs_sync(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return run_file(fs, attempt_sync, name, &(struct file_args){0}, err);
+	return run_file_operation(fs, attempt_sync, name, &(struct file_args){0}, err);
 }
 
-static void take_size(struct nfs_call *c, void *data)
+static void copy_size_result(struct nfs_call *c, void *data)
 {
 	*(uint64_t *)c->into = ((struct nfs_stat_64 *)data)->nfs_size;
 }
@@ -251,14 +253,14 @@ static void take_size(struct nfs_call *c, void *data)
 static int attempt_size(struct nfs_server *n, void *data, struct err *err)
 {
 	struct file_args *a = data;
-	struct nfs_call c = {.take = take_size, .into = a->size};
+	struct nfs_call c = {.take = copy_size_result, .into = a->size};
 
 	return nfs_server_wait(n, &c, nfs_stat64_async(n->ctx, a->path, nfs_call_done, &c), "look at it", err);
 }
 
 static int nfs_fs_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
 {
-	return run_file(fs, attempt_size, name, &(struct file_args){.size = ret}, err);
+	return run_file_operation(fs, attempt_size, name, &(struct file_args){.size = ret}, err);
 }
 
 static int attempt_extend(struct nfs_server *n, void *data, struct err *err)
@@ -272,7 +274,7 @@ static int attempt_extend(struct nfs_server *n, void *data, struct err *err)
 
 static int nfs_fs_extend(struct pool_fs *fs, const char *name, uint64_t length, struct err *err)
 {
-	return run_file(fs, attempt_extend, name, &(struct file_args){.offset = length}, err);
+	return run_file_operation(fs, attempt_extend, name, &(struct file_args){.offset = length}, err);
 }
 
 struct list_args {
@@ -281,13 +283,14 @@ struct list_args {
 	void *data;
 };
 
-/* add() is called only after the whole folder was read, so a retry cannot report a name twice. */
+/* add() is called only after the whole directory was read, so a retry cannot report a name twice. */
 static int attempt_list(struct nfs_server *n, void *data, struct err *err)
 {
 	struct list_args *a = data;
 	struct nfsdir *dir = NULL;
-	struct nfs_call c = {.take = nfs_call_take_pointer, .into = &dir};
-	int rc = nfs_server_wait(n, &c, nfs_opendir_async(n->ctx, a->path, nfs_call_done, &c), "read the folder", err);
+	struct nfs_call c = {.take = nfs_call_store_pointer, .into = &dir};
+	int rc = nfs_server_wait(n, &c, nfs_opendir_async(n->ctx, a->path, nfs_call_done, &c), "read the directory",
+				 err);
 
 	if (rc < 0)
 		return rc;
@@ -299,23 +302,23 @@ static int attempt_list(struct nfs_server *n, void *data, struct err *err)
 	return rc;
 }
 
-static int nfs_fs_list(struct pool_fs *fs, const char *folder, int (*add)(void *data, const char *name), void *data,
+static int nfs_fs_list(struct pool_fs *fs, const char *directory, int (*add)(void *data, const char *name), void *data,
 		       struct err *err)
 {
-	_cleanup_free_ char *path = str_printf("/%s", folder);
+	_cleanup_free_ char *path = str_printf("/%s", directory);
 
-	return nfs_server_run(server_of(fs), attempt_list, &(struct list_args){.path = path, .add = add, .data = data},
-			      err);
+	return nfs_server_run_with_retry(pool_nfs_server(fs), attempt_list,
+					 &(struct list_args){.path = path, .add = add, .data = data}, err);
 }
 
-static void take_statvfs(struct nfs_call *c, void *data)
+static void copy_statvfs_result(struct nfs_call *c, void *data)
 {
 	*(struct statvfs *)c->into = *(struct statvfs *)data;
 }
 
 static int attempt_space(struct nfs_server *n, void *data, struct err *err)
 {
-	struct nfs_call c = {.take = take_statvfs, .into = data};
+	struct nfs_call c = {.take = copy_statvfs_result, .into = data};
 
 	return nfs_server_wait(n, &c, nfs_statvfs_async(n->ctx, "/", nfs_call_done, &c), "look at its space", err);
 }
@@ -323,7 +326,7 @@ static int attempt_space(struct nfs_server *n, void *data, struct err *err)
 static int nfs_fs_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
 {
 	struct statvfs vfs = {0};
-	int rc = nfs_server_run(server_of(fs), attempt_space, &vfs, err);
+	int rc = nfs_server_run_with_retry(pool_nfs_server(fs), attempt_space, &vfs, err);
 
 	if (rc < 0)
 		return rc;
@@ -344,8 +347,8 @@ static int attempt_rename(struct nfs_server *n, void *data, struct err *err)
 	uint64_t size;
 	int rc;
 
-	forget_file(n, a->from);
-	forget_file(n, a->to);
+	evict_file_handle(n, a->from);
+	evict_file_handle(n, a->to);
 	rc = nfs_server_wait(n, &c, nfs_rename_async(n->ctx, a->from, a->to, nfs_call_done, &c), "rename", err);
 
 	/* The first try may have succeeded, and only its answer was lost. */
@@ -359,20 +362,20 @@ static int nfs_fs_rename(struct pool_fs *fs, const char *from, const char *to, s
 {
 	_cleanup_free_ char *path_from = str_printf("/%s", from), *path_to = str_printf("/%s", to);
 
-	return nfs_server_run(server_of(fs), attempt_rename, &(struct rename_args){.from = path_from, .to = path_to},
-			      err);
+	return nfs_server_run_with_retry(pool_nfs_server(fs), attempt_rename,
+					 &(struct rename_args){.from = path_from, .to = path_to}, err);
 }
 
 /* ---- one large file ---- */
 
-static int stream_again(struct nfs_server *n, void *nothing, struct err *err)
+static int reopen_stream(struct nfs_server *n, void *nothing, struct err *err)
 {
 	return n->fh ? 0 : open_file(n, n->stream, n->stream_flags, err);
 }
 
 static int attempt_stream_create(struct nfs_server *n, void *data, struct err *err)
 {
-	struct nfs_call c = {.take = nfs_call_take_pointer, .into = &n->fh};
+	struct nfs_call c = {.take = nfs_call_store_pointer, .into = &n->fh};
 
 	return nfs_server_wait(n, &c, nfs_create_async(n->ctx, n->stream, O_EXCL | O_WRONLY, 0600, nfs_call_done, &c),
 			       "create", err);
@@ -380,9 +383,9 @@ static int attempt_stream_create(struct nfs_server *n, void *data, struct err *e
 
 static void nfs_fs_stream_close(struct pool_fs *fs)
 {
-	struct nfs_server *n = server_of(fs);
+	struct nfs_server *n = pool_nfs_server(fs);
 
-	nfs_server_give_time(n, 0);
+	nfs_server_set_timeout(n, 0);
 	if (n->fh)
 		close_file(n, 0, NULL);
 	free(n->stream);
@@ -391,12 +394,12 @@ static void nfs_fs_stream_close(struct pool_fs *fs)
 
 static int nfs_fs_stream_open(struct pool_fs *fs, const char *name, bool create, struct err *err)
 {
-	struct nfs_server *n = server_of(fs);
+	struct nfs_server *n = pool_nfs_server(fs);
 	int rc;
 
 	n->stream = str_printf("/%s", name);
 	n->stream_flags = create ? O_WRONLY : O_RDONLY;
-	rc = nfs_server_run(n, create ? attempt_stream_create : stream_again, NULL, err);
+	rc = nfs_server_run_with_retry(n, create ? attempt_stream_create : reopen_stream, NULL, err);
 	if (rc < 0)
 		nfs_fs_stream_close(fs);
 	return rc;
@@ -404,22 +407,22 @@ static int nfs_fs_stream_open(struct pool_fs *fs, const char *name, bool create,
 
 static int attempt_stream_write(struct nfs_server *n, void *data, struct err *err)
 {
-	int rc = stream_again(n, NULL, err);
+	int rc = reopen_stream(n, NULL, err);
 
 	return rc < 0 ? rc : write_file(n, data, err);
 }
 
 static int nfs_fs_stream_write(struct pool_fs *fs, uint64_t offset, const void *data, size_t len, struct err *err)
 {
-	return nfs_server_run(server_of(fs), attempt_stream_write,
-			      &(struct file_args){.offset = offset, .data = data, .len = len}, err);
+	return nfs_server_run_with_retry(pool_nfs_server(fs), attempt_stream_write,
+					 &(struct file_args){.offset = offset, .data = data, .len = len}, err);
 }
 
 static int attempt_stream_read(struct nfs_server *n, void *data, struct err *err)
 {
 	struct file_args *a = data;
-	struct nfs_call c = {.take = take_bytes, .into = a->into};
-	int rc = stream_again(n, NULL, err);
+	struct nfs_call c = {.take = copy_read_result, .into = a->into};
+	int rc = reopen_stream(n, NULL, err);
 
 	a->into->len = 0;
 	return rc < 0 ? rc
@@ -431,8 +434,8 @@ static int nfs_fs_stream_read(struct pool_fs *fs, uint64_t offset, void *into, s
 			      struct err *err)
 {
 	struct buf got = {0};
-	int rc = nfs_server_run(server_of(fs), attempt_stream_read,
-				&(struct file_args){.offset = offset, .len = max, .into = &got}, err);
+	int rc = nfs_server_run_with_retry(pool_nfs_server(fs), attempt_stream_read,
+					   &(struct file_args){.offset = offset, .len = max, .into = &got}, err);
 
 	if (rc == 0 && got.len)
 		memcpy(into, got.data, got.len);
@@ -444,26 +447,26 @@ static int nfs_fs_stream_read(struct pool_fs *fs, uint64_t offset, void *into, s
 static int attempt_stream_sync(struct nfs_server *n, void *data, struct err *err)
 {
 	struct nfs_call c = {0};
-	int rc = stream_again(n, NULL, err);
+	int rc = reopen_stream(n, NULL, err);
 
-	nfs_server_give_time(n, NFS_STREAM_SYNC_MS);
+	nfs_server_set_timeout(n, NFS_STREAM_SYNC_MS);
 	return rc < 0 ? rc : nfs_server_wait(n, &c, nfs_fsync_async(n->ctx, n->fh, nfs_call_done, &c), "commit", err);
 }
 
 /* A server that restarted may have lost what it had not written: read the file again to be sure (migrate/image.h). */
 static int nfs_fs_stream_sync(struct pool_fs *fs, struct err *err)
 {
-	return nfs_server_run(server_of(fs), attempt_stream_sync, NULL, err);
+	return nfs_server_run_with_retry(pool_nfs_server(fs), attempt_stream_sync, NULL, err);
 }
 
-static bool nfs_fs_takes_any_port(struct pool_fs *fs)
+static bool nfs_fs_allows_insecure_port(struct pool_fs *fs)
 {
-	return nfs_server_takes_any_port(server_of(fs));
+	return nfs_server_allows_insecure_port(pool_nfs_server(fs));
 }
 
 static void nfs_fs_close(struct pool_fs *fs)
 {
-	struct nfs_server *n = server_of(fs);
+	struct nfs_server *n = pool_nfs_server(fs);
 
 	nfs_server_close(n);
 	free(n->address);
@@ -484,7 +487,7 @@ static const struct pool_fs_ops nfs_ops = {
 	.rmdir = nfs_fs_rmdir,
 	.sync = nfs_fs_sync,
 	.space = nfs_fs_space,
-	.takes_any_port = nfs_fs_takes_any_port,
+	.takes_any_port = nfs_fs_allows_insecure_port,
 	.rename = nfs_fs_rename,
 	.stream_open = nfs_fs_stream_open,
 	.stream_write = nfs_fs_stream_write,
@@ -493,7 +496,7 @@ static const struct pool_fs_ops nfs_ops = {
 	.stream_close = nfs_fs_stream_close,
 };
 
-static int attempt_nothing(struct nfs_server *n, void *args, struct err *err)
+static int attempt_noop(struct nfs_server *n, void *args, struct err *err)
 {
 	return 0;
 }
@@ -513,7 +516,7 @@ int nfs__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 	n->fs.ops = &nfs_ops;
 	n->server.address = str_printf("%.*s", (int)(slash - address), address);
 	n->server.export = str_dup(slash);
-	rc = nfs_server_run(&n->server, attempt_nothing, NULL, err);
+	rc = nfs_server_run_with_retry(&n->server, attempt_noop, NULL, err);
 	if (rc < 0) {
 		nfs_fs_close(&n->fs);
 		return rc;

@@ -1,6 +1,6 @@
-/* A pool on an NFS 4 server, which the kernel mounts at the target of the pool; its files are those of a folder. It is
- * a hard mount, as the disk of a guest needs: while the server is unavailable its users hang, and here that is only the
- * thread of this pool. is_mounted() does not touch the mount. */
+/* A pool on an NFS 4 server, which the kernel mounts at the target of the pool; its files are those of a directory. It
+ * is a hard mount, as the disk of a guest needs: while the server is unavailable its users hang, and here that is only
+ * the thread of this pool. is_mounted() does not touch the mount. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -15,17 +15,17 @@
 
 #define MOUNTS "/proc/self/mountinfo"
 #define MOUNT_MS 20000
-/* A lease lists a folder, and has to see files that another host has just created. */
+/* A lease lists a directory, and has to see files that another host has just created. */
 #define OPTIONS "vers=4,hard,lookupcache=none,actimeo=0,retry=0"
 
-static bool is_mounted(const char *folder)
+static bool is_mounted(const char *directory)
 {
 	FILE *mounts = fopen(MOUNTS, "re");
 	char line[4096], at[1024];
 	bool found = false;
 
 	while (mounts && !found && fgets(line, sizeof(line), mounts))
-		found = sscanf(line, "%*s %*s %*s %*s %1023s", at) == 1 && strcmp(at, folder) == 0;
+		found = sscanf(line, "%*s %*s %*s %*s %1023s", at) == 1 && strcmp(at, directory) == 0;
 	if (mounts)
 		fclose(mounts);
 	return found;
@@ -41,7 +41,7 @@ int nfs4__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 	if (!is_mounted(pool->target)) {
 		rc = path_make_dirs(pool->target, 0755, err);
 		if (rc == 0)
-			rc = command_line(argv, MOUNT_MS, NULL, NULL, err);
+			rc = command_run_first_line(argv, MOUNT_MS, NULL, NULL, err);
 	}
 	return rc < 0 ? rc : dir__open(pool, ret, err);
 }

@@ -28,7 +28,7 @@ void nfs_call_done(int status, struct nfs_context *ctx, void *data, void *call)
 		c->take(c, data);
 }
 
-void nfs_call_take_pointer(struct nfs_call *c, void *data)
+void nfs_call_store_pointer(struct nfs_call *c, void *data)
 {
 	*(void **)c->into = data;
 }
@@ -39,7 +39,7 @@ void nfs_server_close(struct nfs_server *n)
 		return;
 	/* Calls refer to the open file, so they are cancelled first. */
 	rpc_disconnect(nfs_get_rpc_context(n->ctx), "given up");
-	for (struct nfsfh *fh = n->fh; fh || (fh = nfs_kept_take(&n->kept, NULL)); fh = NULL)
+	for (struct nfsfh *fh = n->fh; fh || (fh = nfs_handle_cache_take(&n->kept, NULL)); fh = NULL)
 		nfs_close_async(n->ctx, fh, nfs_call_done, NULL);
 	n->fh = NULL;
 	nfs_destroy_context(n->ctx);
@@ -47,13 +47,13 @@ void nfs_server_close(struct nfs_server *n)
 }
 
 /* The errors of libnfs for a call that got no answer. ESTALE: the server has restarted and uses new handles. */
-static bool is_lost(int status)
+static bool is_connection_error(int status)
 {
 	return status == -EFAULT || status == -EINTR || status == -ETIMEDOUT || status == -ESTALE || status == -EAGAIN;
 }
 
 /* Closes a broken connection. At once, because a call without an answer still points to the stack of its caller. */
-static int lose(struct nfs_server *n, const char *what, struct err *err)
+static int drop_connection(struct nfs_server *n, const char *what, struct err *err)
 {
 	const char *text = nfs_get_error(n->ctx);
 
@@ -65,21 +65,21 @@ static int lose(struct nfs_server *n, const char *what, struct err *err)
 int nfs_server_wait(struct nfs_server *n, struct nfs_call *c, int queued, const char *what, struct err *err)
 {
 	if (queued < 0)
-		return lose(n, what, err);
+		return drop_connection(n, what, err);
 	while (!c->done) {
 		int64_t left = n->deadline_ms - (int64_t)clock_monotonic_ms();
 		struct pollfd p = {.fd = nfs_get_fd(n->ctx), .events = (short)nfs_which_events(n->ctx)};
 
 		if (left <= 0 ||
 		    (poll(&p, 1, left < NFS_SERVICE_MS ? (int)left : NFS_SERVICE_MS) < 0 && errno != EINTR))
-			return lose(n, what, err);
+			return drop_connection(n, what, err);
 		if (nfs_service(n->ctx, p.revents) < 0 && !c->done)
-			return lose(n, what, err);
+			return drop_connection(n, what, err);
 	}
 	if (c->status >= 0)
 		return 0;
-	if (is_lost(c->status) && !(c->status == -ESTALE && n->may_be_gone))
-		return lose(n, what, err);
+	if (is_connection_error(c->status) && !(c->status == -ESTALE && n->may_be_gone))
+		return drop_connection(n, what, err);
 	return err_set(err, -c->status, "cannot %s: %s", what, strerror(-c->status));
 }
 
@@ -106,17 +106,17 @@ static int connect_server(struct nfs_server *n, struct err *err)
 	return rc;
 }
 
-void nfs_server_give_time(struct nfs_server *n, int ms)
+void nfs_server_set_timeout(struct nfs_server *n, int ms)
 {
 	n->deadline_ms = (int64_t)clock_monotonic_ms() + (ms ? ms : NFS_DEADLINE_MS);
 }
 
-int nfs_server_run(struct nfs_server *n, nfs_attempt attempt, void *args, struct err *err)
+int nfs_server_run_with_retry(struct nfs_server *n, nfs_attempt attempt, void *args, struct err *err)
 {
 	struct err last = {0};
 	int rc;
 
-	nfs_server_give_time(n, 0);
+	nfs_server_set_timeout(n, 0);
 	for (;;) {
 		rc = connect_server(n, &last);
 		if (rc == 0)
@@ -151,7 +151,7 @@ static int allow_low_ports(bool allowed)
 }
 
 /* Tries a second connection, as servers check the port of each. */
-bool nfs_server_takes_any_port(const struct nfs_server *n)
+bool nfs_server_allows_insecure_port(const struct nfs_server *n)
 {
 	struct nfs_server other = {.address = n->address,
 				   .export = n->export,

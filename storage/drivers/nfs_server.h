@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 #include "lib/base/err.h"
-#include "storage/drivers/nfs_kept.h"
+#include "storage/drivers/nfs_handle_cache.h"
 
 struct nfs_server {
 	char *address, *export;	 /* owned */
@@ -34,19 +34,19 @@ struct nfs_call {
 /* The callback for all calls of libnfs, with their struct nfs_call; NULL: the result is ignored. */
 void nfs_call_done(int status, struct nfs_context *ctx, void *data, void *call);
 /* For nfs_call.take: the result is a pointer that stays valid. */
-void nfs_call_take_pointer(struct nfs_call *c, void *data);
+void nfs_call_store_pointer(struct nfs_call *c, void *data);
 
 /* One try of an operation. -EAGAIN: the connection was lost. */
 typedef int (*nfs_attempt)(struct nfs_server *n, void *args, struct err *err);
 /* Connects if necessary, and calls attempt() until it has a result. -ETIMEDOUT: the server has not answered for 10 s.
  * -ENOMEM: libnfs has no context; otherwise the errors of attempt(). */
-int nfs_server_run(struct nfs_server *n, nfs_attempt attempt, void *args, struct err *err);
+int nfs_server_run_with_retry(struct nfs_server *n, nfs_attempt attempt, void *args, struct err *err);
 /* For an attempt: waits until the call is done. queued: the return value of its libnfs function; what: a verb, for the
  * message. After -EAGAIN the connection, the open file and all calls are gone. Any other error is the server's. */
 int nfs_server_wait(struct nfs_server *n, struct nfs_call *c, int queued, const char *what, struct err *err);
 /* Sets the deadline to ms from now; 0: the default. */
-void nfs_server_give_time(struct nfs_server *n, int ms);
+void nfs_server_set_timeout(struct nfs_server *n, int ms);
 /* Whether the server accepts clients with a port above 1023. False if that cannot be found out. */
-bool nfs_server_takes_any_port(const struct nfs_server *n);
+bool nfs_server_allows_insecure_port(const struct nfs_server *n);
 /* Closes the connection and all open files. */
 void nfs_server_close(struct nfs_server *n);

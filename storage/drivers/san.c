@@ -17,7 +17,7 @@
 
 #define SESSIONS "/sys/class/iscsi_session/session*"
 #define RECORDS "/{etc,var/lib}/iscsi/nodes" /* the latter since Debian 13 */
-#define MULTIPATH_FOLDER "/etc/multipath/conf.d"
+#define MULTIPATH_DIRECTORY "/etc/multipath/conf.d"
 #define MULTIPATH_DISKS "/etc/multipath/wwids"
 #define MAPS "/dev/mapper/"
 #define MAP_UUID "mpath-"
@@ -37,9 +37,9 @@
 /* ---- programs and files ---- */
 
 /* line: has LINE bytes. */
-static int run(const char *const *argv, char *line, struct err *err)
+static int run_san_command(const char *const *argv, char *line, struct err *err)
 {
-	return command_line(argv, COMMAND_MS, line, NULL, err);
+	return command_run_first_line(argv, COMMAND_MS, line, NULL, err);
 }
 
 static int write_line(const char *path, const char *text)
@@ -53,7 +53,7 @@ static int write_line(const char *path, const char *text)
 /* ---- sessions ---- */
 
 /* Finds the session with a portal of the target in /sys; "": none. */
-static const char *find_session(const struct san *san, size_t portal, char found[static LINE])
+static const char *find_iscsi_session(const struct san *san, size_t portal, char found[static LINE])
 {
 	glob_t sessions = {0};
 	char line[LINE], connection[LINE];
@@ -65,8 +65,8 @@ static const char *find_session(const struct san *san, size_t portal, char found
 			_cleanup_free_ char *inside =
 				str_printf("%s/device/connection*/iscsi_connection/connection*", session);
 
-			if (strcmp(sysfs_line(session, "targetname", line), san->lun.target) == 0 &&
-			    strcmp(sysfs_line(sysfs_find(inside, connection), "persistent_address", line),
+			if (strcmp(sysfs_read_line(session, "targetname", line), san->lun.target) == 0 &&
+			    strcmp(sysfs_read_line(sysfs_find(inside, connection), "persistent_address", line),
 				   san->lun.portals[portal].address) == 0)
 				snprintf(found, LINE, "%s", session);
 		}
@@ -74,21 +74,22 @@ static const char *find_session(const struct san *san, size_t portal, char found
 	return found;
 }
 
-static bool is_up(const struct san *san, size_t portal)
+static bool is_session_up(const struct san *san, size_t portal)
 {
 	char session[LINE], line[LINE];
 
-	return *find_session(san, portal, session) && strcmp(sysfs_line(session, "state", line), "LOGGED_IN") == 0;
+	return *find_iscsi_session(san, portal, session) &&
+	       strcmp(sysfs_read_line(session, "state", line), "LOGGED_IN") == 0;
 }
 
-static int node(const struct san *san, size_t portal, const char *const *more, struct err *err)
+static int run_iscsiadm_node(const struct san *san, size_t portal, const char *const *more, struct err *err)
 {
 	const char *argv[24] = {"iscsiadm", "-m", "node", "-T", san->lun.target, "-p", san->lun.portals[portal].text};
 	size_t n = 7;
 
 	while (*more && n + 1 < ARRAY_SIZE(argv))
 		argv[n++] = *more++;
-	return run(argv, NULL, err);
+	return run_san_command(argv, NULL, err);
 }
 
 /* iscsiadm can neither read nor replace a record that a power loss has left empty. */
@@ -107,7 +108,7 @@ static void drop_empty_records(const struct san *san)
 
 /* Everybody on this host can read command lines, so secrets are written into the records that `-o new` has created
  * (iscsiadm(8) keeps them). */
-static int write_account(const char *path, const Gantry__Pool *pool, struct err *err)
+static int write_chap_credentials(const char *path, const Gantry__Pool *pool, struct err *err)
 {
 	struct buf before = {0}, text = {0};
 	int rc = atomic_file_read(path, RECORD_MAX, &before, err);
@@ -131,8 +132,8 @@ static int write_account(const char *path, const Gantry__Pool *pool, struct err 
 	return rc;
 }
 
-/* A record is a file, or a folder with a file for each network interface. */
-static int write_accounts(const struct san *san, struct err *err)
+/* A record is a file, or a directory with a file for each network interface. */
+static int write_chap_to_records(const struct san *san, struct err *err)
 {
 	_cleanup_free_ char *files = str_printf(RECORDS "/%s/*", san->lun.target);
 	_cleanup_free_ char *deeper = str_printf(RECORDS "/%s/*/*", san->lun.target);
@@ -146,13 +147,13 @@ static int write_accounts(const struct san *san, struct err *err)
 	glob(deeper, GLOB_BRACE | GLOB_APPEND, NULL, &records);
 	for (size_t i = 0; i < records.gl_pathc && rc == 0; i++)
 		if (stat(records.gl_pathv[i], &st) == 0 && S_ISREG(st.st_mode))
-			rc = write_account(records.gl_pathv[i], san->pool, err);
+			rc = write_chap_credentials(records.gl_pathv[i], san->pool, err);
 	globfree(&records);
 	return rc;
 }
 
 /* The name of the target is known, so discovery is not necessary. Starts the login and does not wait for it. */
-static int log_in(const struct san *san, size_t portal, struct err *err)
+static int start_iscsi_login(const struct san *san, size_t portal, struct err *err)
 {
 	/* multipath decides soon what to do about a lost path. Other disks of the target are not scanned. */
 	static const char *const settings[][7] = {
@@ -166,21 +167,21 @@ static int log_in(const struct san *san, size_t portal, struct err *err)
 
 	drop_empty_records(san);
 	for (size_t i = 0; i < ARRAY_SIZE(settings) && rc == 0; i++) {
-		rc = node(san, portal, settings[i], err);
+		rc = run_iscsiadm_node(san, portal, settings[i], err);
 		if (rc == 0 && i == 0)
-			rc = write_accounts(san, err);
+			rc = write_chap_to_records(san, err);
 	}
 	return rc;
 }
 
 /* The login was not waited for, so it is repeated to learn the reason. */
-static int no_answer(const struct san *san, struct err *err)
+static int diagnose_login_failure(const struct san *san, struct err *err)
 {
 	const char *argv[] = {"iscsiadm", "-m", "node", "-T", san->lun.target, "-p", san->lun.portals[0].text,
 			      "--login",  NULL};
 	int status = 0;
 
-	if (command_line(argv, REFUSED_MS, NULL, &status, NULL) == -EIO && status == NO_AUTHORIZATION)
+	if (command_run_first_line(argv, REFUSED_MS, NULL, &status, NULL) == -EIO && status == NO_AUTHORIZATION)
 		return err_set(err, EACCES,
 			       san->pool->chap_user[0] ? "%s refuses the CHAP user or its secret"
 						       : "%s requires CHAP: use --chap-user",
@@ -189,26 +190,26 @@ static int no_answer(const struct san *san, struct err *err)
 }
 
 /* Returns the number of paths. */
-static size_t log_in_everywhere(struct san *san, struct err *err)
+static size_t log_in_all_portals(struct san *san, struct err *err)
 {
 	char session[LINE];
 	size_t up = 0;
 
 	for (size_t i = 0; i < san->lun.n_portals; i++)
-		if (!*find_session(san, i, session))
-			log_in(san, i, err);
+		if (!*find_iscsi_session(san, i, session))
+			start_iscsi_login(san, i, err);
 	for (unsigned waited = 0; waited <= LOGIN_MS; waited += STEP_MS) {
 		up = 0;
 		for (size_t i = 0; i < san->lun.n_portals; i++)
-			up += is_up(san, i);
+			up += is_session_up(san, i);
 		/* A disk that is in use does not wait for its other paths. */
 		if (up == san->lun.n_portals || (up > 0 && san->wwid[0]))
 			break;
-		command_pause(STEP_MS);
+		command_retry_sleep(STEP_MS);
 	}
 	san->warning[0] = '\0';
 	for (size_t i = 0; i < san->lun.n_portals; i++)
-		if (!is_up(san, i))
+		if (!is_session_up(san, i))
 			snprintf(san->warning, sizeof(san->warning), "portal %s of the SAN does not answer",
 				 san->lun.portals[i].text);
 	return up;
@@ -222,7 +223,7 @@ static const char *find_disk(const struct san *san, size_t portal, char name[sta
 	char session[LINE], found[LINE];
 
 	*name = '\0';
-	if (*find_session(san, portal, session)) {
+	if (*find_iscsi_session(san, portal, session)) {
 		_cleanup_free_ char *pattern =
 			str_printf("%s/device/target*/*:*:*:%u/block/*", session, san->lun.number);
 
@@ -233,18 +234,18 @@ static const char *find_disk(const struct san *san, size_t portal, char name[sta
 }
 
 /* Scans for the disk by a portal that is logged in. */
-static int look_for_disk(const struct san *san, size_t portal, char name[static LINE], struct err *err)
+static int scan_for_lun(const struct san *san, size_t portal, char name[static LINE], struct err *err)
 {
 	_cleanup_free_ char *which = str_printf("- - %u", san->lun.number);
 	char session[LINE], host[LINE];
 
 	for (unsigned waited = 0; !*find_disk(san, portal, name) && waited < LOGIN_MS; waited += STEP_MS) {
-		if (waited == 0 && *find_session(san, portal, session)) {
+		if (waited == 0 && *find_iscsi_session(san, portal, session)) {
 			_cleanup_free_ char *pattern = str_printf("%s/device/../scsi_host/host*/scan", session);
 
 			write_line(sysfs_find(pattern, host), which);
 		}
-		command_pause(STEP_MS);
+		command_retry_sleep(STEP_MS);
 	}
 	if (*name)
 		return 0;
@@ -252,25 +253,25 @@ static int look_for_disk(const struct san *san, size_t portal, char name[static 
 }
 
 /* Asks the disk itself: the number of a LUN may have been given to another disk. */
-static int identify(const char *disk, char wwid[static LINE], struct err *err)
+static int read_disk_wwid(const char *disk, char wwid[static LINE], struct err *err)
 {
 	_cleanup_free_ char *device = str_printf("--device=/dev/%s", disk);
 	const char *argv[] = {SCSI_ID, "--whitelisted", device, NULL};
-	int rc = run(argv, wwid, err);
+	int rc = run_san_command(argv, wwid, err);
 
 	if (rc == 0 && (*wwid == '\0' || strpbrk(wwid, "\"/ ")))
 		return err_set(err, EINVAL, "the disk has no identity (WWID) that multipath could use");
 	return rc;
 }
 
-static char *settings_path(const char *wwid)
+static char *multipath_conf_path(const char *wwid)
 {
-	return str_printf(MULTIPATH_FOLDER "/gantry-%s.conf", wwid);
+	return str_printf(MULTIPATH_DIRECTORY "/gantry-%s.conf", wwid);
 }
 
 /* Whether multipath has this disk on its list. multipath does not sync that file, so a power loss may have reverted it.
  */
-static bool is_taken(const char *wwid)
+static bool is_known_to_multipath(const char *wwid)
 {
 	_cleanup_free_ char *entry = str_printf("\n/%s/", wwid);
 	struct buf disks = {0};
@@ -281,9 +282,9 @@ static bool is_taken(const char *wwid)
 }
 
 /* fencing/fence_pool needs the first line: it knows only the name of the pool. */
-static int tell_multipath(const char *wwid, const char *pool, struct err *err)
+static int configure_multipath(const char *wwid, const char *pool, struct err *err)
 {
-	_cleanup_free_ char *path = settings_path(wwid);
+	_cleanup_free_ char *path = multipath_conf_path(wwid);
 	_cleanup_free_ char *text = str_printf("# The disk of pool %s: gantry-agent's.\n"
 					       "multipaths {\n\tmultipath {\n\t\twwid \"%s\"\n\t\tno_path_retry queue\n"
 					       "\t}\n}\n",
@@ -291,42 +292,44 @@ static int tell_multipath(const char *wwid, const char *pool, struct err *err)
 	const char *add[] = {"multipath", "-a", wwid, NULL}, *again[] = {"multipathd", "reconfigure", NULL};
 	int rc;
 
-	if (atomic_file_is(path, text) && is_taken(wwid))
+	if (atomic_file_has_content(path, text) && is_known_to_multipath(wwid))
 		return 0;
-	rc = path_make_dirs(MULTIPATH_FOLDER, 0755, err);
+	rc = path_make_dirs(MULTIPATH_DIRECTORY, 0755, err);
 	if (rc == 0)
-		rc = run(add, NULL, err);
+		rc = run_san_command(add, NULL, err);
 	if (rc == 0)
 		rc = atomic_file_write(path, text, strlen(text), 0644, err);
-	return rc < 0 ? rc : run(again, NULL, err);
+	return rc < 0 ? rc : run_san_command(again, NULL, err);
 }
 
 /* Finds the map over a path in /sys, and the identity that multipath knows it by; "": none. */
-static const char *map_of(const char *disk, char map[static LINE], char wwid[static LINE])
+static const char *multipath_map_of_path(const char *disk, char map[static LINE], char wwid[static LINE])
 {
 	_cleanup_free_ char *pattern = str_printf("/sys/block/%s/holders/dm-*", disk);
 	char line[LINE] = "";
 
 	*wwid = '\0';
-	if (*sysfs_find(pattern, map) && strncmp(sysfs_line(map, "dm/uuid", line), MAP_UUID, strlen(MAP_UUID)) == 0)
+	if (*sysfs_find(pattern, map) &&
+	    strncmp(sysfs_read_line(map, "dm/uuid", line), MAP_UUID, strlen(MAP_UUID)) == 0)
 		memcpy(wwid, line + strlen(MAP_UUID), LINE - strlen(MAP_UUID));
 	return wwid;
 }
 
 /* Waits until udev has created the device. */
-static int find_map(struct san *san, const char *disk, struct err *err)
+static int wait_for_multipath_map(struct san *san, const char *disk, struct err *err)
 {
 	char map[LINE], line[LINE];
 
 	for (unsigned waited = 0; waited < DEVICE_MS; waited += STEP_MS) {
-		if (*map_of(disk, map, line)) {
+		if (*multipath_map_of_path(disk, map, line)) {
 			if (strcmp(line, san->wwid) != 0)
 				return err_set(err, ESTALE, "multipath has the disk %s for %.100s", san->wwid, line);
-			snprintf(san->device, sizeof(san->device), MAPS "%.140s", sysfs_line(map, "dm/name", line));
+			snprintf(san->device, sizeof(san->device), MAPS "%.140s",
+				 sysfs_read_line(map, "dm/name", line));
 			if (access(san->device, F_OK) == 0)
 				return 0;
 		}
-		command_pause(STEP_MS);
+		command_retry_sleep(STEP_MS);
 	}
 	return err_set(err, ENODEV,
 		       "multipath creates no device for the disk %s: check that multipathd runs, and does "
@@ -338,10 +341,10 @@ static int find_map(struct san *san, const char *disk, struct err *err)
 static int check_path(struct san *san, size_t portal, char disk[static LINE], struct err *err)
 {
 	char wwid[LINE];
-	int rc = look_for_disk(san, portal, disk, err);
+	int rc = scan_for_lun(san, portal, disk, err);
 
 	if (rc == 0)
-		rc = identify(disk, wwid, err);
+		rc = read_disk_wwid(disk, wwid, err);
 	if (rc < 0) {
 		snprintf(san->warning, sizeof(san->warning), "portal %s of the SAN does not lead to the disk",
 			 san->lun.portals[portal].text);
@@ -359,15 +362,15 @@ static int check_path(struct san *san, size_t portal, char disk[static LINE], st
 	return 0;
 }
 
-int san_reach(struct san *san, struct err *err)
+int san_connect(struct san *san, struct err *err)
 {
 	char disk[LINE], good[LINE] = "";
 	int rc = 0;
 
-	if (log_in_everywhere(san, err) == 0)
-		return no_answer(san, err);
+	if (log_in_all_portals(san, err) == 0)
+		return diagnose_login_failure(san, err);
 	for (size_t i = 0; i < san->lun.n_portals; i++) {
-		if (!is_up(san, i))
+		if (!is_session_up(san, i))
 			continue;
 		rc = check_path(san, i, disk, err);
 		if (rc == -ESTALE)
@@ -377,21 +380,22 @@ int san_reach(struct san *san, struct err *err)
 	}
 	if (!*good)
 		return rc < 0 ? rc : err_set(err, ETIMEDOUT, "no portal of %s answers", san->lun.target);
-	rc = san->device[0] ? 0 : tell_multipath(san->wwid, san->pool->name, err);
-	return rc == 0 ? find_map(san, good, err) : rc;
+	rc = san->device[0] ? 0 : configure_multipath(san->wwid, san->pool->name, err);
+	return rc == 0 ? wait_for_multipath_map(san, good, err) : rc;
 }
 
-/* If san_reach() has failed early the identity is unknown; and a disk that was removed cannot be asked. */
-static void find_identity(struct san *san)
+/* If san_connect() has failed early the identity is unknown; and a disk that was removed cannot be asked. */
+static void find_wwid(struct san *san)
 {
 	char disk[LINE], map[LINE], wwid[LINE];
 
 	for (size_t i = 0; i < san->lun.n_portals && !san->wwid[0]; i++)
-		if (*find_disk(san, i, disk) && (*map_of(disk, map, wwid) || identify(disk, wwid, NULL) == 0))
+		if (*find_disk(san, i, disk) &&
+		    (*multipath_map_of_path(disk, map, wwid) || read_disk_wwid(disk, wwid, NULL) == 0))
 			snprintf(san->wwid, sizeof(san->wwid), "%.127s", wwid);
 }
 
-static bool is_held(const char *disk)
+static bool has_device_holders(const char *disk)
 {
 	_cleanup_free_ char *holders = str_printf("/sys/block/%s/holders/*", disk);
 	char holder[LINE];
@@ -406,61 +410,61 @@ void san_facts(const struct san *san, Gantry__PoolFacts *facts)
 	for (size_t i = 0; i < san->lun.n_portals; i++) {
 		unsigned held_s;
 
-		if (!is_up(san, i)) {
+		if (!is_session_up(san, i)) {
 			pb_string_append(&facts->lost_portals, &facts->n_lost_portals, san->lun.portals[i].text);
 			continue;
 		}
 		/* "off" means forever. */
-		sysfs_line(find_session(san, i, session), "recovery_tmo", line);
+		sysfs_read_line(find_iscsi_session(san, i, session), "recovery_tmo", line);
 		held_s = *line < '0' || *line > '9' ? UINT32_MAX : (unsigned)strtoul(line, NULL, 10);
 		if (held_s > facts->path_timeout_s)
 			facts->path_timeout_s = held_s;
 	}
 }
 
-void san_wait_for_paths(const struct san *san, bool wait)
+void san_set_queue_if_no_path(const struct san *san, bool wait)
 {
 	const char *argv[] = {"multipathd", wait ? "restorequeueing" : "disablequeueing", "map", san->wwid, NULL};
 
 	if (san->wwid[0])
-		run(argv, NULL, NULL);
+		run_san_command(argv, NULL, NULL);
 }
 
-int san_leave(struct san *san, struct err *err)
+int san_disconnect(struct san *san, struct err *err)
 {
 	static const char *const out[] = {"--logout", NULL}, *const forget[] = {"-o", "delete", NULL};
 	const char *flush[] = {"multipath", "-f", san->wwid, NULL}, *drop[] = {"multipath", "-w", san->wwid, NULL};
 	_cleanup_free_ char *settings = NULL, *map = NULL;
 	int rc;
 
-	find_identity(san);
-	settings = settings_path(san->wwid);
+	find_wwid(san);
+	settings = multipath_conf_path(san->wwid);
 	map = str_printf("/dev/disk/by-id/dm-uuid-" MAP_UUID "%s", san->wwid);
-	san_wait_for_paths(san, false); /* programs that wait for a removed disk get an error */
-	rc = access(map, F_OK) == 0 ? run(flush, NULL, err) : 0;
+	san_set_queue_if_no_path(san, false); /* programs that wait for a removed disk get an error */
+	rc = access(map, F_OK) == 0 ? run_san_command(flush, NULL, err) : 0;
 	if (rc < 0) {
-		san_wait_for_paths(san, true);
+		san_set_queue_if_no_path(san, true);
 		return rc;
 	}
 	for (size_t i = 0; i < san->lun.n_portals; i++) {
 		char disk[LINE], session[LINE], other[LINE];
 
-		if (*find_disk(san, i, disk) && !is_held(disk)) {
+		if (*find_disk(san, i, disk) && !has_device_holders(disk)) {
 			_cleanup_free_ char *remove = str_printf("/sys/block/%s/device/delete", disk);
 
 			write_line(remove, "1");
 		}
-		if (*find_session(san, i, session)) {
+		if (*find_iscsi_session(san, i, session)) {
 			_cleanup_free_ char *others = str_printf("%s/device/target*/*:*:*:*/block/*", session);
 
 			if (*sysfs_find(others, other))
 				continue;
-			node(san, i, out, err);
+			run_iscsiadm_node(san, i, out, err);
 		}
-		node(san, i, forget, err);
+		run_iscsiadm_node(san, i, forget, err);
 	}
 	if (san->wwid[0])
-		run(drop, NULL, NULL);
+		run_san_command(drop, NULL, NULL);
 	unlink(settings);
 	return 0;
 }

@@ -15,7 +15,7 @@
 #define COMMAND_MS 5000
 #define OUTPUT_BYTES (4u << 20)
 #define JOINED_WITHIN_MS 40000
-#define LOOK_EVERY_MS 1000
+#define POLL_MS 1000
 /* A dead host may return after the goals were made. It then writes its lease, and reads it again 20 s later before it
  * takes any lock. A release has to be done by then, so that the host notices it. */
 #define GOALS_COUNT_NS ((uint64_t)(20000 - COMMAND_MS) * 1000000)
@@ -50,7 +50,7 @@ uint32_t sanlock_host_id(void)
 }
 
 /* Returns whether goals of at most this age call the host dead. */
-static bool is_dead(uint32_t id, uint64_t age_ns)
+static bool is_host_dead(uint32_t id, uint64_t age_ns)
 {
 	bool dead = false;
 
@@ -61,7 +61,7 @@ static bool is_dead(uint32_t id, uint64_t age_ns)
 	return dead;
 }
 
-static bool any_is_dead(void)
+static bool is_any_host_dead(void)
 {
 	bool any;
 
@@ -73,26 +73,26 @@ static bool any_is_dead(void)
 
 /* ---- the daemon's answers ---- */
 
-static void on_answer(void *data, const struct subprocess_result *result)
+static void on_sanlock_output(void *data, const struct subprocess_result *result)
 {
-	if (subprocess_check(result, "sanlock", NULL) == 0)
+	if (subprocess_check_exit(result, "sanlock", NULL) == 0)
 		*(char **)data = str_dup(result->out);
 }
 
 /* Returns NULL if the daemon does not answer. Owner: caller. */
-static char *ask(const char *const *argv)
+static char *query_sanlock(const char *const *argv)
 {
 	const struct subprocess_options options = {
 		.argv = argv, .timeout_ms = COMMAND_MS, .output_bytes = OUTPUT_BYTES};
 	char *out = NULL;
 
-	command_run(&options, on_answer, &out, NULL);
+	command_run(&options, on_sanlock_output, &out, NULL);
 	return out;
 }
 
 /* Returns the lines about the group's lock space. They begin with "s NAME:", and each further one begins with
  * `mark`. NULL: there are none. Owner: caller. */
-static char *lines_of(const char *text, const char *group, char mark)
+static char *find_lockspace_lines(const char *text, const char *group, char mark)
 {
 	_cleanup_free_ char *all = str_printf("\n%s", text), *begin = str_printf("\ns lvm_%s:", group);
 	const char *first = strstr(all, begin), *end = first;
@@ -106,7 +106,7 @@ static char *lines_of(const char *text, const char *group, char mark)
 }
 
 /* Returns the number after `name`; 0: there is none. */
-static uint64_t number(const char *text, const char *name)
+static uint64_t parse_number_field(const char *text, const char *name)
 {
 	const char *at = strstr(text, name);
 
@@ -115,23 +115,23 @@ static uint64_t number(const char *text, const char *name)
 
 void sanlock_parse_status(const char *text, const char *group, struct sanlock_status *ret)
 {
-	_cleanup_free_ char *space = lines_of(text, group, ' ');
+	_cleanup_free_ char *space = find_lockspace_lines(text, group, ' ');
 
-	*ret = (struct sanlock_status){.watchdog = number(text, " use_watchdog=")};
+	*ret = (struct sanlock_status){.watchdog = parse_number_field(text, " use_watchdog=")};
 	if (!space)
 		return;
-	ret->generation = number(space, " host_generation=");
+	ret->generation = parse_number_field(space, " host_generation=");
 	if (!strstr(space, " list=spaces"))
 		ret->space = SANLOCK_CHANGING;
 	else
-		ret->space = number(space, " space_dead=") ? SANLOCK_EXPIRED : SANLOCK_JOINED;
+		ret->space = parse_number_field(space, " space_dead=") ? SANLOCK_EXPIRED : SANLOCK_JOINED;
 }
 
 /* ---- this host's lease ---- */
 
 int sanlock_check(const char *group, struct sanlock_status *ret, struct err *err)
 {
-	_cleanup_free_ char *text = ask((const char *[]){"sanlock", "client", "status", "-D", NULL});
+	_cleanup_free_ char *text = query_sanlock((const char *[]){"sanlock", "client", "status", "-D", NULL});
 	uint32_t id = sanlock_host_id();
 
 	if (!text)
@@ -150,12 +150,12 @@ int sanlock_check(const char *group, struct sanlock_status *ret, struct err *err
 			       "'%s' on hosts that have joined earlier",
 			       id, HOST_ID_MAX, group);
 	/* Other hosts may be releasing its lease. */
-	if (!id || is_dead(id, UINT64_MAX))
+	if (!id || is_host_dead(id, UINT64_MAX))
 		return err_set(err, EAGAIN, "volume group '%s' is locked only when this host is online", group);
 	return 0;
 }
 
-static int begin_to_join(const struct lvm_scope *scope, const char *group, struct err *err)
+static int start_lockspace_join(const struct lvm_scope *scope, const char *group, struct err *err)
 {
 	const char *drop[] = {"lvmlockctl", "--drop", group, NULL};
 	const char *start[] = {"vgchange", "--lock-start", "--lockopt", "nowait", group, NULL};
@@ -166,7 +166,7 @@ static int begin_to_join(const struct lvm_scope *scope, const char *group, struc
 	if (rc < 0)
 		return rc;
 	/* lvmlockd keeps a lock space that sanlock has given up. */
-	command_line(drop, COMMAND_MS, NULL, NULL, NULL);
+	command_run_first_line(drop, COMMAND_MS, NULL, NULL, NULL);
 	with_id.host_id = sanlock_host_id();
 	return lvm_run(&with_id, start, err);
 }
@@ -176,15 +176,15 @@ int sanlock_join(const struct lvm_scope *scope, const char *group, uint64_t *ret
 	struct sanlock_status s;
 	int rc = sanlock_check(group, &s, err);
 
-	for (unsigned waited = 0; rc == 0 && s.space != SANLOCK_JOINED; waited += LOOK_EVERY_MS) {
+	for (unsigned waited = 0; rc == 0 && s.space != SANLOCK_JOINED; waited += POLL_MS) {
 		if (waited >= JOINED_WITHIN_MS)
 			return err_set(err, EAGAIN,
 				       "this host is joining the lock space of volume group '%s'; after a crash that "
 				       "takes three minutes ('sanlock client log_dump' shows errors)",
 				       group);
 		if (s.space != SANLOCK_CHANGING)
-			rc = begin_to_join(scope, group, err);
-		command_pause(LOOK_EVERY_MS);
+			rc = start_lockspace_join(scope, group, err);
+		command_retry_sleep(POLL_MS);
 		rc = rc < 0 ? rc : sanlock_check(group, &s, err);
 	}
 	if (rc == 0)
@@ -194,7 +194,7 @@ int sanlock_join(const struct lvm_scope *scope, const char *group, uint64_t *ret
 
 /* ---- the leases of dead hosts ---- */
 
-static void release(const char *group, uint32_t id)
+static void release_host_lease(const char *group, uint32_t id)
 {
 	struct buf lease = {0};
 
@@ -203,21 +203,21 @@ static void release(const char *group, uint32_t id)
 	for (const char *c = group; *c; c++)
 		buf_append(&lease, *c == '-' ? "--" : c, *c == '-' ? 2 : 1);
 	buf_printf(&lease, "-lvmlock:0");
-	free(ask((const char *[]){"sanlock", "direct", "release_id", "-s", buf_str(&lease), NULL}));
+	free(query_sanlock((const char *[]){"sanlock", "direct", "release_id", "-s", buf_str(&lease), NULL}));
 	buf_free(&lease);
 }
 
-void sanlock_release_dead(const char *group)
+void sanlock_release_dead_hosts(const char *group)
 {
 	const char *argv[] = {"sanlock", "client", "gets", "-h", "1", NULL};
-	_cleanup_free_ char *text = any_is_dead() ? ask(argv) : NULL;
-	_cleanup_free_ char *space = text ? lines_of(text, group, 'h') : NULL;
+	_cleanup_free_ char *text = is_any_host_dead() ? query_sanlock(argv) : NULL;
+	_cleanup_free_ char *space = text ? find_lockspace_lines(text, group, 'h') : NULL;
 
 	/* "h ID ..." for each host that has a lease. */
 	for (const char *at = space; at && (at = strstr(at, "\nh ")); at++) {
-		uint32_t id = (uint32_t)number(at, "\nh ");
+		uint32_t id = (uint32_t)parse_number_field(at, "\nh ");
 
-		if (id != sanlock_host_id() && is_dead(id, GOALS_COUNT_NS))
-			release(group, id);
+		if (id != sanlock_host_id() && is_host_dead(id, GOALS_COUNT_NS))
+			release_host_lease(group, id);
 	}
 }

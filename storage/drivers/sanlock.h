@@ -32,4 +32,4 @@ int sanlock_check(const char *group, struct sanlock_status *ret, struct err *err
 int sanlock_join(const struct lvm_scope *scope, const char *group, uint64_t *ret_generation, struct err *err);
 /* Frees the locks of the hosts that the cluster has confirmed dead, if the goals are recent. Otherwise, and after an
  * error, they expire 140 s after the death. */
-void sanlock_release_dead(const char *group);
+void sanlock_release_dead_hosts(const char *group);

@@ -49,23 +49,23 @@ struct core {
 
 /* ---- parts and the map ---- */
 
-size_t core_map_bytes(uint64_t size)
+size_t replica_bitmap_bytes(uint64_t size)
 {
 	return (size / PART_BYTES + (size % PART_BYTES != 0) + 7) / 8;
 }
 
-static size_t first_part(const struct request *r)
+static size_t first_region(const struct request *r)
 {
 	return r->offset / PART_BYTES;
 }
 
 /* Behind the last one. */
-static size_t end_part(const struct request *r)
+static size_t end_region(const struct request *r)
 {
-	return r->len ? (r->offset + r->len - 1) / PART_BYTES + 1 : first_part(r);
+	return r->len ? (r->offset + r->len - 1) / PART_BYTES + 1 : first_region(r);
 }
 
-static void put_in_map(struct core *c, size_t part, bool set)
+static void update_bitmap_bit(struct core *c, size_t part, bool set)
 {
 	size_t byte = part / 8;
 
@@ -79,56 +79,56 @@ static void put_in_map(struct core *c, size_t part, bool set)
 	c->dirty_to = byte + 1 > c->dirty_to ? byte + 1 : c->dirty_to;
 }
 
-static void set_sent(struct core *c, size_t part)
+static void mark_region_sent(struct core *c, size_t part)
 {
 	c->unsent -= !!(c->parts[part] & PART_UNSENT);
 	c->parts[part] &= ~PART_UNSENT;
 }
 
-static void unmark(struct core *c, size_t part)
+static void clear_region_dirty(struct core *c, size_t part)
 {
 	if (!(c->parts[part] & PART_IN_MAP))
 		return;
 	c->parts[part] &= ~PART_IN_MAP;
-	put_in_map(c, part, false);
+	update_bitmap_bit(c, part, false);
 }
 
-static void set_unsent(struct core *c, size_t part)
+static void mark_region_unsent(struct core *c, size_t part)
 {
 	c->unsent += !(c->parts[part] & PART_UNSENT);
 	c->parts[part] |= PART_UNSENT;
 }
 
-static bool all_have(const struct core *c, const struct request *r, unsigned flag)
+static bool all_regions_have_flag(const struct core *c, const struct request *r, unsigned flag)
 {
-	for (size_t p = first_part(r); p < end_part(r); p++)
+	for (size_t p = first_region(r); p < end_region(r); p++)
 		if (!(c->parts[p] & flag))
 			return false;
 	return true;
 }
 
-static bool any_has(const struct core *c, const struct request *r, unsigned flag)
+static bool any_region_has_flag(const struct core *c, const struct request *r, unsigned flag)
 {
-	for (size_t p = first_part(r); p < end_part(r); p++)
+	for (size_t p = first_region(r); p < end_region(r); p++)
 		if (c->parts[p] & flag)
 			return true;
 	return false;
 }
 
 /* Returns whether the map on the disk has all parts of the request; otherwise they will get there. */
-static bool is_marked(struct core *c, const struct request *r)
+static bool ensure_marked_dirty(struct core *c, const struct request *r)
 {
-	for (size_t p = first_part(r); p < end_part(r); p++) {
+	for (size_t p = first_region(r); p < end_region(r); p++) {
 		c->parts[p] |= PART_TOUCHED;
 		if (c->parts[p] & PART_IN_MAP)
 			continue;
 		c->parts[p] |= PART_WANTED;
-		put_in_map(c, p, true);
+		update_bitmap_bit(c, p, true);
 	}
-	return MUTANT(mark_not_awaited) || all_have(c, r, PART_MARKED);
+	return MUTANT(mark_not_awaited) || all_regions_have_flag(c, r, PART_MARKED);
 }
 
-static void write_map(struct core *c)
+static void write_dirty_bitmap(struct core *c)
 {
 	if (c->dirty_from == c->dirty_to || c->writing_from != c->writing_to || c->map_failed)
 		return;
@@ -143,50 +143,51 @@ static void write_map(struct core *c)
 
 /* ---- when a request may run ---- */
 
-static bool writes(const struct request *r)
+static bool is_write_request(const struct request *r)
 {
 	return r->kind == REQUEST_WRITE || r->kind == REQUEST_TRIM || r->kind == REQUEST_ZERO ||
 	       r->kind == REQUEST_RESYNC;
 }
 
 /* A request of the core itself: nobody is waiting for it. */
-static bool is_own(const struct request *r)
+static bool is_internal_request(const struct request *r)
 {
 	return !r->client && !r->peer && !r->orphan;
 }
 
 /* Returns whether everything that has to be done for the request is done. */
-static bool is_applied(const struct core *c, const struct request *r)
+static bool is_request_applied(const struct core *c, const struct request *r)
 {
-	if (!c->link && is_own(r) && r->local == SIDE_TO_DO)
+	if (!c->link && is_internal_request(r) && r->local == SIDE_TO_DO)
 		return true;
 	if (r->local != SIDE_DONE)
 		return false;
 	if (r->peer || r->remote == SIDE_DONE)
 		return true;
-	return !c->link && (c->permitted || is_own(r) || (r->orphan && c->serving) || MUTANT(alone_without_permission));
+	return !c->link && (c->permitted || is_internal_request(r) || (r->orphan && c->serving) ||
+			    MUTANT(alone_without_permission));
 }
 
 /* Returns whether a request has to wait for an earlier one. */
-static bool is_behind(const struct core *c, const struct request *r)
+static bool is_blocked_by_earlier(const struct core *c, const struct request *r)
 {
 	for (const struct request *q = c->first; q != r; q = q->next) {
-		bool overlap =
-			writes(q) && writes(r) && q->offset < r->offset + r->len && r->offset < q->offset + q->len;
+		bool overlap = is_write_request(q) && is_write_request(r) && q->offset < r->offset + r->len &&
+			       r->offset < q->offset + q->len;
 
 		if (q->local == SIDE_RUNS && (q->orphan || r->kind == REQUEST_HELLO) && !MUTANT(orphans_forgotten))
 			return true;
 		/* What QEMU still wants of a secondary must not stop the primary. */
 		if (overlap && !MUTANT(ranges_not_locked) &&
-		    (r->peer && !q->peer ? q->local == SIDE_RUNS : !is_applied(c, q)))
+		    (r->peer && !q->peer ? q->local == SIDE_RUNS : !is_request_applied(c, q)))
 			return true;
 	}
 	return false;
 }
 
-static bool may_run_here(struct core *c, const struct request *r)
+static bool can_run_locally(struct core *c, const struct request *r)
 {
-	if (is_behind(c, r))
+	if (is_blocked_by_earlier(c, r))
 		return false;
 	if (r->peer)
 		return c->serving;
@@ -194,10 +195,10 @@ static bool may_run_here(struct core *c, const struct request *r)
 		return true;
 	if (c->serving || (!c->link && !c->permitted))
 		return false;
-	return r->kind == REQUEST_FLUSH || r->kind == REQUEST_RESYNC || is_marked(c, r);
+	return r->kind == REQUEST_FLUSH || r->kind == REQUEST_RESYNC || ensure_marked_dirty(c, r);
 }
 
-static bool may_run_there(const struct core *c, const struct request *r)
+static bool can_run_on_peer(const struct core *c, const struct request *r)
 {
 	if (r->peer || !c->link)
 		return false;
@@ -207,13 +208,13 @@ static bool may_run_there(const struct core *c, const struct request *r)
 }
 
 /* The other side gets a request first, because it takes longer there. */
-static void run(struct core *c, struct request *r)
+static void dispatch_request(struct core *c, struct request *r)
 {
-	bool begins = r->local == SIDE_TO_DO && may_run_here(c, r);
+	bool begins = r->local == SIDE_TO_DO && can_run_locally(c, r);
 
 	if (begins)
 		r->local = r->kind == REQUEST_HELLO ? SIDE_DONE : SIDE_RUNS;
-	if (r->remote == SIDE_TO_DO && may_run_there(c, r)) {
+	if (r->remote == SIDE_TO_DO && can_run_on_peer(c, r)) {
 		r->remote = SIDE_RUNS;
 		r->ticks = 0;
 		c->io->remote(c->data, r);
@@ -223,17 +224,17 @@ static void run(struct core *c, struct request *r)
 }
 
 /* A flush guarantees that its data survive the loss of either host. */
-static bool is_complete(const struct core *c, const struct request *r)
+static bool is_request_complete(const struct core *c, const struct request *r)
 {
 	bool flushes = r->kind == REQUEST_FLUSH || r->durable;
 
-	return is_applied(c, r) &&
+	return is_request_applied(c, r) &&
 	       (!flushes || !r->client || r->peer || c->permitted || c->equal || MUTANT(flush_not_held));
 }
 
 /* ---- the core's own requests ---- */
 
-static void append(struct core *c, struct request *r)
+static void enqueue_request(struct core *c, struct request *r)
 {
 	r->id = ++c->next_id;
 	r->next = NULL;
@@ -241,18 +242,18 @@ static void append(struct core *c, struct request *r)
 	c->end = &r->next;
 }
 
-static struct request *append_own(struct core *c, enum request_kind kind)
+static struct request *enqueue_internal_request(struct core *c, enum request_kind kind)
 {
 	struct request *r = mem_alloc(sizeof(*r));
 
 	r->kind = kind;
-	append(c, r);
+	enqueue_request(c, r);
 	return r;
 }
 
-static void resync_part(struct core *c, size_t part)
+static void resync_region(struct core *c, size_t part)
 {
-	struct request *r = append_own(c, REQUEST_RESYNC);
+	struct request *r = enqueue_internal_request(c, REQUEST_RESYNC);
 	uint64_t left = c->size - (uint64_t)part * PART_BYTES;
 
 	r->offset = (uint64_t)part * PART_BYTES;
@@ -262,19 +263,19 @@ static void resync_part(struct core *c, size_t part)
 }
 
 /* Flushes both sides. What is equal and durable then leaves the map. */
-static void settle(struct core *c)
+static void start_checkpoint_flush(struct core *c)
 {
 	for (size_t p = 0; p < c->n_parts; p++)
 		c->parts[p] &= ~PART_TOUCHED;
 	for (const struct request *r = c->first; r; r = r->next)
-		for (size_t p = first_part(r); writes(r) && p < end_part(r); p++)
+		for (size_t p = first_region(r); is_write_request(r) && p < end_region(r); p++)
 			c->parts[p] |= PART_TOUCHED;
-	c->settling = append_own(c, REQUEST_FLUSH);
+	c->settling = enqueue_internal_request(c, REQUEST_FLUSH);
 	c->settling_link = c->links;
 }
 
 /* Returns whether it has added requests. */
-static bool catch_up(struct core *c)
+static bool schedule_resync(struct core *c)
 {
 	unsigned before = c->resyncs;
 
@@ -282,18 +283,18 @@ static bool catch_up(struct core *c)
 		return false;
 	while (c->resyncs < RESYNCS && c->resyncs < c->unsent) {
 		if ((c->parts[c->resync_at] & (PART_UNSENT | PART_RESYNCING)) == PART_UNSENT)
-			resync_part(c, c->resync_at);
+			resync_region(c, c->resync_at);
 		c->resync_at = (c->resync_at + 1) % c->n_parts;
 	}
 	if (c->settling || (c->unsent && !MUTANT(equal_too_early)))
 		return c->resyncs != before;
 	if (c->equal && c->marked <= MARKED_MAX && (!c->marked || c->idle_ticks < MARKED_IDLE_TICKS))
 		return false;
-	settle(c);
+	start_checkpoint_flush(c);
 	return true;
 }
 
-static void settled(struct core *c, const struct request *r)
+static void on_checkpoint_flushed(struct core *c, const struct request *r)
 {
 	size_t before = c->marked;
 
@@ -305,37 +306,37 @@ static void settled(struct core *c, const struct request *r)
 		return;
 	for (size_t p = 0; p < c->n_parts; p++)
 		if (!(c->parts[p] & (PART_TOUCHED | PART_SUSPECT)) || MUTANT(touched_cleared))
-			unmark(c, p);
+			clear_region_dirty(c, p);
 	if (c->equal) {
 		c->resting = c->marked == before;
 		return;
 	}
 	c->equal = true;
 	c->permitted = MUTANT(permission_kept) && c->permitted;
-	append_own(c, REQUEST_CLEAR)->local = SIDE_DONE;
+	enqueue_internal_request(c, REQUEST_CLEAR)->local = SIDE_DONE;
 }
 
-static void resynced(struct core *c, const struct request *r)
+static void on_region_resynced(struct core *c, const struct request *r)
 {
-	size_t part = first_part(r);
+	size_t part = first_region(r);
 
 	c->resyncs--;
 	c->parts[part] &= ~PART_RESYNCING;
 	if (r->rc < 0)
 		c->resting = true;
 	else if (r->remote == SIDE_DONE)
-		set_sent(c, part);
+		mark_region_sent(c, part);
 }
 
 /* ---- steps ---- */
 
 /* A database flushes after each write of its log. If such a write is durable at once, the flush has nothing to do, and
  * the guest waits for the other host once instead of twice. */
-static void spare_flush(struct core *c, struct request *r)
+static void elide_flush_with_fua(struct core *c, struct request *r)
 {
 	if (r->kind == REQUEST_WRITE && c->equal && c->writes == 0 && c->writes_before == 1)
 		r->durable = true;
-	c->writes += writes(r) && c->writes < 2;
+	c->writes += is_write_request(r) && c->writes < 2;
 	if (r->kind != REQUEST_FLUSH)
 		return;
 	c->writes_before = c->writes;
@@ -349,13 +350,13 @@ static void count_unflushed(struct core *c, const struct request *r)
 {
 	bool both = r->rc == 0 && r->local == SIDE_DONE && r->remote == SIDE_DONE;
 
-	if (writes(r) && !(both && r->kind == REQUEST_WRITE && (r->durable || MUTANT(flush_spared))))
+	if (is_write_request(r) && !(both && r->kind == REQUEST_WRITE && (r->durable || MUTANT(flush_spared))))
 		c->unflushed++;
 	else if (both && r->kind == REQUEST_FLUSH && r->unflushed > c->flushed)
 		c->flushed = r->unflushed;
 }
 
-static void finish(struct core *c, struct request **at)
+static void finish_request(struct core *c, struct request **at)
 {
 	struct request *r = *at;
 
@@ -364,13 +365,13 @@ static void finish(struct core *c, struct request **at)
 		c->end = at;
 	count_unflushed(c, r);
 	if (r == c->settling)
-		settled(c, r);
+		on_checkpoint_flushed(c, r);
 	else if (r->kind == REQUEST_RESYNC)
-		resynced(c, r);
-	else if (writes(r) && !r->peer && r->local == SIDE_DONE)
-		for (size_t p = first_part(r); p < end_part(r); p++) {
+		on_region_resynced(c, r);
+	else if (is_write_request(r) && !r->peer && r->local == SIDE_DONE)
+		for (size_t p = first_region(r); p < end_region(r); p++) {
 			if (r->remote != SIDE_DONE && !MUTANT(alone_not_unsent))
-				set_unsent(c, p);
+				mark_region_unsent(c, p);
 			if (r->rc < 0)
 				c->parts[p] |= PART_SUSPECT;
 		}
@@ -378,9 +379,9 @@ static void finish(struct core *c, struct request **at)
 	free(r);
 }
 
-static void report(struct core *c)
+static void notify_state_change(struct core *c)
 {
-	enum core_state state = core_state(c);
+	enum core_state state = replica_get_state(c);
 
 	if (state == c->state)
 		return;
@@ -392,68 +393,68 @@ static void report(struct core *c)
 }
 
 /* Does everything that is possible now. */
-static void advance(struct core *c)
+static void process_request_queue(struct core *c)
 {
 	bool again;
 
 	do {
 		again = false;
 		for (struct request **at = &c->first; *at;) {
-			run(c, *at);
-			if (is_complete(c, *at)) {
-				finish(c, at);
+			dispatch_request(c, *at);
+			if (is_request_complete(c, *at)) {
+				finish_request(c, at);
 				again = true;
 			} else {
 				at = &(*at)->next;
 			}
 		}
-		again |= catch_up(c);
+		again |= schedule_resync(c);
 	} while (again);
-	write_map(c);
-	report(c);
+	write_dirty_bitmap(c);
+	notify_state_change(c);
 }
 
-void core_add(struct core *c, struct request *r)
+void replica_submit_request(struct core *c, struct request *r)
 {
-	append(c, r);
-	if (writes(r))
+	enqueue_request(c, r);
+	if (is_write_request(r))
 		c->idle_ticks = 0;
 	if (!r->peer)
-		spare_flush(c, r);
+		elide_flush_with_fua(c, r);
 	if (r->kind == REQUEST_CLEAR) {
 		for (size_t p = 0; p < c->n_parts; p++) {
-			unmark(c, p);
-			set_sent(c, p);
+			clear_region_dirty(c, p);
+			mark_region_sent(c, p);
 			c->parts[p] &= ~PART_SUSPECT;
 		}
 		r->local = SIDE_DONE;
 	}
-	advance(c);
+	process_request_queue(c);
 }
 
-void core_local_done(struct core *c, struct request *r, int rc)
+void replica_on_local_done(struct core *c, struct request *r, int rc)
 {
 	r->local = SIDE_DONE;
 	r->rc = rc;
-	if (r->kind == REQUEST_READ && (rc == 0 || !c->link || any_has(c, r, PART_UNSENT)))
+	if (r->kind == REQUEST_READ && (rc == 0 || !c->link || any_region_has_flag(c, r, PART_UNSENT)))
 		r->remote = SIDE_DONE;
 	if ((r->kind == REQUEST_TRIM || r->kind == REQUEST_RESYNC) && rc < 0)
 		r->remote = SIDE_DONE;
 	/* Neither side has trimmed anything. */
 	if (r->kind == REQUEST_TRIM && rc == -EOPNOTSUPP)
 		r->rc = 0;
-	advance(c);
+	process_request_queue(c);
 }
 
-void core_remote_done(struct core *c, struct request *r, int rc)
+void replica_on_remote_done(struct core *c, struct request *r, int rc)
 {
 	r->remote = SIDE_DONE;
 	if (r->kind == REQUEST_READ)
 		r->rc = rc;
-	advance(c);
+	process_request_queue(c);
 }
 
-void core_map_done(struct core *c, int rc)
+void replica_on_bitmap_written(struct core *c, int rc)
 {
 	for (size_t p = c->writing_from * 8; p < c->writing_to * 8 && p < c->n_parts; p++)
 		if (c->parts[p] & PART_WRITING)
@@ -464,10 +465,10 @@ void core_map_done(struct core *c, int rc)
 		c->dirty_from = 0;
 	}
 	c->writing_from = c->writing_to = 0;
-	advance(c);
+	process_request_queue(c);
 }
 
-void core_drop(struct core *c, const void *client)
+void replica_drop_client(struct core *c, const void *client)
 {
 	for (struct request **at = &c->first; *at;) {
 		struct request *r = *at;
@@ -477,43 +478,43 @@ void core_drop(struct core *c, const void *client)
 			r->orphan = true;
 			r->rc = -ECANCELED;
 			if (r->local == SIDE_TO_DO) {
-				finish(c, at);
+				finish_request(c, at);
 				continue;
 			}
 		}
 		at = &r->next;
 	}
-	advance(c);
+	process_request_queue(c);
 }
 
 /* ---- the other side ---- */
 
-struct core_hello core_hello(const struct core *c)
+struct core_hello replica_make_hello(const struct core *c)
 {
 	return (struct core_hello){.instance = c->instance, .last = c->last};
 }
 
-struct core_hello core_answer(struct core *c, const struct core_hello *primary, uint8_t *map)
+struct core_hello replica_make_hello_reply(struct core *c, const struct core_hello *primary, uint8_t *map)
 {
-	struct core_hello answer = core_hello(c);
+	struct core_hello reply = replica_make_hello(c);
 
-	answer.same = primary->instance == c->last && primary->last == c->instance;
+	reply.same = primary->instance == c->last && primary->last == c->instance;
 	c->last = primary->instance;
-	if (!answer.same) {
-		memcpy(map, c->map, core_map_bytes(c->size));
-		return answer;
+	if (!reply.same) {
+		memcpy(map, c->map, replica_bitmap_bytes(c->size));
+		return reply;
 	}
-	memset(map, 0, core_map_bytes(c->size));
+	memset(map, 0, replica_bitmap_bytes(c->size));
 	for (const struct request *r = c->first; r; r = r->next)
-		for (size_t p = first_part(r); writes(r) && !r->peer && p < end_part(r); p++)
-			set_unsent(c, p);
+		for (size_t p = first_region(r); is_write_request(r) && !r->peer && p < end_region(r); p++)
+			mark_region_unsent(c, p);
 	for (size_t p = 0; p < c->n_parts; p++)
 		if (c->parts[p] & (PART_UNSENT | PART_SUSPECT))
 			map[p / 8] |= 1u << p % 8;
-	return answer;
+	return reply;
 }
 
-void core_link_up(struct core *c, const struct core_hello *secondary, const uint8_t *map)
+void replica_link_up(struct core *c, const struct core_hello *secondary, const uint8_t *map)
 {
 	c->last = secondary->instance;
 	c->link = true;
@@ -522,11 +523,11 @@ void core_link_up(struct core *c, const struct core_hello *secondary, const uint
 	for (size_t p = 0; p < c->n_parts; p++)
 		if ((!secondary->same && c->parts[p] & PART_IN_MAP) ||
 		    (map[p / 8] >> p % 8 & 1 && !MUTANT(other_map_ignored)))
-			set_unsent(c, p);
-	advance(c);
+			mark_region_unsent(c, p);
+	process_request_queue(c);
 }
 
-static void cut(struct core *c)
+static void reset_peer_link(struct core *c)
 {
 	c->link = c->equal = false;
 	for (struct request *r = c->first; r; r = r->next)
@@ -534,63 +535,63 @@ static void cut(struct core *c)
 			r->remote = r->kind == REQUEST_READ ? SIDE_DONE : SIDE_TO_DO;
 }
 
-void core_link_down(struct core *c)
+void replica_link_down(struct core *c)
 {
-	cut(c);
+	reset_peer_link(c);
 	c->lost = true;
-	advance(c);
+	process_request_queue(c);
 }
 
-void core_serve(struct core *c)
+void replica_become_secondary(struct core *c)
 {
-	cut(c);
+	reset_peer_link(c);
 	c->serving = true;
 	c->lost = c->permitted = false;
-	advance(c);
+	process_request_queue(c);
 }
 
-void core_lead(struct core *c)
+void replica_become_primary(struct core *c)
 {
 	c->serving = false;
-	advance(c);
+	process_request_queue(c);
 }
 
-bool core_permit(struct core *c, uint64_t round)
+bool replica_permit_standalone(struct core *c, uint64_t round)
 {
 	if (round > c->round || (round <= c->equal_round && !MUTANT(late_permission)))
 		return false;
 	c->serving = false;
 	c->permitted = true;
-	advance(c);
+	process_request_queue(c);
 	return true;
 }
 
-void core_tick(struct core *c)
+void replica_tick(struct core *c)
 {
 	c->idle_ticks++;
 	c->resting = c->map_failed = false;
 	for (struct request *r = c->first; r; r = r->next)
 		r->ticks++;
-	advance(c);
+	process_request_queue(c);
 }
 
-void core_settle(struct core *c)
+void replica_checkpoint_now(struct core *c)
 {
 	c->idle_ticks = MARKED_IDLE_TICKS;
-	advance(c);
+	process_request_queue(c);
 }
 
 /* ---- the whole ---- */
 
-struct core *core_new(uint64_t size, const uint8_t *map, uint64_t round, uint64_t instance, const struct core_io *io,
-		      void *data)
+struct core *replica_core_new(uint64_t size, const uint8_t *map, uint64_t round, uint64_t instance,
+			      const struct core_io *io, void *data)
 {
 	struct core *c = mem_alloc(sizeof(*c));
 
 	c->size = size;
 	c->n_parts = (size_t)(size / PART_BYTES + (size % PART_BYTES != 0));
 	c->parts = mem_alloc(c->n_parts + 1);
-	c->map = mem_alloc(core_map_bytes(size) + 1);
+	c->map = mem_alloc(replica_bitmap_bytes(size) + 1);
 	c->instance = instance;
 	c->round = round;
 	c->equal_round = round - 1;
@@ -607,7 +608,7 @@ struct core *core_new(uint64_t size, const uint8_t *map, uint64_t round, uint64_
 	return c;
 }
 
-void core_free(struct core *c)
+void replica_core_free(struct core *c)
 {
 	while (c->first) {
 		struct request *r = c->first;
@@ -620,7 +621,7 @@ void core_free(struct core *c)
 	free(c);
 }
 
-enum core_state core_state(const struct core *c)
+enum core_state replica_get_state(const struct core *c)
 {
 	if (c->serving)
 		return CORE_SERVING;
@@ -629,22 +630,22 @@ enum core_state core_state(const struct core *c)
 	return c->permitted ? CORE_ALONE : c->lost ? CORE_LOST : CORE_NEW;
 }
 
-uint64_t core_round(const struct core *c)
+uint64_t replica_degraded_epoch(const struct core *c)
 {
 	return c->round;
 }
 
-bool core_permitted(const struct core *c)
+bool replica_may_run_standalone(const struct core *c)
 {
 	return c->permitted;
 }
 
-uint64_t core_unsent_bytes(const struct core *c)
+uint64_t replica_unsent_bytes(const struct core *c)
 {
 	return (uint64_t)c->unsent * PART_BYTES;
 }
 
-struct request *core_find_remote(const struct core *c, uint64_t id)
+struct request *replica_find_remote_request(const struct core *c, uint64_t id)
 {
 	for (struct request *r = c->first; r; r = r->next)
 		if (r->id == id && r->remote == SIDE_RUNS)
@@ -652,7 +653,7 @@ struct request *core_find_remote(const struct core *c, uint64_t id)
 	return NULL;
 }
 
-unsigned core_waits(const struct core *c)
+unsigned replica_peer_wait_seconds(const struct core *c)
 {
 	unsigned longest = 0;
 
@@ -662,15 +663,15 @@ unsigned core_waits(const struct core *c)
 	return longest;
 }
 
-unsigned core_flush_waits(const struct core *c)
+unsigned replica_flush_wait_ticks(const struct core *c)
 {
 	for (const struct request *r = c->first; r; r = r->next)
-		if (is_applied(c, r) && !is_complete(c, r))
+		if (is_request_applied(c, r) && !is_request_complete(c, r))
 			return r->ticks;
 	return 0;
 }
 
-bool core_is_idle(const struct core *c)
+bool replica_is_idle(const struct core *c)
 {
 	return !c->first && c->writing_from == c->writing_to && c->dirty_from == c->dirty_to;
 }

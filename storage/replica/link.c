@@ -53,7 +53,7 @@ struct link {
 	char reason[ERR_TEXT_MAX];
 };
 
-static void send_head(struct link *l, const struct request *r, uint32_t kind, const void *data, size_t len)
+static void send_frame_header(struct link *l, const struct request *r, uint32_t kind, const void *data, size_t len)
 {
 	struct head head = {.kind = htobe32(kind)};
 
@@ -83,7 +83,7 @@ static void send_hello(struct link *l, const struct core_hello *hello, uint8_t *
 	message.map.data = map;
 	message.map.len = map_len;
 	pb_pack(&message, &out);
-	send_head(l, NULL, REQUEST_HELLO, out.data, out.len);
+	send_frame_header(l, NULL, REQUEST_HELLO, out.data, out.len);
 	buf_free(&out);
 }
 
@@ -109,7 +109,7 @@ static Gantry__ReplicaHello *read_hello(const struct link *l, const uint8_t *dat
 	return NULL;
 }
 
-static struct core_hello core_words(const Gantry__ReplicaHello *hello)
+static struct core_hello hello_from_message(const Gantry__ReplicaHello *hello)
 {
 	return (struct core_hello){.instance = hello->instance, .last = hello->last, .same = hello->same};
 }
@@ -131,7 +131,7 @@ static size_t digest_blocks(const struct link *l, const struct request *r, diges
 
 static void try_to_connect(struct link *l);
 
-static void on_soon(uv_timer_t *timer)
+static void on_reconnect_timer(uv_timer_t *timer)
 {
 	struct link *l = timer->data;
 
@@ -140,7 +140,7 @@ static void on_soon(uv_timer_t *timer)
 }
 
 /* The primary tries again at the next tick, if not sooner. */
-static void lose(struct link *l, const char *why)
+static void drop_secondary(struct link *l, const char *why)
 {
 	struct rpc_conn *conn = TAKE_PTR(l->conn);
 
@@ -149,18 +149,18 @@ static void lose(struct link *l, const char *why)
 	snprintf(l->reason, sizeof(l->reason), "%s", why);
 	l->open = false;
 	if (conn)
-		rpc_conn_turn_away(conn, "the primary has ended the connection");
+		rpc_conn_reject(conn, "the primary has ended the connection");
 	if (l->soon_tries) {
 		l->soon_tries--;
-		uv_timer_start(&l->soon, on_soon, SOON_MS, 0);
+		uv_timer_start(&l->soon, on_reconnect_timer, SOON_MS, 0);
 	}
-	core_link_down(l->core);
+	replica_link_down(l->core);
 }
 
 static void on_secondary_open(struct rpc_conn *conn, void *data)
 {
 	struct link *l = data;
-	struct core_hello hello = core_hello(l->core);
+	struct core_hello hello = replica_make_hello(l->core);
 
 	if (conn != l->conn)
 		return;
@@ -169,7 +169,7 @@ static void on_secondary_open(struct rpc_conn *conn, void *data)
 }
 
 /* Sends each run of blocks that differ as a write. If the secondary could not read its part, all of them do. */
-static void send_differences(struct link *l, struct request *r, const uint8_t *theirs, size_t len)
+static void send_differing_blocks(struct link *l, struct request *r, const uint8_t *theirs, size_t len)
 {
 	digest_t ours[BLOCKS];
 	size_t n = digest_blocks(l, r, ours), from = 0;
@@ -182,25 +182,25 @@ static void send_differences(struct link *l, struct request *r, const uint8_t *t
 			continue;
 		if (from < i) {
 			piece.len = (uint32_t)((i < n ? i * BLOCK_BYTES : r->len) - from * BLOCK_BYTES);
-			send_head(l, &piece, REQUEST_WRITE, (uint8_t *)r->data + from * BLOCK_BYTES, piece.len);
+			send_frame_header(l, &piece, REQUEST_WRITE, (uint8_t *)r->data + from * BLOCK_BYTES, piece.len);
 			r->pieces++;
 		}
 		from = i + 1;
 	}
 	if (!r->pieces)
-		core_remote_done(l->core, r, 0);
+		replica_on_remote_done(l->core, r, 0);
 }
 
-static void take_answer(struct link *l, const struct head *head, const uint8_t *data, size_t len)
+static void handle_secondary_reply(struct link *l, const struct head *head, const uint8_t *data, size_t len)
 {
-	struct request *r = core_find_remote(l->core, be64toh(head->id));
+	struct request *r = replica_find_remote_request(l->core, be64toh(head->id));
 	int rc = -(int)be32toh(head->rc);
 	char why[ERR_TEXT_MAX];
 
 	if (!r || be32toh(head->kind) == KIND_ARE_YOU_THERE)
 		return;
 	if (r->kind == REQUEST_RESYNC && r->data && !r->pieces) {
-		send_differences(l, r, data, len);
+		send_differing_blocks(l, r, data, len);
 		return;
 	}
 	if (r->kind == REQUEST_READ && rc == 0 && len != r->len)
@@ -208,13 +208,13 @@ static void take_answer(struct link *l, const struct head *head, const uint8_t *
 	if (rc < 0 && r->kind != REQUEST_READ) {
 		snprintf(why, sizeof(why), "host %s cannot write to its replica of volume %s: %s", l->connect->host,
 			 l->volume, strerror(-rc));
-		lose(l, why);
+		drop_secondary(l, why);
 		return;
 	}
 	if (r->kind == REQUEST_READ && rc == 0)
 		memcpy(r->data, data, len);
 	if (!r->pieces || !--r->pieces)
-		core_remote_done(l->core, r, rc);
+		replica_on_remote_done(l->core, r, rc);
 }
 
 static void on_secondary_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -222,33 +222,33 @@ static void on_secondary_frame(struct rpc_conn *conn, const struct frame *frame,
 	struct link *l = data;
 	struct head head;
 	Gantry__ReplicaHello *hello;
-	struct core_hello words;
+	struct core_hello parsed;
 	struct err err = {0};
 
 	if (conn != l->conn)
 		return;
 	l->silent_s = 0;
 	if (frame->len < sizeof(head)) {
-		lose(l, "its answer cannot be read");
+		drop_secondary(l, "its answer cannot be read");
 		return;
 	}
 	memcpy(&head, frame->payload, sizeof(head));
 	if (l->open) {
-		take_answer(l, &head, frame->payload + sizeof(head), frame->len - sizeof(head));
+		handle_secondary_reply(l, &head, frame->payload + sizeof(head), frame->len - sizeof(head));
 		return;
 	}
 	if (be32toh(head.kind) == KIND_ARE_YOU_THERE)
 		return;
 	hello = read_hello(l, frame->payload + sizeof(head), frame->len - sizeof(head), l->connect->generation, &err);
-	if (!hello || hello->map.len != core_map_bytes(l->size)) {
-		lose(l, hello ? "its map has a wrong size" : err.text);
+	if (!hello || hello->map.len != replica_bitmap_bytes(l->size)) {
+		drop_secondary(l, hello ? "its map has a wrong size" : err.text);
 	} else {
-		words = core_words(hello);
+		parsed = hello_from_message(hello);
 		l->open = true;
 		l->soon_tries = 0;
 		l->reason[0] = '\0';
 		log_notice("connected to host %s", l->connect->host);
-		core_link_up(l->core, &words, hello->map.data);
+		replica_link_up(l->core, &parsed, hello->map.data);
 	}
 	if (hello)
 		gantry__replica_hello__free_unpacked(hello, NULL);
@@ -261,7 +261,7 @@ static void on_secondary_close(struct rpc_conn *conn, int rc, const struct err *
 	if (conn != l->conn)
 		return;
 	l->conn = NULL;
-	lose(l, rc < 0 && err->text[0] ? err->text : "it has closed the connection");
+	drop_secondary(l, rc < 0 && err->text[0] ? err->text : "it has closed the connection");
 }
 
 static int load_tls(struct link *l, struct err *err)
@@ -286,12 +286,12 @@ static void try_to_connect(struct link *l)
 		rc = rpc_connect_tls(l->loop, to->address, (int)to->port, l->tls, to->host, CONNECT_MS, KINDS, &cb, l,
 				     &l->conn, &err);
 	if (rc < 0)
-		lose(l, err.text);
+		drop_secondary(l, err.text);
 	else
 		rpc_conn_set_limits(l->conn, LIMIT_FRAME_BYTES, QUEUE_BYTES);
 }
 
-void link_send(struct link *l, struct request *r)
+void replica_link_send(struct link *l, struct request *r)
 {
 	bool has_data = r->kind == REQUEST_WRITE && r->data;
 	uint32_t kind = r->kind;
@@ -302,28 +302,28 @@ void link_send(struct link *l, struct request *r)
 		kind = r->data ? REQUEST_READ : REQUEST_ZERO;
 	if (kind == REQUEST_TRIM)
 		kind = REQUEST_ZERO;
-	send_head(l, r, kind, has_data ? r->data : NULL, has_data ? r->len : 0);
+	send_frame_header(l, r, kind, has_data ? r->data : NULL, has_data ? r->len : 0);
 }
 
 /* ---- the secondary ---- */
 
 /* The primary may be another one now, or connect again. */
-static void forget_primary(struct link *l, const char *why)
+static void drop_primary(struct link *l, const char *why)
 {
 	struct rpc_conn *conn = TAKE_PTR(l->conn);
 
 	if (!conn)
 		return;
-	core_drop(l->core, conn);
-	rpc_conn_turn_away(conn, why);
+	replica_drop_client(l->core, conn);
+	rpc_conn_reject(conn, why);
 }
 
-static void refuse(struct link *l, struct rpc_conn *conn, const char *why)
+static void reject_primary(struct link *l, struct rpc_conn *conn, const char *why)
 {
 	log_warning("refused %s: %s", rpc_conn_address(conn), why);
 	snprintf(l->reason, sizeof(l->reason), "%s", why);
 	if (conn == l->conn)
-		forget_primary(l, why);
+		drop_primary(l, why);
 	else
 		rpc_conn_close(conn, why);
 }
@@ -351,18 +351,18 @@ static struct request *read_request(const struct link *l, const struct head *hea
 		return NULL;
 	}
 	if (r->kind == REQUEST_WRITE) {
-		r->data = disk_buffer(len);
+		r->data = disk_alloc_buffer(len);
 		memcpy(r->data, data, len);
 	}
 	return r;
 }
 
 /* The first message of a connection. The answer follows when nothing of a former primary is running. */
-static void greet(struct link *l, struct rpc_conn *conn, const uint8_t *data, size_t len)
+static void handle_primary_hello(struct link *l, struct rpc_conn *conn, const uint8_t *data, size_t len)
 {
 	struct err err = {0};
 	Gantry__ReplicaHello *hello = read_hello(l, data, len, l->serve->generation, &err);
-	struct core_hello *words;
+	struct core_hello *parsed;
 	struct request *r;
 
 	if (hello && strcmp(rpc_conn_peer(conn), l->serve->host) != 0) {
@@ -371,22 +371,22 @@ static void greet(struct link *l, struct rpc_conn *conn, const uint8_t *data, si
 		gantry__replica_hello__free_unpacked(TAKE_PTR(hello), NULL);
 	}
 	if (!hello) {
-		refuse(l, conn, err.text);
+		reject_primary(l, conn, err.text);
 		return;
 	}
-	forget_primary(l, "the same host has connected again");
+	drop_primary(l, "the same host has connected again");
 	l->conn = conn;
 	l->reason[0] = '\0';
-	words = mem_alloc(sizeof(*words));
-	*words = core_words(hello);
+	parsed = mem_alloc(sizeof(*parsed));
+	*parsed = hello_from_message(hello);
 	l->seed = hello->instance;
 	gantry__replica_hello__free_unpacked(hello, NULL);
 	r = mem_alloc(sizeof(*r));
 	r->kind = REQUEST_HELLO;
 	r->peer = true;
 	r->client = conn;
-	r->data = words;
-	core_add(l->core, r);
+	r->data = parsed;
+	replica_submit_request(l->core, r);
 }
 
 static void on_primary_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -402,20 +402,20 @@ static void on_primary_frame(struct rpc_conn *conn, const struct frame *frame, v
 	}
 	memcpy(&head, frame->payload, sizeof(head));
 	if (be32toh(head.kind) == REQUEST_HELLO) {
-		greet(l, conn, rest, frame->len - sizeof(head));
+		handle_primary_hello(l, conn, rest, frame->len - sizeof(head));
 		return;
 	}
 	if (conn != l->conn)
 		return;
 	if (be32toh(head.kind) == KIND_ARE_YOU_THERE) {
-		send_head(l, NULL, KIND_ARE_YOU_THERE, NULL, 0);
+		send_frame_header(l, NULL, KIND_ARE_YOU_THERE, NULL, 0);
 		return;
 	}
 	r = read_request(l, &head, rest, frame->len - sizeof(head));
 	if (r)
-		core_add(l->core, r);
+		replica_submit_request(l->core, r);
 	else
-		refuse(l, conn, "a request is not valid");
+		reject_primary(l, conn, "a request is not valid");
 }
 
 static void on_primary_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
@@ -425,10 +425,10 @@ static void on_primary_close(struct rpc_conn *conn, int rc, const struct err *er
 	if (conn != l->conn)
 		return;
 	l->conn = NULL;
-	core_drop(l->core, conn);
+	replica_drop_client(l->core, conn);
 }
 
-static void on_primary(struct rpc_conn *conn, void *data)
+static void on_primary_connected(struct rpc_conn *conn, void *data)
 {
 	static const struct rpc_callbacks cb = {.on_frame = on_primary_frame, .on_close = on_primary_close};
 
@@ -436,41 +436,41 @@ static void on_primary(struct rpc_conn *conn, void *data)
 	rpc_conn_set_limits(conn, LIMIT_FRAME_BYTES, QUEUE_BYTES);
 }
 
-void link_answer(struct link *l, struct request *r)
+void replica_link_reply(struct link *l, struct request *r)
 {
 	bool has_data = r->kind == REQUEST_READ && r->rc == 0;
-	struct core_hello answer;
+	struct core_hello reply;
 	digest_t digests[BLOCKS];
 	uint8_t *map;
 
 	if (r->client != l->conn || !l->serve)
 		return;
 	if (has_data && r->digests) {
-		send_head(l, r, r->kind, digests, digest_blocks(l, r, digests) * sizeof(digest_t));
+		send_frame_header(l, r, r->kind, digests, digest_blocks(l, r, digests) * sizeof(digest_t));
 		return;
 	}
 	if (r->kind != REQUEST_HELLO) {
-		send_head(l, r, r->kind, has_data ? r->data : NULL, has_data ? r->len : 0);
+		send_frame_header(l, r, r->kind, has_data ? r->data : NULL, has_data ? r->len : 0);
 		return;
 	}
-	map = mem_alloc(core_map_bytes(l->size));
-	answer = core_answer(l->core, r->data, map);
-	send_hello(l, &answer, map, core_map_bytes(l->size));
+	map = mem_alloc(replica_bitmap_bytes(l->size));
+	reply = replica_make_hello_reply(l->core, r->data, map);
+	send_hello(l, &reply, map, replica_bitmap_bytes(l->size));
 	free(map);
 }
 
 /* ---- both ---- */
 
-void link_end(struct link *l)
+void replica_link_close(struct link *l)
 {
 	struct rpc_conn *conn = l->conn;
 
 	if (l->serve) {
-		forget_primary(l, "this host does not serve the volume any more");
+		drop_primary(l, "this host does not serve the volume any more");
 	} else if (conn) {
 		l->conn = NULL;
-		rpc_conn_turn_away(conn, "the primary has ended the connection");
-		core_link_down(l->core);
+		rpc_conn_reject(conn, "the primary has ended the connection");
+		replica_link_down(l->core);
 	}
 	l->open = false;
 	rpc_listener_close(TAKE_PTR(l->listener));
@@ -481,15 +481,15 @@ void link_end(struct link *l)
 	l->reason[0] = '\0';
 }
 
-void link_connect(struct link *l, const Gantry__ReplicaConnect *order)
+void replica_link_connect(struct link *l, const Gantry__ReplicaConnect *order)
 {
 	if (l->connect && pb_equal(l->connect, order))
 		return;
-	link_end(l);
-	core_lead(l->core);
+	replica_link_close(l);
+	replica_become_primary(l->core);
 	if (!order->host[0]) {
 		snprintf(l->reason, sizeof(l->reason), "its host is not online");
-		core_link_down(l->core);
+		replica_link_down(l->core);
 		return;
 	}
 	l->soon_tries = SOON_TRIES;
@@ -504,23 +504,23 @@ static int listen_to_primary(struct link *l, struct err *err)
 	int rc = load_tls(l, err);
 
 	if (rc == 0)
-		rc = rpc_listen_tls(l->loop, order->address, (int)order->port, l->tls, true, KINDS, on_primary, l,
-				    &l->listener, err);
+		rc = rpc_listen_tls(l->loop, order->address, (int)order->port, l->tls, true, KINDS,
+				    on_primary_connected, l, &l->listener, err);
 	snprintf(l->reason, sizeof(l->reason), "%s", rc < 0 ? err->text : "");
 	return rc;
 }
 
-int link_serve(struct link *l, const Gantry__ReplicaServe *order, struct err *err)
+int replica_link_listen(struct link *l, const Gantry__ReplicaServe *order, struct err *err)
 {
 	if (l->serve && pb_equal(l->serve, order))
 		return 0;
-	link_end(l);
-	core_serve(l->core);
+	replica_link_close(l);
+	replica_become_secondary(l->core);
 	l->serve = pb_clone(order);
 	return listen_to_primary(l, err);
 }
 
-void link_tick(struct link *l)
+void replica_link_tick(struct link *l)
 {
 	char why[128];
 	struct err err;
@@ -536,18 +536,18 @@ void link_tick(struct link *l)
 	/* The first answer waits until the secondary has completed what it was doing. */
 	if (++l->silent_s > (l->open ? LINK_SILENT_S : LINK_STUCK_S))
 		snprintf(why, sizeof(why), "host %s has been silent for %u s", l->connect->host, l->silent_s - 1);
-	else if (core_waits(l->core) > LINK_STUCK_S)
+	else if (replica_peer_wait_seconds(l->core) > LINK_STUCK_S)
 		snprintf(why, sizeof(why), "host %s has not completed a request for %d s", l->connect->host,
 			 LINK_STUCK_S);
 	else
 		why[0] = '\0';
 	if (why[0])
-		lose(l, why);
+		drop_secondary(l, why);
 	else if (l->open)
-		send_head(l, NULL, KIND_ARE_YOU_THERE, NULL, 0);
+		send_frame_header(l, NULL, KIND_ARE_YOU_THERE, NULL, 0);
 }
 
-struct link *link_new(uv_loop_t *loop, const char *pki, const char *volume, uint64_t size, struct core *core)
+struct link *replica_link_new(uv_loop_t *loop, const char *pki, const char *volume, uint64_t size, struct core *core)
 {
 	struct link *l = mem_alloc(sizeof(*l));
 
@@ -561,12 +561,12 @@ struct link *link_new(uv_loop_t *loop, const char *pki, const char *volume, uint
 	return l;
 }
 
-const char *link_reason(const struct link *l)
+const char *replica_link_down_reason(const struct link *l)
 {
 	return l->reason;
 }
 
-int link_port(const struct link *l)
+int replica_link_port(const struct link *l)
 {
 	return l->listener ? rpc_listener_port(l->listener) : 0;
 }

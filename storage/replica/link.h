@@ -12,20 +12,20 @@
 #define LINK_STUCK_S 20 /* the same for one that does not complete a request */
 
 struct link;
-/* Creates the link to the other replica. pki: folder with ca.crt, host.crt and host.key. The core belongs to the caller
- * and lives longer. */
-struct link *link_new(uv_loop_t *loop, const char *pki, const char *volume, uint64_t size, struct core *core);
+/* Creates the link to the other replica. pki: directory with ca.crt, host.crt and host.key. The core belongs to the
+ * caller and lives longer. */
+struct link *replica_link_new(uv_loop_t *loop, const char *pki, const char *volume, uint64_t size, struct core *core);
 /* Become a primary, or the secondary, and end what was before. */
-void link_connect(struct link *l, const Gantry__ReplicaConnect *order);
+void replica_link_connect(struct link *l, const Gantry__ReplicaConnect *order);
 /* Becomes the secondary and listens for the primary. Fails like tls_context_load() or rpc_listen_tls(). */
-int link_serve(struct link *l, const Gantry__ReplicaServe *order, struct err *err);
-void link_end(struct link *l); /* is neither */
+int replica_link_listen(struct link *l, const Gantry__ReplicaServe *order, struct err *err);
+void replica_link_close(struct link *l); /* is neither */
 /* Sends a request to the secondary. */
-void link_send(struct link *l, struct request *r);
+void replica_link_send(struct link *l, struct request *r);
 /* A request of the primary is done. */
-void link_answer(struct link *l, struct request *r);
-void link_tick(struct link *l); /* once a second */
+void replica_link_reply(struct link *l, struct request *r);
+void replica_link_tick(struct link *l); /* once a second */
 
-const char *link_reason(const struct link *l); /* why there is no other side; "" if nothing is known */
+const char *replica_link_down_reason(const struct link *l); /* why there is no other side; "" if nothing is known */
 /* Returns the port that the secondary listens on, or 0. Cannot fail. */
-int link_port(const struct link *l);
+int replica_link_port(const struct link *l);

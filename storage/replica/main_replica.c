@@ -54,29 +54,30 @@ static const Gantry__ReplicaState states[] = {
 	[CORE_SERVING] = GANTRY__REPLICA_STATE__REPLICA_STATE_SERVING,
 };
 
-static void report_to(struct rpc_conn *agent)
+static void send_status_to_agent(struct rpc_conn *agent)
 {
 	Gantry__ReplicaReport report = GANTRY__REPLICA_REPORT__INIT;
-	enum core_state state = core_state(replica.core);
+	enum core_state state = replica_get_state(replica.core);
 
 	report.state = states[state];
-	report.reason = (char *)link_reason(replica.link);
-	report.remaining_bytes = core_unsent_bytes(replica.core);
+	report.reason = (char *)replica_link_down_reason(replica.link);
+	report.remaining_bytes = replica_unsent_bytes(replica.core);
 	report.total_bytes = disk_size(replica.disk);
-	report.port = (uint32_t)link_port(replica.link);
-	report.round = core_round(replica.core);
+	report.port = (uint32_t)replica_link_port(replica.link);
+	report.round = replica_degraded_epoch(replica.core);
 	report.disk_error = replica.disk_error;
-	report.needs_old = !core_permitted(replica.core) &&
-			   (state == CORE_LOST || (state == CORE_CATCHING_UP && core_flush_waits(replica.core) > 1));
+	report.needs_old =
+		!replica_may_run_standalone(replica.core) &&
+		(state == CORE_LOST || (state == CORE_CATCHING_UP && replica_flush_wait_ticks(replica.core) > 1));
 	report.pair = (char *)replica.pair;
 	rpc_send_message(agent, FRAME_REPLICA, &report.base);
 }
 
-static void report(void)
+static void broadcast_status(void)
 {
 	for (unsigned i = 0; i < AGENTS_MAX; i++)
 		if (replica.agents[i])
-			report_to(replica.agents[i]);
+			send_status_to_agent(replica.agents[i]);
 }
 
 /* ---- what the core wants ---- */
@@ -89,111 +90,111 @@ static void on_local_done(void *data, struct request *r, int rc)
 		snprintf(replica.disk_error, sizeof(replica.disk_error), "cannot %s %u bytes at %llu: %s",
 			 names[r->kind], r->len, (unsigned long long)r->offset, strerror(-rc));
 		log_error("%s", replica.disk_error);
-		report();
+		broadcast_status();
 	}
-	core_local_done(replica.core, r, rc);
+	replica_on_local_done(replica.core, r, rc);
 }
 
-static void run_here(void *data, struct request *r)
+static void submit_to_local_disk(void *data, struct request *r)
 {
-	disk_run(replica.disk, r, on_local_done, NULL);
+	disk_submit_request(replica.disk, r, on_local_done, NULL);
 }
 
-static void run_there(void *data, struct request *r)
+static void submit_to_peer(void *data, struct request *r)
 {
-	link_send(replica.link, r);
+	replica_link_send(replica.link, r);
 }
 
-static void on_map_written(void *data, int rc)
+static void on_bitmap_written(void *data, int rc)
 {
 	if (rc < 0) {
 		snprintf(replica.disk_error, sizeof(replica.disk_error), "cannot write the map: %s", strerror(-rc));
 		log_error("%s", replica.disk_error);
-		report();
+		broadcast_status();
 	}
-	core_map_done(replica.core, rc);
+	replica_on_bitmap_written(replica.core, rc);
 }
 
-static void write_map(void *data, const uint8_t *map, size_t from, size_t len)
+static void write_dirty_bitmap(void *data, const uint8_t *map, size_t from, size_t len)
 {
-	disk_write_map(replica.disk, map, from, len, on_map_written, NULL);
+	disk_write_bitmap(replica.disk, map, from, len, on_bitmap_written, NULL);
 }
 
-static void on_done(void *data, struct request *r)
+static void on_request_done(void *data, struct request *r)
 {
 	if (r->client && r->peer)
-		link_answer(replica.link, r);
+		replica_link_reply(replica.link, r);
 	else if (r->client)
-		nbd_answer(r);
+		nbd_send_reply(r);
 	free(r->data);
 }
 
-static void on_changed(void *data)
+static void on_state_changed(void *data)
 {
 	static const char *const names[] = {"new",    "lost: the guest's writes wait", "alone", "catching up", "equal",
 					    "serving"};
 
-	log_notice("the volume is %s", names[core_state(replica.core)]);
-	report();
+	log_notice("the volume is %s", names[replica_get_state(replica.core)]);
+	broadcast_status();
 }
 
 /* ---- QEMU ---- */
 
-static void on_request(void *data, struct request *r)
+static void on_nbd_request(void *data, struct request *r)
 {
-	core_add(replica.core, r);
+	replica_submit_request(replica.core, r);
 }
 
-static void on_gone(void *data, const void *client)
+static void on_nbd_client_gone(void *data, const void *client)
 {
-	core_drop(replica.core, client);
+	replica_drop_client(replica.core, client);
 }
 
 /* ---- the agent ---- */
 
 /* A guest waits for the next process. */
-static void end_if_idle(uv_prepare_t *handle)
+static void exit_if_idle(uv_prepare_t *handle)
 {
-	if (core_is_idle(replica.core))
+	if (replica_is_idle(replica.core))
 		uv_stop(replica.loop);
 }
 
-static void end(void)
+static void begin_shutdown(void)
 {
 	if (replica.end_ticks)
 		return;
 	replica.end_ticks = 1;
-	core_settle(replica.core);
+	replica_checkpoint_now(replica.core);
 	uv_prepare_init(replica.loop, &replica.ending);
-	uv_prepare_start(&replica.ending, end_if_idle);
+	uv_prepare_start(&replica.ending, exit_if_idle);
 }
 
-static void obey(const Gantry__ReplicaOrder *order)
+static void handle_agent_command(const Gantry__ReplicaOrder *order)
 {
-	bool served = core_state(replica.core) == CORE_SERVING;
+	bool served = replica_get_state(replica.core) == CORE_SERVING;
 	struct err err = {0};
 
 	switch (order->body_case) {
 	case GANTRY__REPLICA_ORDER__BODY_ALONE:
-		if (!core_permit(replica.core, order->alone->round))
+		if (!replica_permit_standalone(replica.core, order->alone->round))
 			log_notice("the order 'alone' is outdated");
 		else if (served)
-			link_end(replica.link); /* the former primary may only be frozen */
+			replica_link_close(replica.link); /* the former primary may only be frozen */
 		break;
 	case GANTRY__REPLICA_ORDER__BODY_CONNECT:
-		link_connect(replica.link, order->connect);
+		replica_link_connect(replica.link, order->connect);
 		break;
 	case GANTRY__REPLICA_ORDER__BODY_SERVE:
-		if (link_serve(replica.link, order->serve, &err) < 0)
+		if (replica_link_listen(replica.link, order->serve, &err) < 0)
 			log_error("%s", err.text);
 		break;
 	case GANTRY__REPLICA_ORDER__BODY_END:
-		end();
+		begin_shutdown();
 		break;
 	default:
 		log_warning("the agent sent an unknown order");
 	}
-	report();
+	broadcast_status();
 }
 
 static void on_agent_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -204,7 +205,7 @@ static void on_agent_frame(struct rpc_conn *conn, const struct frame *frame, voi
 		rpc_conn_close(conn, "the order cannot be read");
 		return;
 	}
-	obey(order);
+	handle_agent_command(order);
 	gantry__replica_order__free_unpacked(order, NULL);
 }
 
@@ -213,7 +214,7 @@ static void on_agent_open(struct rpc_conn *conn, void *data)
 	for (unsigned i = 0; i < AGENTS_MAX; i++)
 		if (!replica.agents[i]) {
 			replica.agents[i] = conn;
-			report_to(conn);
+			send_status_to_agent(conn);
 			return;
 		}
 	rpc_conn_close(conn, "too many connections");
@@ -226,7 +227,7 @@ static void on_agent_close(struct rpc_conn *conn, int rc, const struct err *err,
 			replica.agents[i] = NULL;
 }
 
-static void on_agent(struct rpc_conn *conn, void *data)
+static void on_agent_connected(struct rpc_conn *conn, void *data)
 {
 	static const struct rpc_callbacks cb = {
 		.on_open = on_agent_open, .on_frame = on_agent_frame, .on_close = on_agent_close};
@@ -238,22 +239,23 @@ static void on_agent(struct rpc_conn *conn, void *data)
 
 static void on_tick(uv_timer_t *timer)
 {
-	core_tick(replica.core);
-	link_tick(replica.link);
-	report();
+	replica_tick(replica.core);
+	replica_link_tick(replica.link);
+	broadcast_status();
 	if (replica.end_ticks && replica.end_ticks++ > END_TICKS)
 		uv_stop(replica.loop);
 }
 
-static void on_term(uv_signal_t *signal, int number)
+static void on_sigterm(uv_signal_t *signal, int number)
 {
-	end();
+	begin_shutdown();
 }
 
-static int start(const struct replica_paths *paths, const char *pki, struct err *err)
+static int start_replica(const struct replica_paths *paths, const char *pki, struct err *err)
 {
-	static const struct core_io io = {run_here, run_there, write_map, on_done, on_changed};
-	static const struct nbd_callbacks nbd = {on_request, on_gone};
+	static const struct core_io io = {submit_to_local_disk, submit_to_peer, write_dirty_bitmap, on_request_done,
+					  on_state_changed};
+	static const struct nbd_callbacks nbd = {on_nbd_request, on_nbd_client_gone};
 	uint64_t instance, size;
 	int rc;
 
@@ -261,18 +263,18 @@ static int start(const struct replica_paths *paths, const char *pki, struct err 
 	if (rc < 0)
 		return rc;
 	size = disk_size(replica.disk);
-	if (core_map_bytes(size) > LIMIT_REPLICA_MAP_BYTES)
+	if (replica_bitmap_bytes(size) > LIMIT_REPLICA_MAP_BYTES)
 		return err_set(err, EFBIG, "the image %s is too large: at most %llu TiB can be kept on two hosts",
 			       paths->image, LIMIT_REPLICA_MAP_BYTES * 8ull * PART_BYTES >> 40);
 	if (getrandom(&instance, sizeof(instance), 0) != sizeof(instance))
 		return err_set(err, errno, "no random numbers: %s", strerror(errno));
-	replica.core = core_new(size, disk_map(replica.disk), clock_wall_ms(), instance, &io, NULL);
-	replica.link = link_new(replica.loop, pki, paths->volume, size, replica.core);
+	replica.core = replica_core_new(size, disk_dirty_bitmap(replica.disk), clock_wall_ms(), instance, &io, NULL);
+	replica.link = replica_link_new(replica.loop, pki, paths->volume, size, replica.core);
 	rc = nbd_listen(replica.loop, paths->disk, size, disk_block_bytes(replica.disk), &nbd, NULL, &replica.nbd, err);
 	if (rc < 0)
 		return rc;
-	return rpc_listen_unix(replica.loop, paths->control, 1u << FRAME_REPLICA, on_agent, NULL, &replica.control,
-			       err);
+	return rpc_listen_unix(replica.loop, paths->control, 1u << FRAME_REPLICA, on_agent_connected, NULL,
+			       &replica.control, err);
 }
 
 static bool read_options(int argc, char **argv, struct replica_paths *paths, const char **pki)
@@ -318,16 +320,16 @@ int main(int argc, char **argv)
 	log_open(REPLICA_PROGRAM, 0, NULL);
 	replica.loop = uv_default_loop();
 	replica.pair = paths.pair;
-	if (start(&paths, pki, &err) < 0) {
+	if (start_replica(&paths, pki, &err) < 0) {
 		log_error("%s", err.text);
 		return 1;
 	}
 	uv_timer_init(replica.loop, &replica.tick);
 	uv_timer_start(&replica.tick, on_tick, 1000, 1000);
 	uv_signal_init(replica.loop, &replica.term);
-	uv_signal_start(&replica.term, on_term, SIGTERM);
+	uv_signal_start(&replica.term, on_sigterm, SIGTERM);
 	uv_run(replica.loop, UV_RUN_DEFAULT);
-	link_end(replica.link);
+	replica_link_close(replica.link);
 	/* While the map is locked, they are not those of the next process. */
 	unlink(paths.control);
 	unlink(paths.disk);

@@ -94,7 +94,7 @@ static void on_written(uv_write_t *write, int status)
 }
 
 /* Takes the body. A client that cannot be written to is found by reading. */
-static void put(struct client *c, const void *head, size_t len, void *body, size_t body_len)
+static void send_to_client(struct client *c, const void *head, size_t len, void *body, size_t body_len)
 {
 	uv_buf_t bufs[2] = {uv_buf_init((char *)(uintptr_t)head, (unsigned)len), uv_buf_init(body, (unsigned)body_len)};
 	/* uv_write() costs a turn of the loop and an epoll_ctl(), even if the socket takes everything. */
@@ -124,7 +124,7 @@ static void on_client_closed(uv_handle_t *handle)
 	free(handle->data);
 }
 
-static void drop(struct client *c)
+static void drop_client(struct client *c)
 {
 	struct client **at = &c->nbd->clients;
 
@@ -143,7 +143,7 @@ static void drop(struct client *c)
 
 /* ---- the handshake ---- */
 
-static void expect(struct client *c, enum stage stage, size_t len)
+static void expect_input(struct client *c, enum stage stage, size_t len)
 {
 	c->stage = stage;
 	c->want = len;
@@ -161,11 +161,11 @@ static void reply_option(struct client *c, uint32_t type, const void *data, size
 	memcpy(out, &head, sizeof(head));
 	if (len)
 		memcpy(out + sizeof(head), data, len);
-	put(c, out, sizeof(head) + len, NULL, 0);
+	send_to_client(c, out, sizeof(head) + len, NULL, 0);
 }
 
 /* The data are a name and a list of wishes; every name means this volume, and everything is told. */
-static void describe(struct client *c)
+static void send_export_info(struct client *c)
 {
 	const struct nbd *n = c->nbd;
 	struct __attribute__((packed)) {
@@ -183,35 +183,35 @@ static void describe(struct client *c)
 	reply_option(c, REPLY_ACK, NULL, 0);
 }
 
-static void take_option(struct client *c)
+static void handle_option(struct client *c)
 {
 	struct __attribute__((packed)) {
 		uint64_t size;
 		uint16_t flags;
 	} old = {.size = htobe64(c->nbd->size), .flags = htobe16(EXPORT_FLAGS)};
 
-	expect(c, STAGE_OPTION, sizeof(struct option));
+	expect_input(c, STAGE_OPTION, sizeof(struct option));
 	switch (c->option.option) {
 	case OPTION_EXPORT_NAME:
-		put(c, &old, sizeof(old), c->no_zeroes ? NULL : mem_alloc(124), c->no_zeroes ? 0 : 124);
-		expect(c, STAGE_COMMAND, sizeof(struct command));
+		send_to_client(c, &old, sizeof(old), c->no_zeroes ? NULL : mem_alloc(124), c->no_zeroes ? 0 : 124);
+		expect_input(c, STAGE_COMMAND, sizeof(struct command));
 		break;
 	case OPTION_ABORT:
 		reply_option(c, REPLY_ACK, NULL, 0);
-		drop(c);
+		drop_client(c);
 		break;
 	case OPTION_INFO:
 	case OPTION_GO:
-		describe(c);
+		send_export_info(c);
 		if (c->option.option == OPTION_GO)
-			expect(c, STAGE_COMMAND, sizeof(struct command));
+			expect_input(c, STAGE_COMMAND, sizeof(struct command));
 		break;
 	default:
 		reply_option(c, REPLY_UNSUPPORTED, NULL, 0);
 	}
 }
 
-static int take_option_head(struct client *c)
+static int handle_option_header(struct client *c)
 {
 	memcpy(&c->option, c->head, sizeof(c->option));
 	c->option.option = be32toh(c->option.option);
@@ -219,15 +219,15 @@ static int take_option_head(struct client *c)
 	if (be64toh(c->option.magic) != MAGIC_OPTION || c->option.len > OPTION_BYTES)
 		return -EPROTO;
 	if (c->option.len)
-		expect(c, STAGE_OPTION_DATA, c->option.len);
+		expect_input(c, STAGE_OPTION_DATA, c->option.len);
 	else
-		take_option(c);
+		handle_option(c);
 	return 0;
 }
 
 /* ---- requests ---- */
 
-static void submit(struct client *c, struct request *r)
+static void submit_request(struct client *c, struct request *r)
 {
 	c->requests++;
 	if (c->requests == REQUESTS_MAX) {
@@ -237,7 +237,7 @@ static void submit(struct client *c, struct request *r)
 	c->nbd->cb->on_request(c->nbd->data, r);
 }
 
-static int kind_of(unsigned type)
+static int command_to_request_kind(unsigned type)
 {
 	switch (type) {
 	case COMMAND_READ:
@@ -255,7 +255,7 @@ static int kind_of(unsigned type)
 	}
 }
 
-static bool is_valid(const struct nbd *n, const struct request *r)
+static bool is_valid_request(const struct nbd *n, const struct request *r)
 {
 	bool has_data = r->kind == REQUEST_READ || r->kind == REQUEST_WRITE;
 
@@ -265,15 +265,15 @@ static bool is_valid(const struct nbd *n, const struct request *r)
 	       r->offset % n->block == 0 && r->len % n->block == 0;
 }
 
-static int take_command(struct client *c)
+static int handle_command(struct client *c)
 {
 	struct command head;
 	struct request *r;
 	int kind;
 
 	memcpy(&head, c->head, sizeof(head));
-	kind = kind_of(be16toh(head.type));
-	expect(c, STAGE_COMMAND, sizeof(head));
+	kind = command_to_request_kind(be16toh(head.type));
+	expect_input(c, STAGE_COMMAND, sizeof(head));
 	if (be32toh(head.magic) != MAGIC_REQUEST || kind < 0)
 		return -EPROTO; /* including COMMAND_DISCONNECT */
 	r = mem_alloc(sizeof(*r));
@@ -285,68 +285,68 @@ static int take_command(struct client *c)
 	r->durable = be16toh(head.flags) & FLAG_FUA && kind != REQUEST_READ && kind != REQUEST_FLUSH;
 	r->solid = be16toh(head.flags) & FLAG_NO_HOLE;
 	if (kind == REQUEST_WRITE && r->len <= DATA_BYTES && r->len) {
-		r->data = disk_buffer(r->len);
+		r->data = disk_alloc_buffer(r->len);
 		c->request = r;
-		expect(c, STAGE_DATA, r->len);
+		expect_input(c, STAGE_DATA, r->len);
 		return 0;
 	}
-	if (is_valid(c->nbd, r)) {
-		submit(c, r);
+	if (is_valid_request(c->nbd, r)) {
+		submit_request(c, r);
 		return 0;
 	}
 	c->requests++;
 	r->rc = -EINVAL;
-	nbd_answer(r);
+	nbd_send_reply(r);
 	free(r);
 	/* The data of a write that is too large would be taken for commands. */
 	return kind == REQUEST_WRITE ? -EPROTO : 0;
 }
 
-static void take_data(struct client *c)
+static void handle_write_payload(struct client *c)
 {
 	struct request *r = c->request;
 
 	c->request = NULL;
-	expect(c, STAGE_COMMAND, sizeof(struct command));
-	if (is_valid(c->nbd, r)) {
-		submit(c, r);
+	expect_input(c, STAGE_COMMAND, sizeof(struct command));
+	if (is_valid_request(c->nbd, r)) {
+		submit_request(c, r);
 		return;
 	}
 	c->requests++;
 	r->rc = -EINVAL;
-	nbd_answer(r);
+	nbd_send_reply(r);
 	free(r);
 }
 
-static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *ret);
+static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret);
 static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf);
 
 /* NBD's numbers are Linux's. */
-static uint32_t error_number(int rc)
+static uint32_t to_nbd_errno(int rc)
 {
 	return rc == 0 ? 0 : rc == -ENOSPC || rc == -EDQUOT ? ENOSPC : rc == -EINVAL ? EINVAL : EIO;
 }
 
-void nbd_answer(struct request *r)
+void nbd_send_reply(struct request *r)
 {
 	struct client *c = r->client;
-	struct reply head = {htobe32(MAGIC_REPLY), htobe32(error_number(r->rc)), r->tag};
+	struct reply head = {htobe32(MAGIC_REPLY), htobe32(to_nbd_errno(r->rc)), r->tag};
 	bool has_data = r->kind == REQUEST_READ && r->rc == 0;
 
 	if (!has_data)
 		free(r->data);
-	put(c, &head, sizeof(head), has_data ? r->data : NULL, has_data ? r->len : 0);
+	send_to_client(c, &head, sizeof(head), has_data ? r->data : NULL, has_data ? r->len : 0);
 	r->data = NULL;
 	c->requests--;
 	if (c->paused) {
 		c->paused = false;
-		uv_read_start((uv_stream_t *)&c->pipe, on_room, on_read);
+		uv_read_start((uv_stream_t *)&c->pipe, on_alloc, on_read);
 	}
 }
 
 /* ---- input ---- */
 
-static int take(struct client *c)
+static int handle_input(struct client *c)
 {
 	uint32_t flags;
 
@@ -354,24 +354,24 @@ static int take(struct client *c)
 	case STAGE_FLAGS:
 		memcpy(&flags, c->head, sizeof(flags));
 		c->no_zeroes = be32toh(flags) & NO_ZEROES;
-		expect(c, STAGE_OPTION, sizeof(struct option));
+		expect_input(c, STAGE_OPTION, sizeof(struct option));
 		return be32toh(flags) & FIXED_NEWSTYLE ? 0 : -EPROTO;
 	case STAGE_OPTION:
-		return take_option_head(c);
+		return handle_option_header(c);
 	case STAGE_OPTION_DATA:
-		take_option(c);
+		handle_option(c);
 		return 0;
 	case STAGE_COMMAND:
-		return take_command(c);
+		return handle_command(c);
 	case STAGE_DATA:
-		take_data(c);
+		handle_write_payload(c);
 		return 0;
 	}
 	return -EPROTO;
 }
 
 /* Only what is expected next is read, so that data get into their place without a copy. */
-static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
+static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 {
 	struct client *c = handle->data;
 	uint8_t *to = c->stage == STAGE_DATA ? c->request->data : c->head;
@@ -385,8 +385,8 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 
 	if (n > 0)
 		c->have += (size_t)n;
-	if (n < 0 || (c->have == c->want && take(c) < 0))
-		drop(c);
+	if (n < 0 || (c->have == c->want && handle_input(c) < 0))
+		drop_client(c);
 }
 
 static void on_connection(uv_stream_t *stream, int status)
@@ -405,12 +405,12 @@ static void on_connection(uv_stream_t *stream, int status)
 	n->clients = c;
 	n->n_clients++;
 	if (uv_accept(stream, (uv_stream_t *)&c->pipe) < 0 || n->n_clients > CLIENTS_MAX) {
-		drop(c);
+		drop_client(c);
 		return;
 	}
-	expect(c, STAGE_FLAGS, sizeof(uint32_t));
-	put(c, &hello, sizeof(hello), NULL, 0);
-	uv_read_start((uv_stream_t *)&c->pipe, on_room, on_read);
+	expect_input(c, STAGE_FLAGS, sizeof(uint32_t));
+	send_to_client(c, &hello, sizeof(hello), NULL, 0);
+	uv_read_start((uv_stream_t *)&c->pipe, on_alloc, on_read);
 }
 
 static void on_closed(uv_handle_t *handle)

@@ -9,13 +9,13 @@
 
 struct nbd;
 struct nbd_callbacks {
-	/* A valid request, for core_add(). Its client is an address that on_gone() gets, too. */
+	/* A valid request, for replica_submit_request(). Its client is an address that on_gone() gets, too. */
 	void (*on_request)(void *data, struct request *r);
-	void (*on_gone)(void *data, const void *client); /* for core_drop() */
+	void (*on_gone)(void *data, const void *client); /* for replica_drop_client() */
 };
 /* Serves NBD on a unix socket, and replaces a stale one. -ENAMETOOLONG: the path is too long; otherwise the errno of
  * bind(2), chmod(2) or listen(2). Owner of *ret: caller. */
 int nbd_listen(uv_loop_t *loop, const char *path, uint64_t size, uint32_t block, const struct nbd_callbacks *cb,
 	       void *data, struct nbd **ret, struct err *err);
 /* Answers a request, and takes its data. For requests whose client is not NULL. */
-void nbd_answer(struct request *r);
+void nbd_send_reply(struct request *r);

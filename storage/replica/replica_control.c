@@ -3,7 +3,7 @@
 #include "lib/base/buf.h"
 #include "lib/pb/pb.h"
 
-char **replica_arguments(const struct replica_paths *paths)
+char **replica_build_argv(const struct replica_paths *paths)
 {
 	const char *const all[] = {REPLICA_PROGRAM, "--image",	   paths->image, "--map",	 paths->map,
 				   "--volume",	    paths->volume, "--control",	 paths->control, "--disk",
@@ -22,7 +22,7 @@ int replica_connect(uv_loop_t *loop, const char *control, const struct rpc_callb
 	return rpc_connect_unix(loop, control, 1u << FRAME_REPLICA, cb, data, ret, err);
 }
 
-Gantry__ReplicaReport *replica_report(const struct frame *frame)
+Gantry__ReplicaReport *replica_parse_report(const struct frame *frame)
 {
 	return pb_unpack(&gantry__replica_report__descriptor, frame->len, frame->payload);
 }

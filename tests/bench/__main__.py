@@ -35,7 +35,7 @@
     tools/bench replication [--json FILE] [--runs N]   a volume on two hosts beside a local disk, the network and NFS
                           [--peers]              and beside DRBD, in virtual machines (bench_replication.py)
     and a volume in Ceph beside QEMU by hand (bench_ceph.py)
-    tools/bench io        [--json FILE] [--runs N] [--seconds S] [--folder DIR]   a guest's disks and network card
+    tools/bench io        [--json FILE] [--runs N] [--seconds S] [--directory DIR]   a guest's disks and NIC
     beside QEMU with libvirt's arguments; with KVM if this machine has it (bench_io.py)
 """
 
@@ -113,7 +113,7 @@ def bench_failover(cluster, runs, memory, mb):
 def raw_start(lab, memory, mb):
     """Seconds from QEMU's exec to an answer on QMP, in a host of the lab."""
     kernel, initrd = lab.guest_files()
-    with tempfile.TemporaryDirectory(prefix="gantry-bench-") as folder:
+    with tempfile.TemporaryDirectory(prefix="gantry-bench-") as directory:
         began = time.monotonic()
         process = lab.spawn(
             "hostA",
@@ -136,11 +136,11 @@ def raw_start(lab, memory, mb):
                 "-append",
                 f"{GUEST_OPTIONS} gw.mb={mb}",
                 "-qmp",
-                f"unix:{folder}/qmp,server=on,wait=off",
+                f"unix:{directory}/qmp,server=on,wait=off",
             ],
         )
         try:
-            Qmp(f"{folder}/qmp")
+            Qmp(f"{directory}/qmp")
             return time.monotonic() - began
         finally:
             process.kill()
@@ -229,7 +229,7 @@ def replication(options):
 
 
 def ios(options):
-    return bench_io(options.build, options.runs, options.seconds or 1, options.folder)
+    return bench_io(options.build, options.runs, options.seconds or 1, options.directory)
 
 
 BENCHES = {
@@ -305,7 +305,9 @@ def main():
     parser.add_argument("--hosts", type=int, default=HOSTS, help="scale: in the lab; default: %(default)s")
     parser.add_argument("--lab-only", action="store_true", help="scale: without the simulator's part")
     parser.add_argument("--seconds", type=float, help="of each measurement; default: 5 for log, 1 for io")
-    parser.add_argument("--folder", metavar="DIR", default="/var/tmp", help="io: for the disks; default: %(default)s")
+    parser.add_argument(
+        "--directory", metavar="DIR", default="/var/tmp", help="io: for the disks; default: %(default)s"
+    )
     options = parser.parse_args()
     if options.peers and (options.what not in ("migration", "replication") or options.rate):
         parser.error("--peers goes with migration or replication, and without --rate: libvirt's pre-copy would not end")

@@ -33,13 +33,13 @@ class Server:
 
     def send(self, method, path, body=None):
         self.connection.request(method, path, json.dumps(body) if body else None, self.headers)
-        answer = self.connection.getresponse()
-        text = answer.read()
-        if answer.status != 200:
-            raise SystemExit(f"{method} {path}: {answer.status} {text.decode()}")
+        reply = self.connection.getresponse()
+        text = reply.read()
+        if reply.status != 200:
+            raise SystemExit(f"{method} {path}: {reply.status} {text.decode()}")
         return text
 
-    def ask(self, method, path, body=None):
+    def request(self, method, path, body=None):
         return json.loads(self.send(method, f"/api/v1/{path}", body))
 
 
@@ -61,7 +61,7 @@ def clusterctl(*arguments):
 
 
 def process(program):
-    """Its folder in /proc."""
+    """Its directory in /proc."""
     for status in Path("/proc").glob("[0-9]*/status"):
         if status.read_text().startswith(f"Name:\t{program}\n"):
             return status.parent
@@ -93,10 +93,10 @@ def streams(token):
     for _ in range(STREAMS):
         server = Server(token)
         server.connection.request("GET", "/api/v1/stream?after=999999999", headers=server.headers)
-        answer = server.connection.getresponse()
-        if answer.status != 200:
-            raise SystemExit(f"stream {len(kept)}: {answer.status} {answer.read().decode()}")
-        kept.append((server, answer))
+        reply = server.connection.getresponse()
+        if reply.status != 200:
+            raise SystemExit(f"stream {len(kept)}: {reply.status} {reply.read().decode()}")
+        kept.append((server, reply))
     return {f"{program}_streams_mib": [memory_mib(program) - was] for program, was in zip(PROGRAMS, before)}
 
 
@@ -106,11 +106,11 @@ def create(token, first, end):
     def part(offset):
         server = Server(token)
         for number in range(first + offset, end, CREATORS):
-            server.ask("POST", "domains", {"spec": spec(number)})
+            server.request("POST", "domains", {"spec": spec(number)})
 
     with ThreadPoolExecutor(CREATORS) as pool:
         list(pool.map(part, range(CREATORS)))
-    assert len(Server(token).ask("GET", "domains")) == end
+    assert len(Server(token).request("GET", "domains")) == end
 
 
 def rate(token):
@@ -118,8 +118,8 @@ def rate(token):
     server = Server(token)
 
     def read_and_change():
-        server.ask("GET", "domains/d7")
-        server.ask("POST", "domains/d7/labels", {"labels": [f"run={uuid.uuid4()}"]})
+        server.request("GET", "domains/d7")
+        server.request("POST", "domains/d7/labels", {"labels": [f"run={uuid.uuid4()}"]})
 
     return 2000 / ms(read_and_change, RATE_ROUNDS)
 
@@ -128,9 +128,9 @@ def measure(token, runs):
     server = Server(token)
     times = {"list_ms": [], "clusterctl_list_ms": [], "one_ms": [], "clusterctl_one_ms": [], "scrape_cpu_ms": []}
     for _ in range(runs):
-        times["list_ms"].append(ms(lambda: server.ask("GET", "domains")))
+        times["list_ms"].append(ms(lambda: server.request("GET", "domains")))
         times["clusterctl_list_ms"].append(ms(lambda: clusterctl("list")))
-        times["one_ms"].append(ms(lambda: server.ask("GET", "domains/d7"), ONES))
+        times["one_ms"].append(ms(lambda: server.request("GET", "domains/d7"), ONES))
         times["clusterctl_one_ms"].append(ms(lambda: clusterctl("list", "d7")))
         times["scrape_cpu_ms"].append(scrape_ms(server))
     return times | streams(token)

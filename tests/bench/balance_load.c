@@ -1,7 +1,7 @@
 /* Balances one cluster from a seed, for tools/bench balance:
- *     balance_load HOSTS DOMAINS SEED FOLDER
+ *     balance_load HOSTS DOMAINS SEED DIRECTORY
  * writes the cluster before and after as text files of Ganeti's htools (before.data, after.data, load.util) into the
- * folder, and prints processor time and moves as JSON. */
+ * directory, and prints processor time and moves as JSON. */
 #include "clusterd/core/sched/sched_balance.h"
 #include "tests/unit/sched_cluster.h"
 
@@ -40,12 +40,12 @@ static void make(struct test_cluster *t, size_t hosts, size_t domains, uint64_t 
 	t->c.reserve_hosts = 1;
 }
 
-static FILE *open_file(const char *folder, const char *name)
+static FILE *open_file(const char *directory, const char *name)
 {
 	char path[4096];
 	FILE *file;
 
-	snprintf(path, sizeof(path), "%s/%s", folder, name);
+	snprintf(path, sizeof(path), "%s/%s", directory, name);
 	file = fopen(path, "w");
 	if (!file) {
 		perror(path);
@@ -55,11 +55,11 @@ static FILE *open_file(const char *folder, const char *name)
 }
 
 /* As the man page htools(1) has it: groups, nodes, instances, tags, policies. */
-static void write_data(const struct test_cluster *t, const char *folder, const char *name)
+static void write_data(const struct test_cluster *t, const char *directory, const char *name)
 {
 	static const char policy[] = "128,1,0,1,1,0|128,1,0,1,1,0;32768,16,1048576,16,8,12|ext|16.0|32.0\n";
 	uint64_t used[SCHED_HOSTS_MAX] = {0};
-	FILE *file = open_file(folder, name);
+	FILE *file = open_file(directory, name);
 
 	for (size_t d = 0; d < t->c.n_domains; d++)
 		used[t->domains[d].host] += t->domains[d].memory_bytes >> 20;
@@ -76,9 +76,9 @@ static void write_data(const struct test_cluster *t, const char *folder, const c
 	fclose(file);
 }
 
-static void write_load(const struct test_cluster *t, const char *folder)
+static void write_load(const struct test_cluster *t, const char *directory)
 {
-	FILE *file = open_file(folder, "load.util");
+	FILE *file = open_file(directory, "load.util");
 
 	for (size_t d = 0; d < t->c.n_domains; d++)
 		fprintf(file, "%s %.9f 0 0 0\n", t->domains[d].name, t->domains[d].load_10m);
@@ -119,7 +119,7 @@ static double reserve_ms(struct test_cluster *t, size_t *ret_without)
 	for (int i = 0; i < ROUNDS; i++) {
 		struct sched *s = sched_new(&t->c);
 
-		*ret_without = sched_reserve(s, NULL, 0);
+		*ret_without = sched_check_reserve(s, NULL, 0);
 		sched_free(s);
 	}
 	return (cpu_ms() - began) / ROUNDS;
@@ -152,7 +152,7 @@ int main(int argc, char **argv)
 	double took;
 
 	if (!domains || hosts > SCHED_HOSTS_MAX) {
-		fprintf(stderr, "Usage: balance_load HOSTS DOMAINS SEED FOLDER\n");
+		fprintf(stderr, "Usage: balance_load HOSTS DOMAINS SEED DIRECTORY\n");
 		return 64;
 	}
 	make(&t, hosts, domains, strtoull(argv[3], NULL, 10));

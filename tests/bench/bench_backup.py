@@ -20,7 +20,7 @@ from labkit.cluster import Cluster
 
 from .bench_log import BUSY_WARN, STATE_DIR, busy_elsewhere, middle
 
-HOST, NAME, POOL = "hostA", "debian", "folder"
+HOST, NAME, POOL = "hostA", "debian", "directory"
 PACKAGES = "build-essential,linux-image-amd64,openssh-server,python3"
 DISK_GIB = 20
 STEP_MIB = 100  # of which one changes
@@ -44,7 +44,7 @@ TARGETS = {
 
 
 def run(*argv, **environment):
-    subprocess.run([str(word) for word in argv], check=True, stdout=subprocess.DEVNULL, env=os.environ | environment)
+    subprocess.run([str(arg) for arg in argv], check=True, stdout=subprocess.DEVNULL, env=os.environ | environment)
 
 
 def seconds(act, *argv, **options):
@@ -59,9 +59,9 @@ def debian_disk():
     if disk.exists():
         return disk
     disk.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=disk.parent) as folder:
+    with tempfile.TemporaryDirectory(dir=disk.parent) as directory:
         print(f"a Debian is installed into {disk}", flush=True)
-        tree, half = Path(folder) / "tree", Path(folder) / "disk"
+        tree, half = Path(directory) / "tree", Path(directory) / "disk"
         options = ["--quiet", "--mode=root", "--variant=important", f"--include={PACKAGES}"]
         run("unshare", "--mount", "mmdebstrap", *options, "bookworm", tree)  # what it mounts ends with it
         run("mkfs.ext4", "-q", "-d", tree, half, f"{DISK_GIB}G")
@@ -69,51 +69,53 @@ def debian_disk():
     return disk
 
 
-def stored_bytes(folder):
-    return sum(path.stat().st_size for path in folder.rglob("*") if path.is_file())
+def stored_bytes(directory):
+    return sum(path.stat().st_size for path in directory.rglob("*") if path.is_file())
 
 
 class Restic:
-    def __init__(self, folder):
-        self.folder = folder
-        self.environment = {"RESTIC_PASSWORD": "bench", "RESTIC_CACHE_DIR": f"{folder}-cache"}
+    def __init__(self, directory):
+        self.directory = directory
+        self.environment = {"RESTIC_PASSWORD": "bench", "RESTIC_CACHE_DIR": f"{directory}-cache"}
         self.run("init", "--repository-version", "2")
 
-    def run(self, *words):
-        run("restic", "--quiet", "-r", self.folder, *words, **self.environment)
+    def run(self, *args):
+        run("restic", "--quiet", "-r", self.directory, *args, **self.environment)
 
     def backup(self, disk):
         self.run("backup", disk)
 
 
 class Borg:
-    def __init__(self, folder):
-        self.folder, self.number = folder, 0
-        self.environment = {"BORG_PASSPHRASE": "bench", "BORG_BASE_DIR": f"{folder}-base"}
-        run("borg", "--error", "init", "-e", "repokey", folder, **self.environment)
+    def __init__(self, directory):
+        self.directory, self.number = directory, 0
+        self.environment = {"BORG_PASSPHRASE": "bench", "BORG_BASE_DIR": f"{directory}-base"}
+        run("borg", "--error", "init", "-e", "repokey", directory, **self.environment)
 
     def backup(self, disk):
         self.number += 1
-        run("borg", "create", "-C", "zstd", f"{self.folder}::{self.number}", disk, **self.environment)
+        run("borg", "create", "-C", "zstd", f"{self.directory}::{self.number}", disk, **self.environment)
 
 
 class Ours:
     """A cluster of one host with a guest that has the disk."""
 
-    def __init__(self, cluster, folder, disk, gib):
-        self.cluster, self.folder, self.peaks, self.said = cluster, folder, {}, 0
-        (folder / "pool").mkdir()
-        self.disk = folder / "pool" / f"{NAME}.raw"
+    def __init__(self, cluster, directory, disk, gib):
+        self.cluster, self.directory, self.peaks, self.markers = cluster, directory, {}, 0
+        (directory / "pool").mkdir()
+        self.disk = directory / "pool" / f"{NAME}.raw"
         run("cp", "--sparse=always", disk, self.disk)
         os.truncate(self.disk, gib << 30)
-        cluster.ctl("pool", "create", POOL, f"dir:{folder}/pool")
+        cluster.ctl("pool", "create", POOL, f"dir:{directory}/pool")
         cluster.ctl("vol", "adopt", f"{POOL}/{NAME}", timeout=300)
         config = [f"disk = ['{POOL}/{NAME},raw,xvda,rw']"]
         self.address = cluster.add_guest(NAME, mb=4, rate=0, disk=False, more=config, extra="gw.disk=none")
 
     def new_repository(self, name):
-        (self.folder / name).mkdir()
-        self.cluster.ctl("repo", "create", name, f"dir:{self.folder}/{name}", "--key-file", f"/etc/gantry/{name}.key")
+        (self.directory / name).mkdir()
+        self.cluster.ctl(
+            "repo", "create", name, f"dir:{self.directory}/{name}", "--key-file", f"/etc/gantry/{name}.key"
+        )
 
     def backup(self, name):
         self.cluster.ctl("backup", "create", NAME, "--to", name, timeout=3600)
@@ -134,19 +136,19 @@ class Ours:
             f"dd if=/dev/vda bs=1M count=1 skip=$(({SOURCE_MIB}+n*2)) 2>/dev/null | busybox tr a-zA-Z b-zA-Za | "
             f"dd of=/dev/vda bs=1M seek=$((n*{STEP_MIB}+{7 * number + 50})) iflag=fullblock oflag=direct 2>/dev/null"
         )
-        self.say(f"n=0; while [ $n -lt {steps} ]; do {one}; n=$((n+1)); done", 600)
+        self.run_in_guest(f"n=0; while [ $n -lt {steps} ]; do {one}; n=$((n+1)); done", 600)
 
-    def say(self, command, timeout=60):
+    def run_in_guest(self, command, timeout=60):
         """Returns the words of the guest's answer. The console also shows earlier ones."""
-        self.said += 1
-        said = f"SAID{self.said}:"
-        line = self.cluster.console(NAME, f"echo {said} $({command})", said, timeout, again=timeout)
-        return line.split(said)[1].split()
+        self.markers += 1
+        marker = f"SAID{self.markers}:"
+        line = self.cluster.console(NAME, f"echo {marker} $({command})", marker, timeout, again=timeout)
+        return line.split(marker)[1].split()
 
     def written(self):
         """(seconds, bytes) by the guest's own clock."""
-        words = self.say("cat /proc/uptime /sys/block/vda/stat")
-        return float(words[0]), int(words[8]) * 512
+        args = self.run_in_guest("cat /proc/uptime /sys/block/vda/stat")
+        return float(args[0]), int(args[8]) * 512
 
     def write_rate(self, act):
         """Bytes per second that the guest writes until act() returns."""
@@ -168,11 +170,11 @@ class Ours:
     def watched(self):
         """Notes the most memory that each process of the agent and of gantry-backup has had."""
         ended = threading.Event()
-        look = "for p in $(pgrep -x 'gantry-agent|gantry-backup'); do cat /proc/$p/status; done 2>/dev/null; true"
+        script = "for p in $(pgrep -x 'gantry-agent|gantry-backup'); do cat /proc/$p/status; done 2>/dev/null; true"
 
         def watch():
             while not ended.wait(0.3):
-                text = self.cluster.lab.exec(HOST, ["sh", "-c", look]).stdout
+                text = self.cluster.lab.exec(HOST, ["sh", "-c", script]).stdout
                 for name, kib in re.findall(r"Name:\s+(\S+)(?:\n.*)*?\nVmHWM:\s+(\d+)", text):
                     self.peaks[name] = max(self.peaks.get(name, 0), int(kib))
 
@@ -189,8 +191,8 @@ def compare_backups(ours, number, runs):
     """Both kinds of backup by us and by restic, who is first in turn."""
     repository = f"ours{number}"
     ours.new_repository(repository)
-    restic = Restic(ours.folder / f"restic{number}")
-    borg = Borg(ours.folder / "borg") if number == 0 else None
+    restic = Restic(ours.directory / f"restic{number}")
+    borg = Borg(ours.directory / "borg") if number == 0 else None
     for kind in ("first", "next"):
         if kind == "next":
             ours.change(number)
@@ -200,15 +202,15 @@ def compare_backups(ours, number, runs):
         if borg:
             borg.backup(ours.disk)
     if borg:
-        runs["stored_mib"].append(stored_bytes(ours.folder / repository) >> 20)
-        runs["stored_borg_mib"].append(stored_bytes(borg.folder) >> 20)
-        shutil.rmtree(borg.folder)
-    shutil.rmtree(restic.folder)
+        runs["stored_mib"].append(stored_bytes(ours.directory / repository) >> 20)
+        runs["stored_borg_mib"].append(stored_bytes(borg.directory) >> 20)
+        shutil.rmtree(borg.directory)
+    shutil.rmtree(restic.directory)
 
 
 def compare_restores(ours, number, runs):
     """A new volume with all data on the disk."""
-    copy = ours.folder / "pool" / "by-hand"
+    copy = ours.directory / "pool" / "by-hand"
 
     def by_hand():
         run("cp", "--sparse=auto", ours.disk, copy)
@@ -217,7 +219,7 @@ def compare_restores(ours, number, runs):
     works = {"restore_s": lambda: ours.restore(f"ours{number}"), "restore_cp_s": by_hand}
     for turn in range(2):
         for who in sorted(works, reverse=turn % 2 == 1):
-            run("sync", "-f", ours.folder)
+            run("sync", "-f", ours.directory)
             runs[who].append(seconds(works[who]))
         copy.unlink()
         ours.delete_copy()
@@ -273,15 +275,15 @@ def bench_backup(build, count, gib):
     os.environ.setdefault("GANTRY_LAB_DIR", STATE_DIR)
     disk, runs, busy = debian_disk(), {kind: [] for kind in KINDS}, []
     with contextlib.ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=STATE_DIR)))
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=STATE_DIR)))
         lab = stack.enter_context(Lab(f"bench-backup-{os.getpid()}", hosts=1, build=build, with_parent=os.getpid()))
         cluster = Cluster(lab, print)
         cluster.create_all(pool=False, fence=False)
-        ours = Ours(cluster, folder, disk, gib)
+        ours = Ours(cluster, directory, disk, gib)
         with ours.watched():
             for part in (compare_backups, compare_restores, compare_writes):
                 if part == compare_writes:
-                    ours.say(WRITER)
+                    ours.run_in_guest(WRITER)
                 for number in range(count):
                     busy.append(busy_elsewhere())
                     part(ours, number, runs)

@@ -23,8 +23,8 @@ IMPROVED = re.compile(r"Cluster score improved from [\d.]+ to ([\d.]+)")
 LENGTH = re.compile(r"Solution length=(\d+)")
 
 
-def hbal(folder, data, *options):
-    command = ["hbal", "-t", str(folder / data), "-U", str(folder / "load.util"), *options]
+def hbal(directory, data, *options):
+    command = ["hbal", "-t", str(directory / data), "-U", str(directory / "load.util"), *options]
     return subprocess.run(command, check=True, capture_output=True, text=True).stdout
 
 
@@ -43,15 +43,15 @@ def cpu_seconds():
 def balance_both(build, hosts, domains, seed):
     """One cluster: what each made of it, in which time."""
     with tempfile.TemporaryDirectory(prefix="gantry-bench-") as name:
-        folder = Path(name)
+        directory = Path(name)
         command = [str(Path(build) / LOAD), str(hosts), str(domains), str(seed), name]
         run = json.loads(subprocess.run(command, check=True, capture_output=True, text=True).stdout)
         run["seed"] = seed
-        run["score_before"] = found(SCORE, hbal(folder, "before.data", "-l", "0"))
-        run["score"] = found(SCORE, hbal(folder, "after.data", "-l", "0"))
+        run["score_before"] = found(SCORE, hbal(directory, "before.data", "-l", "0"))
+        run["score"] = found(SCORE, hbal(directory, "after.data", "-l", "0"))
         if hosts <= REFEREED:
             began = cpu_seconds()
-            text = hbal(folder, "before.data")
+            text = hbal(directory, "before.data")
             run["hbal"] = {
                 "balance_s": round(cpu_seconds() - began, 3),
                 "score": found(IMPROVED, text),

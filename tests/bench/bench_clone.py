@@ -13,7 +13,7 @@ from labkit.cluster import POOL, STORE, Cluster, wait_until
 from labkit.layout import LabError
 
 from .bench_domains import FIRMWARE, FIRMWARE_BYTES, MEMORY_MIB, RAW_DIR, RESET_VECTOR, STAND_STILL, Stopwatch
-from .bench_domains import make_room, told
+from .bench_domains import raise_cpu_count, reported_domains
 from .bench_log import BUSY_WARN, busy_elsewhere, middle
 
 CLONES = 20
@@ -26,7 +26,7 @@ def make_template(cluster):
     rom = bytearray(FIRMWARE_BYTES)
     rom[RESET_VECTOR : RESET_VECTOR + len(STAND_STILL)] = STAND_STILL
     for host in cluster.lab.hosts:
-        make_room(cluster, CLONES, host)
+        raise_cpu_count(cluster, CLONES, host)
         cluster.lab.exec(host, ["tee", FIRMWARE], input=bytes(rom), text=False)
         cluster.lab.exec(host, ["mkdir", "-p", RAW_DIR])
     cluster.ctl("vol", "create", f"{POOL}/{TEMPLATE}", f"{VOLUME_MIB}M")
@@ -39,17 +39,17 @@ def make_template(cluster):
 
 def commands_by_hand(cluster, run):
     """host -> [(its image, its QEMU's command line with sockets, logs and image elsewhere, the socket of QMP)]"""
-    domains = wait_until("the hosts have told of their QEMUs", lambda: told(cluster), 20)
+    domains = wait_until("the hosts have told of their QEMUs", lambda: reported_domains(cluster), 20)
     commands = {host: [] for host in cluster.lab.hosts}
     for domain in domains:
-        host, folder = domain["host"], f"{RAW_DIR}/{domain['name']}"
-        cluster.lab.exec(host, ["mkdir", "-p", folder])
+        host, directory = domain["host"], f"{RAW_DIR}/{domain['name']}"
+        cluster.lab.exec(host, ["mkdir", "-p", directory])
         line = cluster.lab.exec(host, ["cat", f"/proc/{domain['report']['pid']}/cmdline"]).stdout.split("\0")[:-1]
         own = f"/run/gantry/domains/{domain['spec']['uuid']}"
         image = f"/pool/by-hand-{run}-{domain['name']}.qcow2"
-        line = [word.replace(own, folder).replace("/var/log/gantry", folder) for word in line]
-        line = [word.replace(f"/pool/{domain['name']}.qcow2", image) for word in line]
-        commands[host].append((f"nfs://{STORE}{image}", line, f"{folder}/qmp.sock"))
+        line = [arg.replace(own, directory).replace("/var/log/gantry", directory) for arg in line]
+        line = [arg.replace(f"/pool/{domain['name']}.qcow2", image) for arg in line]
+        commands[host].append((f"nfs://{STORE}{image}", line, f"{directory}/qmp.sock"))
     return commands
 
 

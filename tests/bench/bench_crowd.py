@@ -16,7 +16,7 @@ from labkit.layout import HOST_BIN, POWER_PORT, LabError
 from labkit.log_load import LogLoad
 
 from .bench_api import run_script
-from .bench_domains import Stopwatch, make_room, resident_mib
+from .bench_domains import Stopwatch, raise_cpu_count, resident_mib
 from .bench_log import middle
 
 HOSTS, MEMBERS = 103, 3
@@ -30,8 +30,8 @@ CREATE = f'printf \'{CONFIG}\' "$1" > /run/$1.cfg && clusterctl create /run/$1.c
 
 def each(lab, script, rows):
     """Runs the script in hostA for each row of two words, four at a time."""
-    words = "".join(f"{first} {second}\n" for first, second in rows)
-    lab.exec("hostA", ["xargs", "-n2", "-P4", "sh", "-c", script, "sh"], input=words, timeout=600)
+    lines = "".join(f"{first} {second}\n" for first, second in rows)
+    lab.exec("hostA", ["xargs", "-n2", "-P4", "sh", "-c", script, "sh"], input=lines, timeout=600)
 
 
 def prepare(lab):
@@ -70,8 +70,8 @@ def read_times(cluster):
     lab = cluster.lab
     watch, idle = Stopwatch(lab, "hostA"), Stopwatch(lab, lab.hosts[MEMBERS])
     times = {
-        f"{name}_ms": [watch.ms("sh", "-c", f"clusterctl {words}") for _ in range(LISTS)]
-        for name, words in COMMANDS.items()
+        f"{name}_ms": [watch.ms("sh", "-c", f"clusterctl {lines}") for _ in range(LISTS)]
+        for name, lines in COMMANDS.items()
     }
     times["first_list_on_worker_ms"] = [idle.ms("clusterctl", "list")]
     watch.close()
@@ -115,7 +115,7 @@ def measure(lab):
     print(f"{len(workers)} workers have joined", flush=True)
     each(lab, f"clusterctl fence set $1 fence_lab ip={STORE} ipport={POWER_PORT} plug=$2", zip(lab.hosts, lab.hosts))
     domains = [(f"{h}-{i}", h) for h in lab.hosts for i in range(DOMAINS_OF_VICTIM if h == victim else DOMAINS_EACH)]
-    make_room(cluster, DOMAINS_OF_VICTIM, victim)
+    raise_cpu_count(cluster, DOMAINS_OF_VICTIM, victim)
     began = time.monotonic()
     each(lab, CREATE, domains)
     result["all_creates_s"] = round(time.monotonic() - began, 1)

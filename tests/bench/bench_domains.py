@@ -54,17 +54,17 @@ class Stopwatch:
     def ms(self, *argv, qmp=None):
         self.process.stdin.write(json.dumps({"argv": argv} | ({"qmp": qmp} if qmp else {})) + "\n")
         self.process.stdin.flush()
-        answer = json.loads(self.process.stdout.readline())
-        if answer["status"] != 0:
-            raise LabError(f"{' '.join(argv)} ended with {answer['status']}: {answer['said']}")
-        return answer["ms"]
+        reply = json.loads(self.process.stdout.readline())
+        if reply["status"] != 0:
+            raise LabError(f"{' '.join(argv)} ended with {reply['status']}: {reply['output']}")
+        return reply["ms"]
 
     def close(self):
         self.process.stdin.close()
         self.process.wait()
 
 
-def make_room(cluster, count, host=HOST):
+def raise_cpu_count(cluster, count, host=HOST):
     """The host says that it has processors enough: what is placed on it here stands still."""
     cluster.lab.exec(host, ["sed", "-i", f"s/^cpus:.*/cpus: {count}/", "/etc/gantry/host.yaml"])
     cluster.lab.service(host, "restart", "gantry-agent")
@@ -80,11 +80,11 @@ def make_guest(lab):
 
 def command_by_hand(cluster, name):
     """The command line of a domain's QEMU as it runs, with sockets and logs in a place of its own."""
-    wait_until("the host has told of its QEMU", lambda: told(cluster), 10)
+    wait_until("the host has told of its QEMU", lambda: reported_domains(cluster), 10)
     domain = cluster.domain(name)
     argv = cluster.lab.exec(HOST, ["cat", f"/proc/{domain['report']['pid']}/cmdline"]).stdout.split("\0")[:-1]
-    folder = f"/run/gantry/domains/{domain['spec']['uuid']}"
-    return [word.replace(folder, RAW_DIR).replace("/var/log/gantry", RAW_DIR) for word in argv]
+    directory = f"/run/gantry/domains/{domain['spec']['uuid']}"
+    return [arg.replace(directory, RAW_DIR).replace("/var/log/gantry", RAW_DIR) for arg in argv]
 
 
 def create_all(cluster, watch, count):
@@ -118,7 +118,7 @@ def cpu_ns(lab, groups):
     return {name: sum(used[pid] for pid in group) for name, group in groups.items()}
 
 
-def told(cluster):
+def reported_domains(cluster):
     """All domains, once the host has told of each one's QEMU."""
     domains = cluster.json("list")
     return all(domain.get("report", {}).get("pid") for domain in domains) and domains
@@ -128,7 +128,8 @@ def idle_percent(cluster, seconds):
     """What each daemon, and all QEMUs together, take of one core while nobody asks anything."""
     groups = {name: [service["pid"]] for name, service in cluster.lab.services(HOST).items()}
     groups["qemu"] = [
-        domain["report"]["pid"] for domain in wait_until("the host has told of all QEMUs", lambda: told(cluster), 20)
+        domain["report"]["pid"]
+        for domain in wait_until("the host has told of all QEMUs", lambda: reported_domains(cluster), 20)
     ]
     time.sleep(SETTLE_S)
     began, before = time.monotonic(), cpu_ns(cluster.lab, groups)
@@ -173,7 +174,7 @@ def bench_domains(build, count, seconds):
     with Lab(f"bench-domains-{os.getpid()}", hosts=1, build=build, with_parent=os.getpid()) as lab:
         cluster = Cluster(lab, print)
         cluster.create_all(pool=False, fence=False)
-        make_room(cluster, count)
+        raise_cpu_count(cluster, count)
         make_guest(lab)
         watch = Stopwatch(lab, HOST)
         busy = [busy_elsewhere()]

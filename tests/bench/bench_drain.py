@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from labkit import Lab
 from labkit.cluster import Cluster, wait_until
 
-from .bench_domains import make_room
+from .bench_domains import raise_cpu_count
 from .bench_log import BUSY_WARN, busy_elsewhere, middle
 from .bench_migration import BARE_MIB
 
@@ -71,7 +71,7 @@ def bench_drain(build, runs):
         cluster = Cluster(lab, print)
         cluster.create_all(pool=False, fence=False)
         for host in lab.hosts:
-            make_room(cluster, DOMAINS, host)
+            raise_cpu_count(cluster, DOMAINS, host)
         names = add_domains(cluster)
         others = [host for host in lab.hosts if host != HOME]
         measured = {"drain_s": [], **{f"by_hand_{n}_s": [] for n in BY_HAND}}

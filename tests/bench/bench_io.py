@@ -1,10 +1,10 @@
-"""tools/bench io: the disks and the network card of a guest, beside QEMU with libvirt's arguments.
+"""tools/bench io: the disks and the NIC of a guest, beside QEMU with libvirt's arguments.
 
 Four guests of one size run on one host and take turns. They use KVM and vhost-net if this machine has them.
   gantry    a domain as it is by default
   threads   one with gantry_io_threads = 1
   before    one whose disks have the arguments of commit ee09abab: no I/O threads, no io_uring
-  libvirt   QEMU as libvirt 9.0 starts it for <driver cache='none' io='native' discard='unmap'/> and a virtio card
+  libvirt   QEMU as libvirt 9.0 starts it for <driver cache='none' io='native' discard='unmap'/> and a virtio NIC
 
 Two QEMUs with the same arguments can differ by a tenth for as long as they run. So each run has new ones,
 except for `before`, which is far behind anyway. The speed of a shared machine changes within seconds, so the turns are
@@ -53,9 +53,9 @@ RATIOS = {
 }
 RECEIVER = f"""import socket, threading
 def drain(peer):
-    room = bytearray(1 << 20)
+    buffer = bytearray(1 << 20)
     with peer:
-        while peer.recv_into(room): pass
+        while peer.recv_into(buffer): pass
 server = socket.create_server(("", {PORT}))
 while True: threading.Thread(target=drain, args=[server.accept()[0]]).start()"""
 
@@ -68,25 +68,25 @@ def fill(path):
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
-def volume_file(folder, name, disk):
-    return next(path for path in (folder / POOL).glob(f"{name}-{disk}*") if path.stat().st_size == DISK_MIB << 20)
+def volume_file(directory, name, disk):
+    return next(path for path in (directory / POOL).glob(f"{name}-{disk}*") if path.stat().st_size == DISK_MIB << 20)
 
 
-def define_domain(cluster, folder, name):
+def define_domain(cluster, directory, name):
     for disk in DISKS:
         cluster.ctl("vol", "create", f"{POOL}/{name}-{disk}", f"{DISK_MIB}M", "--format", "raw")
-        fill(volume_file(folder, name, disk))
+        fill(volume_file(directory, name, disk))
     disks = [f"{POOL}/{name}-{disk},raw,xvd{disk},rw" for disk in DISKS]
-    lines = [f'ramdisk = "{folder}/initrd"', f"vcpus = {VCPUS}", f"disk = {disks}", *DOMAINS[name]]
+    lines = [f'ramdisk = "{directory}/initrd"', f"vcpus = {VCPUS}", f"disk = {disks}", *DOMAINS[name]]
     cluster.add_guest(name, disk=False, memory=MEMORY_MIB, mb=1, rate=0, extra=QUIET, more=lines, wait=False)
     cluster.ctl("destroy", name)
 
 
-def line_with(console, word):
+def line_with(console, expected):
     for line in console.stdout:
-        if word in line:
+        if expected in line:
             return line
-    raise LabError(f"the console of a guest was closed before it said '{word}'")
+    raise LabError(f"the console of a guest was closed before it said '{expected}'")
 
 
 def load(console, arguments):
@@ -121,8 +121,8 @@ def start_before(cluster):
     return open_console(cluster, "before")
 
 
-def libvirt_devices(folder, vhost):
-    """Each device behind a port of its own; the card has one queue, the disks one for each vCPU.
+def libvirt_devices(directory, vhost):
+    """Each device behind a port of its own; the NIC has one queue, the disks one for each vCPU.
 
     The disks are the files of the domain `gantry`, because files on one disk differ in speed. The guests take turns.
     """
@@ -130,7 +130,7 @@ def libvirt_devices(folder, vhost):
     argv = ["-netdev", f"tap,id=hostnet0,ifname=vnet0,script=no,downscript=no,vhost={'on' if vhost else 'off'}"]
     common = {"cache": {"direct": True, "no-flush": False}, "discard": "unmap"}
     for disk in DISKS:
-        path = str(volume_file(folder, "gantry", disk))
+        path = str(volume_file(directory, "gantry", disk))
         storage = {"driver": "file", "filename": path, "aio": "native", "auto-read-only": True, "locking": "off"}
         argv += ["-blockdev", json.dumps({**storage, **common, "node-name": f"storage-{disk}"})]
         argv += ["-blockdev", json.dumps({"driver": "raw", "file": f"storage-{disk}", **common, "node-name": disk})]
@@ -142,16 +142,18 @@ def libvirt_devices(folder, vhost):
 
 
 @contextlib.contextmanager
-def libvirt_guest(lab, folder, ours):
+def libvirt_guest(lab, directory, ours):
     """Yields its console. ours: a domain's arguments, for its processor, memory and accelerator."""
-    same = [word for option in ("-accel", "-cpu", "-smp", "-m") for word in (option, ours[ours.index(option) + 1])]
+    same = [
+        expected for option in ("-accel", "-cpu", "-smp", "-m") for expected in (option, ours[ours.index(option) + 1])
+    ]
     argv = [
         *"qemu-system-x86_64 -machine pc-q35-7.2,usb=off,dump-guest-core=off -overcommit mem-lock=off".split(),
         *"-display none -no-user-config -nodefaults -serial mon:stdio".split(),
         *["-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny", *same],
-        *["-kernel", str(lab.guest_files()[0]), "-initrd", f"{folder}/initrd"],
+        *["-kernel", str(lab.guest_files()[0]), "-initrd", f"{directory}/initrd"],
         *["-append", f"{GUEST_OPTIONS} gw.ip=10.80.0.250 gw.mb=1 gw.rate=0 {QUIET}"],
-        *libvirt_devices(folder, has_vhost(ours)),
+        *libvirt_devices(directory, has_vhost(ours)),
     ]
     qemu = lab.spawn(HOST, argv, **PIPES)
     line_with(qemu, "READY")
@@ -160,7 +162,7 @@ def libvirt_guest(lab, folder, ours):
 
 
 def has_vhost(arguments):
-    return any('"vhost":true' in word for word in arguments)
+    return any('"vhost":true' in expected for expected in arguments)
 
 
 def measure(consoles, seconds, rates):
@@ -172,7 +174,7 @@ def measure(consoles, seconds, rates):
             rates[name][kind].append(round((operations if by_operations else size / (1 << 20)) / took, 1))
 
 
-def measure_all(cluster, folder, runs, seconds):
+def measure_all(cluster, directory, runs, seconds):
     """Returns the rates, and the arguments of the QEMU of `gantry`."""
     rates = {name: {kind: [] for kind in LOADS} for name in (*DOMAINS, "libvirt")}
     before = start_before(cluster)
@@ -180,7 +182,7 @@ def measure_all(cluster, folder, runs, seconds):
         start_domains(cluster, "gantry", "threads")
         fresh = {name: open_console(cluster, name) for name in ("gantry", "threads")}
         ours = qemu_arguments(cluster, "gantry")
-        with libvirt_guest(cluster.lab, folder, ours) as libvirt:
+        with libvirt_guest(cluster.lab, directory, ours) as libvirt:
             measure({**fresh, "before": before, "libvirt": libvirt}, seconds, rates)
         for name, console in fresh.items():
             cluster.ctl("destroy", name)
@@ -214,21 +216,21 @@ def print_table(result):
 
 
 def bench_io(build, runs, seconds, below):
-    """below: a folder on the disk that is to be measured."""
+    """below: a directory on the disk that is to be measured."""
     with tempfile.TemporaryDirectory(prefix="gantry-bench-", dir=below) as name, Lab(
         f"bench-{os.getpid()}", hosts=1, build=build, with_parent=os.getpid()
     ) as lab:
-        folder, cluster = Path(name), Cluster(lab, accel="auto")
-        folder.chmod(0o755)
-        (folder / POOL).mkdir()
-        write_initramfs(lab.build, folder / "initrd")
+        directory, cluster = Path(name), Cluster(lab, accel="auto")
+        directory.chmod(0o755)
+        (directory / POOL).mkdir()
+        write_initramfs(lab.build, directory / "initrd")
         cluster.create_all(pool=False, fence=False)
-        cluster.ctl("pool", "create", POOL, f"dir:{folder / POOL}")
+        cluster.ctl("pool", "create", POOL, f"dir:{directory / POOL}")
         lab.spawn_in_hub([PYTHON, "-c", RECEIVER])
         for domain_name in DOMAINS:
-            define_domain(cluster, folder, domain_name)
+            define_domain(cluster, directory, domain_name)
         lab.exec(HOST, ["ip", "-batch", "-"], input="tuntap add vnet0 mode tap\nlink set vnet0 master gbr0 up\n")
-        rates, ours = measure_all(cluster, folder, runs, seconds)
+        rates, ours = measure_all(cluster, directory, runs, seconds)
     result = {
         **ratios(rates, "gantry"),
         "threads": ratios(rates, "threads"),

@@ -65,7 +65,7 @@ cp -R "$0"/. {HOME}
 mkdir {HOME}/lib {HOME}/log {HOME}/cache
 echo "host_uuid = \\"$(cat /proc/sys/kernel/random/uuid)\\"" >> {HOME}/etc/libvirtd.conf
 mount --bind {HOME}/etc /etc/libvirt
-for folder in lib log cache; do mount --bind {HOME}/$folder /var/$folder/libvirt; done
+for directory in lib log cache; do mount --bind {HOME}/$directory /var/$directory/libvirt; done
 [ -e /sys/class/net/{BRIDGE} ] || ip link add {BRIDGE} type bridge forward_delay 0
 ip link set eth1 master {BRIDGE}
 ip link set {BRIDGE} up
@@ -102,7 +102,7 @@ DOMAIN = """\
 """
 
 
-def make_certificates(folder, addresses):
+def make_certificates(directory, addresses):
     """A CA for this run, and one certificate that both hosts show as server and as client, under the names that QEMU
     looks for."""
     new = ["openssl", "req", "-x509", "-nodes", "-days", "2", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
@@ -139,12 +139,12 @@ def make_certificates(folder, addresses):
             f"subjectAltName={names}",
         ],
     ):
-        done = subprocess.run([*new, *argv], cwd=folder, capture_output=True, text=True)
+        done = subprocess.run([*new, *argv], cwd=directory, capture_output=True, text=True)
         if done.returncode != 0:
             raise LabError(f"openssl made no certificate for libvirt: {done.stderr}")
-    (folder / "ca-key.pem").unlink()
+    (directory / "ca-key.pem").unlink()
     for kind in ("cert", "key"):
-        (folder / f"client-{kind}.pem").symlink_to(f"server-{kind}.pem")
+        (directory / f"client-{kind}.pem").symlink_to(f"server-{kind}.pem")
 
 
 def qemu_total_ms(events):
@@ -167,17 +167,17 @@ class LibvirtGuest:
         kernel, initrd = lab.guest_files(bare)
         wanted_kib = memory * 1024 - 8
         with tempfile.TemporaryDirectory(prefix="gantry-bench-") as name:
-            folder = Path(name)
+            directory = Path(name)
             for part in ("etc", "tls"):
-                (folder / part).mkdir()
-            make_certificates(folder / "tls", [host_address(host) for host in hosts])
-            (folder / "etc" / "libvirtd.conf").write_text(LIBVIRTD_CONF)
-            (folder / "etc" / "qemu.conf").write_text(QEMU_CONF)
-            (folder / "qemu").write_text(
+                (directory / part).mkdir()
+            make_certificates(directory / "tls", [host_address(host) for host in hosts])
+            (directory / "etc" / "libvirtd.conf").write_text(LIBVIRTD_CONF)
+            (directory / "etc" / "qemu.conf").write_text(QEMU_CONF)
+            (directory / "qemu").write_text(
                 EMULATOR.format(rounded=memory << 20, wanted=wanted_kib << 10, wanted_kib=wanted_kib)
             )
-            (folder / "qemu").chmod(0o755)
-            (folder / "domain.xml").write_text(
+            (directory / "qemu").chmod(0o755)
+            (directory / "domain.xml").write_text(
                 DOMAIN.format(
                     name=NAME,
                     memory=memory,
@@ -241,7 +241,7 @@ def ratio(runs, others):
     return median([one["total_ms"] / other["total_ms"] for one, other in zip(runs, others)])
 
 
-def said(kind, run):
+def format_run(kind, run):
     return f"{kind} {run['total_ms']} ms (command {run['command_ms']:.0f}, downtime {run['outside_ms']:.0f})"
 
 

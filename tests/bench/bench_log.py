@@ -64,9 +64,9 @@ def middle(values, digits=3):
     return round(statistics.median(values), digits)
 
 
-def fsync_ms(folder):
-    """Milliseconds of each of some appends with fdatasync, as the log makes them, in a folder."""
-    path = Path(folder) / "fsync.probe"
+def fsync_ms(directory):
+    """Milliseconds of each of some appends with fdatasync, as the log makes them, in a directory."""
+    path = Path(directory) / "fsync.probe"
     times = []
     file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     try:
@@ -122,15 +122,15 @@ def schedule(lab, realtime):
 class Ours:
     """Gantry's own log in a lab."""
 
-    def __init__(self, lab, say, kind=Cluster):
+    def __init__(self, lab, progress, kind=Cluster):
         self.lab = lab
-        self.cluster = kind(lab, say)
+        self.cluster = kind(lab, progress)
         self.cluster.create_all(pool=False, fence=False)
         self.cluster.wait_quorate()
         self.count = 0
 
     def leader(self):
-        members = self.cluster.word_of(self.lab.hosts[0])["members"]
+        members = self.cluster.cluster_status(self.lab.hosts[0])["members"]
         return next(member["name"] for member in members if member.get("leader"))
 
     def start(self, clients, where, *options):
@@ -182,9 +182,9 @@ class Etcd:
                     stderr=subprocess.STDOUT,
                 )
             )
-        wait_until("etcd answers", self.answers, 30, interval=0.5)
+        wait_until("etcd answers", self.is_responding, 30, interval=0.5)
 
-    def answers(self):
+    def is_responding(self):
         return self.call(self.lab.hosts, "--clients", 3, "--seconds", 0.1, check=False).returncode == 0
 
     def leader(self):
@@ -217,7 +217,9 @@ class Pacemaker:
         self.processes = []
         own = "/var/lib/gantry/pacemaker"
         for host in lab.hosts:
-            lab.exec(host, ["mkdir", "-p", *(f"{own}/{folder}" for folder in ("cib", "pengine", "blackbox", "cores"))])
+            lab.exec(
+                host, ["mkdir", "-p", *(f"{own}/{directory}" for directory in ("cib", "pengine", "blackbox", "cores"))]
+            )
             lab.exec(host, ["chown", "-R", "hacluster:haclient", own])
             lab.exec(host, ["mount", "--bind", own, "/var/lib/pacemaker"])
             self.processes.append(
@@ -259,7 +261,7 @@ def summary(runs):
     }
 
 
-def say_run(what, run):
+def print_run(what, run):
     print(f"{what}: {run['per_s']:.0f} commits/s, p50 {run['p50_ms']:.2f} ms, p99 {run['p99_ms']:.2f} ms", flush=True)
 
 
@@ -284,14 +286,14 @@ def measure_beside(lab, rounds, seconds):
             ):
                 runs["busy_elsewhere"].append(wait_idle())
                 runs[name].append(who.run(clients, seconds, *how))
-                say_run(f"round {number}, {name}", runs[name][-1])
+                print_run(f"round {number}, {name}", runs[name][-1])
     finally:
         etcd.stop()
     schedule(lab, realtime=True)
     for _ in range(REALTIME_ROUNDS):
         for name, clients in (("realtime64", 64), ("realtime1", 1)):
             runs[name].append(ours.run(clients, seconds))
-            say_run(name, runs[name][-1])
+            print_run(name, runs[name][-1])
     schedule(lab, realtime=False)
     pacemaker = Pacemaker(lab)
     try:
@@ -312,7 +314,7 @@ def measure_slow(build, rounds, seconds):
         runs = []
         for _ in range(rounds):
             runs.append(ours.run(64, seconds))
-            say_run(f"{SLOW_MS} ms slower fsync", runs[-1])
+            print_run(f"{SLOW_MS} ms slower fsync", runs[-1])
         return runs
 
 

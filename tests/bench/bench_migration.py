@@ -56,7 +56,7 @@ class RawGuest:
     """The same guest without anything of ours: each migration starts a QEMU on the other host and ends the old one."""
 
     def __init__(self, lab, memory, command_line, qemu, bare):
-        self.lab, self.folder, self.turn, self.memory = lab, Path(tempfile.mkdtemp(prefix="gantry-bench-")), 0, memory
+        self.lab, self.directory, self.turn, self.memory = lab, Path(tempfile.mkdtemp(prefix="gantry-bench-")), 0, memory
         kernel, initrd = lab.guest_files(bare)
         # No multiple of 256 KiB for a QEMU before 9.0, which loses pages under TCG otherwise; ours does the same.
         version = subprocess.run([qemu, "--version"], capture_output=True, text=True, check=True).stdout
@@ -88,10 +88,10 @@ class RawGuest:
         for host in HOSTS:
             lab.exec(host, ["sh", "-ec", RAW_TAP])
         self.process, self.qmp = self.start([])
-        wait_until("the raw guest is up", lambda: b"READY" in (self.folder / "0.serial").read_bytes(), 180)
+        wait_until("the raw guest is up", lambda: b"READY" in (self.directory / "0.serial").read_bytes(), 180)
 
     def start(self, extra):
-        name = self.folder / str(self.turn)
+        name = self.directory / str(self.turn)
         process = self.lab.spawn(
             HOSTS[self.turn % 2],
             [*self.argv, "-qmp", f"unix:{name}.qmp,server=on,wait=off", "-serial", f"file:{name}.serial", *extra],
@@ -141,7 +141,7 @@ class RawGuest:
 
     def close(self):
         self.end()
-        shutil.rmtree(self.folder, ignore_errors=True)
+        shutil.rmtree(self.directory, ignore_errors=True)
 
 
 def stat_cpu_s(stat):
@@ -220,7 +220,7 @@ def summary(runs):
     }
 
 
-def said(name, run):
+def format_run(name, run):
     return (
         f"{name} {run['total_ms']} ms (command {run['command_ms']:.0f}, downtime {run['outside_ms']:.0f}, "
         f"{run['cpu_s_per_gib']:.2f} CPU s/GiB, "
@@ -248,7 +248,10 @@ def beside_raw(cluster, address, options, work, result):
                 f"run {run or 'warm-up'}: raw {plain['total_ms']} ms (downtime {plain['outside_ms']:.0f}, "
                 f"{plain['cpu_s_per_gib']:.2f} CPU s/GiB), "
                 + ", ".join(
-                    [*(said(*item) for item in ours.items()), *(bench_libvirt.said(*item) for item in peers.items())]
+                    [
+                        *(format_run(*item) for item in ours.items()),
+                        *(bench_libvirt.format_run(*item) for item in peers.items()),
+                    ]
                 ),
                 flush=True,
             )
@@ -282,7 +285,7 @@ def by_itself(cluster, address, options, work, result):
     for run in range(options.runs + 1):
         ours = migrate_ours(cluster, "bench", address, options.memory, ["--max-downtime", "100", "--deadline", "60s"])
         print(
-            f"run {run or 'warm-up'}: " + said("secure", ours) + (", post-copy" if ours["post_copy"] else ""),
+            f"run {run or 'warm-up'}: " + format_run("secure", ours) + (", post-copy" if ours["post_copy"] else ""),
             flush=True,
         )
         runs += [ours] * bool(run)
@@ -319,7 +322,7 @@ def hardly_used(cluster, options, result):
                 [],
             )
             print(
-                f"run {run or 'warm-up'}: " + said(kind, ours) + (", post-copy" if ours["post_copy"] else ""),
+                f"run {run or 'warm-up'}: " + format_run(kind, ours) + (", post-copy" if ours["post_copy"] else ""),
                 flush=True,
             )
             runs[kind] += [ours] * bool(run)

@@ -16,7 +16,7 @@ from labkit.vm_lab import VmLab
 
 from .bench_log import middle
 
-REPLICAS, FOLDER = "safe", "/var/lib/gantry/own"
+REPLICAS, DIRECTORY = "safe", "/var/lib/gantry/own"
 VOLUME = f"nbd+unix:///?socket=/run/gantry/replicas/{REPLICAS}/bench.disk"
 MIB, VM_MIB = 256, 16
 ROUNDS = 8  # of the latency, for each run
@@ -31,8 +31,8 @@ WANTED = {
 RECEIVER = """import socket
 server = socket.create_server(("", 5201))
 print(flush=True)
-peer, room = server.accept()[0], bytearray(1 << 20)
-while peer.recv_into(room): pass"""
+peer, buffer = server.accept()[0], bytearray(1 << 20)
+while peer.recv_into(buffer): pass"""
 SENDER = """import socket, sys, time
 peer, began = socket.create_connection((sys.argv[1], 5201)), time.monotonic()
 for _ in range(int(sys.argv[2])): peer.sendall(bytes(1 << 20))
@@ -152,8 +152,8 @@ def in_namespaces(build, runs):
         cluster, local = Cluster(lab, print), "/var/lib/gantry/local.raw"
         cluster.create_all()
         for host in lab.hosts:
-            lab.exec(host, ["mkdir", "-p", FOLDER])
-        cluster.ctl("pool", "create", REPLICAS, f"dir:{FOLDER}", "--replicas", "2")
+            lab.exec(host, ["mkdir", "-p", DIRECTORY])
+        cluster.ctl("pool", "create", REPLICAS, f"dir:{DIRECTORY}", "--replicas", "2")
         home, second = add_volume(cluster, MIB)
         lab.exec(home, ["truncate", "-s", f"{MIB}M", local])
         for target in (VOLUME, local):  # a block that was never written costs more
@@ -188,12 +188,12 @@ def set_up_drbd(lab, home):
         lab.exec(host, ["lvcreate", "-y", "-L", f"{2 * VM_MIB}m", "-n", "drbd", "vg0"], timeout=300)
         lab.exec(host, ["sh", "-c", "modprobe drbd && drbdadm create-md --force r0 && drbdadm up r0"], timeout=300)
 
-    def says(words):
-        return lambda: words in lab.exec(home, ["cat", "/proc/drbd"]).stdout
+    def drbd_status_has(expected):
+        return lambda: expected in lab.exec(home, ["cat", "/proc/drbd"]).stdout
 
-    wait_until("DRBD is connected", says("cs:Connected"), 120, 1)
+    wait_until("DRBD is connected", drbd_status_has("cs:Connected"), 120, 1)
     lab.exec(home, ["sh", "-c", "drbdadm new-current-uuid --clear-bitmap r0/0 && drbdadm primary r0"], timeout=300)
-    wait_until("both sides of DRBD are equal", says("UpToDate/UpToDate C"), 120, 1)
+    wait_until("both sides of DRBD are equal", drbd_status_has("UpToDate/UpToDate C"), 120, 1)
     return "/dev/drbd0"
 
 

@@ -1,6 +1,6 @@
 """tools/bench rights: the cost of permission checks in clusterd.
 
-Each figure is a function of the build folder that returns one number; FIGURES names it, and `tools/bench` gives the
+Each figure is a function of the build directory that returns one number; FIGURES names it, and `tools/bench` gives the
 median of its runs as rights.NAME.
 """
 
@@ -13,7 +13,7 @@ from labkit import Lab
 
 from .bench_log import STATE_DIR, Ours, schedule
 from .bench_sim import BaselineCluster, build_old
-from .bench_strangers import httpd_mib_200_strangers, memory_mib_250_strangers
+from .bench_unauthenticated import httpd_mib_200_unauthenticated, memory_mib_250_unauthenticated
 
 DOMAINS, ROLES, CHECKS = 1000, 100, 200_000
 BEFORE = "6232d0a"  # the last commit that asked for rights by name, and looked at specifications in the clients
@@ -23,8 +23,8 @@ CLIENTS, ROUNDS, SECONDS = 64, 3, 2
 def check_us(build):
     """Microseconds of processor time until it is known whether a user may do what a command says."""
     load = Path(build) / "tests" / "bench" / "rights_load"
-    asked = [str(load), str(DOMAINS), str(ROLES), str(CHECKS)]
-    return float(subprocess.run(asked, check=True, capture_output=True, text=True, timeout=300).stdout)
+    argv = [str(load), str(DOMAINS), str(ROLES), str(CHECKS)]
+    return float(subprocess.run(argv, check=True, capture_output=True, text=True, timeout=300).stdout)
 
 
 def commands_to_before(build):
@@ -44,8 +44,8 @@ def commands_to_before(build):
 
 FIGURES = {
     "check_us": check_us,
-    "memory_mib_250_strangers": memory_mib_250_strangers,
-    "httpd_mib_200_strangers": httpd_mib_200_strangers,
+    "memory_mib_250_unauthenticated": memory_mib_250_unauthenticated,
+    "httpd_mib_200_unauthenticated": httpd_mib_200_unauthenticated,
     "commands_to_before": commands_to_before,
 }
 

@@ -1,8 +1,8 @@
 """tools/bench sim: the speed of the simulator with a large cluster, and the cost of a committed command depending on
 the number of domains, compared with an older commit (--old REV), in turn with the same seeds.
 
-Both are built into folders of their own below the build folder. Figures are processor time, so that other work on the
-machine counts little.
+Both are built into directories of their own below the build directory. Figures are processor time, so that other work
+on the machine counts little.
 """
 
 import itertools
@@ -59,24 +59,24 @@ def link_programs(build):
 
 
 def build_old(build, revision, *targets):
-    """The folder with the programs of a commit or a git tree; targets: which of them, and none is all."""
+    """The directory with the programs of a commit or a git tree; targets: which of them, and none is all."""
     try:
         commit = run("git", "-C", TREE, "rev-parse", "--verify", f"{revision}^{{tree}}").strip()
     except subprocess.CalledProcessError as error:
         raise LabError(f"no commit '{revision}' in this clone: name one with --old") from error
-    folder = Path(build) / f"old-{commit[:12]}"
-    source = folder / "source"
-    if not (folder / "build" / "build.ninja").exists():
-        shutil.rmtree(folder, ignore_errors=True)
+    directory = Path(build) / f"old-{commit[:12]}"
+    source = directory / "source"
+    if not (directory / "build" / "build.ninja").exists():
+        shutil.rmtree(directory, ignore_errors=True)
         source.mkdir(parents=True)
         archive = subprocess.run(["git", "-C", str(TREE), "archive", commit], check=True, capture_output=True).stdout
         subprocess.run(["tar", "-x", "-C", str(source)], input=archive, check=True)
         if not (source / f"{APPLY}.c").exists():
             add_load(source)
-        run("meson", "setup", folder / "build", source)
-    run("ninja", "-C", folder / "build", *targets)
-    link_programs(folder / "build")
-    return folder / "build"
+        run("meson", "setup", directory / "build", source)
+    run("ninja", "-C", directory / "build", *targets)
+    link_programs(directory / "build")
+    return directory / "build"
 
 
 def simulate(build, seed):
@@ -88,7 +88,7 @@ def simulate(build, seed):
 
 
 def compare_simulators(old, new, runs):
-    """Runs the simulators of two build folders in turn with the same seeds."""
+    """Runs the simulators of two build directories in turn with the same seeds."""
     builds = {"old": old, "new": new}
     speed = {name: [] for name in builds}
     same, without = True, []

@@ -25,7 +25,7 @@ SILENT = "0.0.0.0"  # a guest's address: the other one has no network either
 DATA_MIB = 192  # that move
 GROWS_MIB = 448  # it begins with 65
 GROWN = f"volume '{POOL}/grown' has"
-FOLDER = "/srv/vm"
+DIRECTORY = "/srv/vm"
 WAYS = ("read", "write", "random_read", "random_write")
 
 
@@ -69,10 +69,10 @@ def console(cluster, argv):
     process.wait()
 
 
-def ask(guest, command, answer):
+def run_in_guest(guest, command, expected):
     guest.stdin.write(f"{command}\n")
     guest.stdin.flush()
-    return next(line for line in guest.stdout if answer in line)
+    return next(line for line in guest.stdout if expected in line)
 
 
 def bare_qemu(cluster, file, form):
@@ -96,9 +96,9 @@ def qemu_by_hand(cluster, device, form):
 
 def requests(guest):
     """Microseconds for 512 of 4 KiB, 16 at a time, by way."""
-    said = dict(re.findall(r"(\w+)=(\d+)", ask(guest, "measure", "DISK measured")))
-    assert said["bad"] == "0"
-    return [int(said[way]) for way in WAYS]
+    output = dict(re.findall(r"(\w+)=(\d+)", run_in_guest(guest, "measure", "DISK measured")))
+    assert output["bad"] == "0"
+    return [int(output[way]) for way in WAYS]
 
 
 def in_turn(cluster, name, argv, rounds, label):
@@ -109,7 +109,7 @@ def in_turn(cluster, name, argv, rounds, label):
         cluster.console(name, "status", "STATUS", timeout=60)
         with console(cluster, ["clusterctl", "console", name]) as ours:
             for guest in (ours, by_hand):  # a block that was never written costs less
-                ask(guest, "fill", "DISK filled")
+                run_in_guest(guest, "fill", "DISK filled")
             for number in range(rounds):  # whoever is first has no advantage of it
                 order = (ours, by_hand) if number % 2 else (by_hand, ours)
                 took = {guest: requests(guest) for guest in order}
@@ -176,23 +176,23 @@ def snapshot(cluster, runs):
 
 
 def move(cluster, runs):
-    """A running domain's disk from a folder to the SAN: its copying to `qemu-img convert` of the same data."""
+    """A running domain's disk from a directory to the SAN: its copying to `qemu-img convert` of the same data."""
     ours, by_hand = [], []
     for host in cluster.lab.hosts:
-        cluster.lab.exec(host, ["mkdir", "-p", FOLDER])
-    cluster.ctl("pool", "create", "folder", f"dir:{FOLDER}")
+        cluster.lab.exec(host, ["mkdir", "-p", DIRECTORY])
+    cluster.ctl("pool", "create", "directory", f"dir:{DIRECTORY}")
     with domain(cluster, "moved", f"{DATA_MIB}M", "raw"), volume_by_hand(cluster, DATA_MIB) as device:
         data = ["dd", "if=/dev/urandom", f"of=/dev/{POOL}/moved.raw", "bs=1M", f"count={DATA_MIB}", "oflag=direct"]
         cluster.lab.exec(HOST, data, timeout=300)
         watch = Stopwatch(cluster.lab, HOST)
         convert = ["qemu-img", "convert", "-U", "-n", "-t", "none", "-T", "none", "-f", "raw", "-O", "raw"]
         for _ in range(runs):
-            cluster.ctl("vol", "move", f"{POOL}/moved", "folder", timeout=300)
-            by_hand.append(watch.ms(*convert, f"{FOLDER}/moved.raw", device))
-            cluster.ctl("vol", "move", "folder/moved", POOL, timeout=300)
+            cluster.ctl("vol", "move", f"{POOL}/moved", "directory", timeout=300)
+            by_hand.append(watch.ms(*convert, f"{DIRECTORY}/moved.raw", device))
+            cluster.ctl("vol", "move", "directory/moved", POOL, timeout=300)
             ours += took(cluster, "domain moved: disk xvda is copied")[-1:]
         watch.close()
-    cluster.ctl("pool", "delete", "folder")
+    cluster.ctl("pool", "delete", "directory")
     return {"ms": middle(ours), "convert_ms": middle(by_hand)}, [ours, by_hand]
 
 

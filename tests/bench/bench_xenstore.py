@@ -2,9 +2,9 @@
 
 The speeds are those of one client that waits for each answer (tests/bench/xenstore_load.c): with one domain in the
 store, and under `with_30_domains` and `with_1000_domains` with more. The memory is the resident set with 1000
-introduced domains, each with the nodes that xl writes for one disk and one network card.
+introduced domains, each with the nodes that xl writes for one disk and one NIC.
 
-Xen's daemon is unpacked from Debian's packages into the build folder, never installed, and runs with a stand-in for
+Xen's daemon is unpacked from Debian's packages into the build directory, never installed, and runs with a stand-in for
 the hypervisor (tests/bench/no_hypervisor.c). Without those packages the result has no ratios.
 """
 
@@ -22,7 +22,7 @@ SPEEDS = {"reads_per_s": "reads", "transactions_per_s": "transactions", "watch_u
 MEMORY = f"memory_mib_{DOMAINS}_domains"
 XEN_PACKAGES = """xen-utils-4.17 libxenmisc4.17 libxenevtchn1 libxengnttab1 libxencall1 libxentoollog1
  libxenforeignmemory1 libxendevicemodel1""".split()
-# A folder, its permissions, and its nodes. {n} is the domain's id.
+# A directory, its permissions, and its nodes. {n} is the domain's id.
 TREE = """
 /local/domain/{n} n0,r{n} vm=/vm/{uuid} name=guest{n} domid={n} memory/static-max=1048576 memory/target=1048576
  memory/videoram=8192 cpu/0/availability=online cpu/1/availability=online store/port=1 store/ring-ref=1044476
@@ -48,38 +48,38 @@ def fill(server, domids):
     for domid in domids:
         requests = []
         for part in TREE.format(n=domid, uuid=uuid.uuid4()).split(";"):
-            folder, perms, *nodes = part.split()
-            requests.append(xs.pack(xs.MKDIR, xs.strings(folder)))
-            requests.append(xs.pack(xs.SET_PERMS, xs.strings(folder, *perms.split(","))))
-            requests += [xs.pack(xs.WRITE, f"{folder}/{node}".replace("=", "\0").encode()) for node in nodes]
+            directory, perms, *nodes = part.split()
+            requests.append(xs.pack(xs.MKDIR, xs.strings(directory)))
+            requests.append(xs.pack(xs.SET_PERMS, xs.strings(directory, *perms.split(","))))
+            requests += [xs.pack(xs.WRITE, f"{directory}/{node}".replace("=", "\0").encode()) for node in nodes]
         host.socket.sendall(b"".join(requests))
-        assert all(host.answer().payload == b"OK\0" for _ in requests)
+        assert all(host.read_reply().payload == b"OK\0" for _ in requests)
     for domid in domids:  # last, because each introduced domain slows down Xen's daemon
-        assert host.ask(xs.INTRODUCE, domid, 1, 1) == "OK"
+        assert host.query(xs.INTRODUCE, domid, 1, 1) == "OK"
     host.close()
 
 
 def unpack_xen(build):
-    """Returns the folder with Xen's files, or None."""
+    """Returns the directory with Xen's files, or None."""
     root = build / "xen-4.17"
     if not root.exists():
-        with tempfile.TemporaryDirectory(dir=build) as folder:
-            if subprocess.run(["apt-get", "download", *XEN_PACKAGES], cwd=folder, capture_output=True).returncode:
+        with tempfile.TemporaryDirectory(dir=build) as directory:
+            if subprocess.run(["apt-get", "download", *XEN_PACKAGES], cwd=directory, capture_output=True).returncode:
                 return None
-            for package in Path(folder).glob("*.deb"):
-                subprocess.run(["dpkg-deb", "-x", package, f"{folder}/root"], check=True)
-            Path(folder, "root").rename(root)
+            for package in Path(directory).glob("*.deb"):
+                subprocess.run(["dpkg-deb", "-x", package, f"{directory}/root"], check=True)
+            Path(directory, "root").rename(root)
     return root
 
 
-def start_xen(build, root, folder):
+def start_xen(build, root, directory):
     return xs.Server(
-        folder,
+        directory,
         [root / "usr/lib/xen-4.17/bin/xenstored", "--no-fork"],
         LD_LIBRARY_PATH=str(root / "usr/lib/x86_64-linux-gnu"),
         LD_PRELOAD=str(build / "tests/bench/no_hypervisor.so"),
-        XENSTORED_RUNDIR=str(folder),
-        XENSTORED_ROOTDIR=str(folder),
+        XENSTORED_RUNDIR=str(directory),
+        XENSTORED_ROOTDIR=str(directory),
     )
 
 
@@ -103,11 +103,11 @@ def summary(found):
 
 def bench_xenstore(build, runs):
     build = Path(build).absolute()
-    with tempfile.TemporaryDirectory(prefix="gantry-bench-") as folder, contextlib.ExitStack() as ends:
-        servers = {"gantry": xs.Server(Path(folder, "gantry"), [build / "hypervisor/xenstore/gantry-xenstored"])}
+    with tempfile.TemporaryDirectory(prefix="gantry-bench-") as directory, contextlib.ExitStack() as ends:
+        servers = {"gantry": xs.Server(Path(directory, "gantry"), [build / "hypervisor/xenstore/gantry-xenstored"])}
         ends.callback(servers["gantry"].stop)
         if root := unpack_xen(build):
-            servers["xen"] = start_xen(build, root, Path(folder, "xen"))
+            servers["xen"] = start_xen(build, root, Path(directory, "xen"))
             ends.callback(servers["xen"].stop)
         else:
             print("apt-get cannot download Xen's xenstored: the ratios are not shown", flush=True)

@@ -179,7 +179,8 @@ static void relay(bool data_channels)
 	struct err err;
 	pid_t pids[4];
 
-	if (used == MAP_FAILED || qemu_channel_pair(NULL, fds, &err) < 0 || qemu_channel_pair(NULL, fds + 4, &err) < 0)
+	if (used == MAP_FAILED || qemu_channel_socketpair(NULL, fds, &err) < 0 ||
+	    qemu_channel_socketpair(NULL, fds + 4, &err) < 0)
 		die("sockets");
 	connect_net(fds + 2);
 	for (int i = 0; i < 4; i++)
@@ -204,7 +205,7 @@ static void alone(bool sealed)
 
 	for (size_t at = 0; at < STREAM_BYTES; at += FRAME_BYTES)
 		if (sealed)
-			cipher_close(cipher, frame, sizeof(frame), NULL, 0, tag);
+			cipher_encrypt(cipher, frame, sizeof(frame), NULL, 0, tag);
 		else
 			frame[0] = (uint8_t)stream_crc32c(frame, sizeof(frame)); /* used, so that it is worked out */
 	printf("{\"alone\": %.3f}\n", PER_GIB(cpu_s() - began));

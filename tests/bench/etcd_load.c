@@ -16,7 +16,7 @@
 #define LOAD_BYTES_MAX 3072
 #define KEY_CHARS 16
 #define REQUEST_BYTES (2 * LOAD_BYTES_MAX)
-#define ANSWER_BYTES 4096
+#define REPLY_BYTES 4096
 
 /* HTTP/2 (RFC 9113) */
 #define H2_HEADER_BYTES 9
@@ -32,8 +32,8 @@ struct client {
 	unsigned number;
 	uint64_t seq, sent_ns;
 	bool has_result; /* gRPC: a put that fails has none */
-	char answer[ANSWER_BYTES];
-	size_t answer_len;
+	char reply[REPLY_BYTES];
+	size_t reply_len;
 };
 
 struct load {
@@ -73,7 +73,7 @@ static void base64(char *out, const uint8_t *data, size_t len)
 	*out = '\0';
 }
 
-/* A socket always has room for one request. Frees the buffer. */
+/* A socket always has capacity for one request. Frees the buffer. */
 static void client_write(struct client *client, struct buf *out)
 {
 	uv_buf_t buf = uv_buf_init((char *)out->data, (unsigned)out->len);
@@ -157,19 +157,18 @@ static void client_send(struct client *client)
 }
 
 /* True when the whole answer is there. */
-static bool answer_is_whole(const struct client *client)
+static bool is_reply_complete(const struct client *client)
 {
-	const char *end = strstr(client->answer, "\r\n\r\n"),
-		   *length = strcasestr(client->answer, "\r\ncontent-length:");
+	const char *end = strstr(client->reply, "\r\n\r\n"), *length = strcasestr(client->reply, "\r\ncontent-length:");
 
 	if (!end)
 		return false;
 	if (length && length < end)
-		return client->answer_len >= (size_t)(end + 4 - client->answer) + strtoul(length + 17, NULL, 10);
+		return client->reply_len >= (size_t)(end + 4 - client->reply) + strtoul(length + 17, NULL, 10);
 	return strstr(end, "\r\n0\r\n\r\n");
 }
 
-static void client_answered(struct client *client)
+static void client_on_reply(struct client *client)
 {
 	struct load *load = client->load;
 
@@ -185,27 +184,27 @@ static void client_answered(struct client *client)
 
 static void gateway_read(struct client *client)
 {
-	client->answer[client->answer_len] = '\0';
-	if (!answer_is_whole(client))
+	client->reply[client->reply_len] = '\0';
+	if (!is_reply_complete(client))
 		return;
-	client->answer_len = 0;
-	if (strncmp(client->answer, "HTTP/1.1 200 ", 13))
-		load_fail(client->load, client->answer);
+	client->reply_len = 0;
+	if (strncmp(client->reply, "HTTP/1.1 200 ", 13))
+		load_fail(client->load, client->reply);
 	else
-		client_answered(client);
+		client_on_reply(client);
 }
 
 static void grpc_read(struct client *client)
 {
-	uint8_t *frame = (uint8_t *)client->answer;
+	uint8_t *frame = (uint8_t *)client->reply;
 	struct buf out = {0};
 	bool ended = false;
 
-	while (client->answer_len >= H2_HEADER_BYTES) {
+	while (client->reply_len >= H2_HEADER_BYTES) {
 		size_t len = (size_t)(frame[0] << 16 | frame[1] << 8 | frame[2]);
 		enum h2_type type = frame[3];
 
-		if (client->answer_len < H2_HEADER_BYTES + len)
+		if (client->reply_len < H2_HEADER_BYTES + len)
 			break;
 		if ((type == H2_SETTINGS || type == H2_PING) && !(frame[4] & H2_ACK))
 			h2_frame(&out, type, H2_ACK, 0, frame + H2_HEADER_BYTES, type == H2_PING ? len : 0);
@@ -213,13 +212,13 @@ static void grpc_read(struct client *client)
 			load_fail(client->load, "etcd has ended a call");
 		client->has_result = client->has_result || type == H2_DATA;
 		ended = ended || (type == H2_HEADERS && (frame[4] & H2_END_STREAM));
-		client->answer_len -= H2_HEADER_BYTES + len;
-		memmove(frame, frame + H2_HEADER_BYTES + len, client->answer_len);
+		client->reply_len -= H2_HEADER_BYTES + len;
+		memmove(frame, frame + H2_HEADER_BYTES + len, client->reply_len);
 	}
 	if (ended && !client->has_result)
 		load_fail(client->load, "etcd has refused a put");
 	else if (ended)
-		client_answered(client);
+		client_on_reply(client);
 	client_write(client, &out);
 }
 
@@ -227,7 +226,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 {
 	struct client *client = handle->data;
 
-	*buf = uv_buf_init(client->answer + client->answer_len, (unsigned)(ANSWER_BYTES - 1 - client->answer_len));
+	*buf = uv_buf_init(client->reply + client->reply_len, (unsigned)(REPLY_BYTES - 1 - client->reply_len));
 }
 
 static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
@@ -238,7 +237,7 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 		load_fail(client->load, uv_strerror((int)n));
 		return;
 	}
-	client->answer_len += (size_t)n;
+	client->reply_len += (size_t)n;
 	if (client->load->gateway)
 		gateway_read(client);
 	else

@@ -35,7 +35,7 @@ static int listen_at(const char *option)
 	return fd;
 }
 
-static void say(size_t monitor, json_t *message)
+static void send_json(size_t monitor, json_t *message)
 {
 	char *text = json_dumps(message, JSON_COMPACT);
 
@@ -47,7 +47,7 @@ static void say(size_t monitor, json_t *message)
 static void change_status(const char *to, const char *event)
 {
 	status = to;
-	say(0, json_pack("{s:s, s:{}}", "event", event, "data"));
+	send_json(0, json_pack("{s:s, s:{}}", "event", event, "data"));
 }
 
 static json_t *execute(const char *command)
@@ -72,7 +72,7 @@ static void serve(size_t monitor)
 	char part[4096];
 	ssize_t n = read(client->fd, part, sizeof(part));
 	json_error_t end;
-	json_t *asked;
+	json_t *request;
 
 	if (n <= 0) {
 		close(client->fd);
@@ -81,12 +81,12 @@ static void serve(size_t monitor)
 		return;
 	}
 	buf_append(in, part, (size_t)n);
-	while ((asked = json_loadb((const char *)in->data, in->len, JSON_DISABLE_EOF_CHECK, &end))) {
-		json_t *command = json_object_get(asked, "execute") ?: json_object_get(asked, "exec-oob");
+	while ((request = json_loadb((const char *)in->data, in->len, JSON_DISABLE_EOF_CHECK, &end))) {
+		json_t *command = json_object_get(request, "execute") ?: json_object_get(request, "exec-oob");
 
-		say(monitor, json_pack("{s:o, s:O*}", "return", execute(json_string_value(command) ?: ""), "id",
-				       json_object_get(asked, "id")));
-		json_decref(asked);
+		send_json(monitor, json_pack("{s:o, s:O*}", "return", execute(json_string_value(command) ?: ""), "id",
+					     json_object_get(request, "id")));
+		json_decref(request);
 		buf_consume(in, (size_t)end.position);
 	}
 }
@@ -95,7 +95,7 @@ static void greet(size_t monitor)
 {
 	close(fds[MONITORS + monitor].fd);
 	fds[MONITORS + monitor].fd = accept(fds[monitor].fd, NULL, NULL);
-	say(monitor, json_pack("{s:{s:{}, s:[s]}}", "QMP", "version", "capabilities", "oob"));
+	send_json(monitor, json_pack("{s:{s:{}, s:[s]}}", "QMP", "version", "capabilities", "oob"));
 }
 
 int main(int argc, char **argv)

@@ -24,7 +24,7 @@
 #define LOAD_BYTES_MAX 4096
 #define LENGTHS_GROW 8	     /* the lengths before a text that grows take up to so many bytes more */
 #define LOAD_RECONNECT_MS 20 /* a client that lost its host tries the next one after this */
-#define LOAD_ANSWER_MS 20000 /* an answer that is later than this is taken for lost */
+#define LOAD_REPLY_MS 20000  /* an answer that is later than this is taken for lost */
 #define LOAD_DRAIN_MS 30000  /* commands under way at the end: so long they are waited for */
 
 struct load;
@@ -132,7 +132,7 @@ static void client_send(struct client *client)
 	message.id = client->seq;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	message.propose = &propose;
-	uv_timer_start(&client->timer, on_overdue, LOAD_ANSWER_MS, 0);
+	uv_timer_start(&client->timer, on_overdue, LOAD_REPLY_MS, 0);
 	/* If it fails the connection is closing and on_close() repeats it. */
 	rpc_send_message(client->conn, FRAME_CTL, &message.base);
 }
@@ -210,7 +210,7 @@ static bool is_to_repeat(Gantry__Status status)
 	       status == STATUS(TIMEOUT);
 }
 
-static void client_answered(struct client *client, Gantry__Status status, const char *text)
+static void client_on_reply(struct client *client, Gantry__Status status, const char *text)
 {
 	char what[256];
 
@@ -232,9 +232,9 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 
 	if (m && client->under_way && m->id == client->seq) {
 		if (m->body_case == GANTRY__CTL_MESSAGE__BODY_RESULT && m->result->result)
-			client_answered(client, m->result->result->status, m->result->result->text);
+			client_on_reply(client, m->result->result->status, m->result->result->text);
 		else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR)
-			client_answered(client, m->error->status, m->error->text);
+			client_on_reply(client, m->error->status, m->error->text);
 	}
 	if (m)
 		gantry__ctl_message__free_unpacked(m, NULL);

@@ -90,7 +90,7 @@ static void attach(size_t i)
 
 	must(bridge_ensure(BRIDGE, NULL, &err), &err);
 	must(tap_create(ports[i].ifname, BRIDGE, 0, 1, &err), &err);
-	text = port_guard_text(ports, i + 1, GUARD_BRIDGE);
+	text = port_guard_build_ruleset(ports, i + 1, GUARD_BRIDGE);
 	must(nft_table_set(&table, text, &err), &err);
 	free(text);
 }
@@ -115,7 +115,7 @@ static double attach_ms(void)
 		attach(OTHERS);
 		took[i] = (now() - since) * 1000;
 		must(tap_delete(ports[OTHERS].ifname, &err), &err);
-		text = port_guard_text(ports, OTHERS, GUARD_BRIDGE);
+		text = port_guard_build_ruleset(ports, OTHERS, GUARD_BRIDGE);
 		must(nft_table_set(&table, text, &err), &err);
 		free(text);
 	}
@@ -219,7 +219,7 @@ static void compare_rates(void (*set_rules)(bool on), double *ret_with, double *
 static void set_guard(bool on)
 {
 	const struct port_guard guest = {.ifname = "vifguest", .mac = GUEST_MAC, .ip = "10.9.0.2 2001:db8::2"};
-	char *text = on ? port_guard_text(&guest, 1, GUARD_BRIDGE) : NULL;
+	char *text = on ? port_guard_build_ruleset(&guest, 1, GUARD_BRIDGE) : NULL;
 	struct err err = {0};
 
 	must(nft_table_set(&table, text, &err), &err);
@@ -228,8 +228,8 @@ static void set_guard(bool on)
 
 /* ---- the firewall ---- */
 
-static struct filter_port cards[FIREWALL_TAPS] = {{"vifguest", "guest", GUEST_MAC, "10.9.0.2"},
-						  {"outside", "peer", PEER_MAC, "10.9.0.1"}};
+static struct filter_port nics[FIREWALL_TAPS] = {{"vifguest", "guest", GUEST_MAC, "10.9.0.2"},
+						 {"outside", "peer", PEER_MAC, "10.9.0.1"}};
 static Gantry__FirewallGoals goals = GANTRY__FIREWALL_GOALS__INIT;
 static struct port_filter *filter;
 
@@ -254,15 +254,15 @@ static void make_goals(void)
 	for (size_t i = 0; i < FIREWALL_TAPS; i++) {
 		Gantry__FirewallDomain *d = PB_NEW(Gantry__FirewallDomain, gantry__firewall_domain__init);
 
-		if (!cards[i].ifname)
-			cards[i] = (struct filter_port){str_printf("vif%zu.0", i), str_printf("domain%zu", i),
-							str_printf("02:16:3e:01:%02zx:%02zx", i / 256, i % 256),
-							str_printf("10.8.%zu.%zu", i / 256, i % 256)};
-		d->uuid = (char *)cards[i].uuid;
+		if (!nics[i].ifname)
+			nics[i] = (struct filter_port){str_printf("vif%zu.0", i), str_printf("domain%zu", i),
+						       str_printf("02:16:3e:01:%02zx:%02zx", i / 256, i % 256),
+						       str_printf("10.8.%zu.%zu", i / 256, i % 256)};
+		d->uuid = (char *)nics[i].uuid;
 		pb_u32_append(&d->sets, &d->n_sets, 0);
 		PB_APPEND(&goals, domains, d);
-		buf_append(&macs, ether_aton(cards[i].mac), ETH_ALEN);
-		if (firewall_ip_parse(cards[i].ip, ip))
+		buf_append(&macs, ether_aton(nics[i].mac), ETH_ALEN);
+		if (firewall_ip_parse(nics[i].ip, ip))
 			buf_append(&ips, ip, sizeof(ip));
 	}
 	group->macs = (ProtobufCBinaryData){macs.len, macs.data};
@@ -276,8 +276,8 @@ static void set_firewall(bool on)
 	struct err err = {0};
 
 	if (!on)
-		port_filter_remove(cards, 2);
-	must(port_filter_set(filter, &goals, cards, on ? 2 : 0, &err), &err);
+		port_filter_remove(nics, 2);
+	must(port_filter_set_rules(filter, &goals, nics, on ? 2 : 0, &err), &err);
 }
 
 /* Each change has another rule, one member fewer, and one domain that loses or gets its set: all tables are written. */
@@ -288,15 +288,15 @@ static double change_ms(double *ret_attach_ms)
 	struct err err = {0};
 
 	for (size_t i = 2; i < FIREWALL_TAPS; i++)
-		must(tap_create(cards[i].ifname, NULL, 0, 1, &err), &err);
+		must(tap_create(nics[i].ifname, NULL, 0, 1, &err), &err);
 	for (size_t i = 0; i <= FIREWALL_CHANGES; i++) {
 		const double since = now();
 
 		goals.sets[0]->rules[0]->port_last++;
 		goals.groups[0]->macs.len -= ETH_ALEN;
 		goals.domains[2]->n_sets ^= 1;
-		port_filter_collect(filter, &log, 1);
-		must(port_filter_set(filter, &goals, cards, FIREWALL_TAPS, &err), &err);
+		port_filter_collect_flows(filter, &log, 1);
+		must(port_filter_set_rules(filter, &goals, nics, FIREWALL_TAPS, &err), &err);
 		took[i] = (now() - since) * 1000;
 	}
 	*ret_attach_ms = took[0];
@@ -310,7 +310,7 @@ static void measure_firewall(void)
 
 	make_goals();
 	must(bridge_ensure(BRIDGE, NULL, &err), &err);
-	must(port_filter_new(cards, 0, &filter, &err), &err);
+	must(port_filter_new(nics, 0, &filter, &err), &err);
 	compare_rates(set_firewall, &with, &without);
 	changed = change_ms(&attached);
 	printf("{\"rate_ratio\": %.4f, \"with_mib_s\": %.0f, \"without_mib_s\": %.0f, \"host_ms\": %.1f, "

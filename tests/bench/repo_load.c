@@ -33,7 +33,7 @@ static double seconds(clockid_t id)
 
 static void measure(const char *what, struct repo *repo, int (*act)(struct repo *repo, size_t at, size_t len))
 {
-	uint32_t chunk = repo_mark(repo)->chunk_bytes;
+	uint32_t chunk = repo_get_header(repo)->chunk_bytes;
 	double mb = (double)image_bytes / 1e6, cpu = seconds(CLOCK_PROCESS_CPUTIME_ID),
 	       clock = seconds(CLOCK_MONOTONIC);
 
@@ -48,7 +48,7 @@ static uint64_t stored;
 
 static int put(struct repo *repo, size_t at, size_t len)
 {
-	return repo_put(repo, image + at, len, &names[at / repo_mark(repo)->chunk_bytes], &stored, &err);
+	return repo_put_chunk(repo, image + at, len, &names[at / repo_get_header(repo)->chunk_bytes], &stored, &err);
 }
 
 static int get(struct repo *repo, size_t at, size_t len)
@@ -56,8 +56,8 @@ static int get(struct repo *repo, size_t at, size_t len)
 	static uint8_t *into;
 
 	if (!into)
-		into = malloc(repo_mark(repo)->chunk_bytes);
-	return repo_get(repo, &names[at / repo_mark(repo)->chunk_bytes], into, len, &err);
+		into = malloc(repo_get_header(repo)->chunk_bytes);
+	return repo_get_chunk(repo, &names[at / repo_get_header(repo)->chunk_bytes], into, len, &err);
 }
 
 int main(int argc, char **argv)
@@ -81,16 +81,16 @@ int main(int argc, char **argv)
 	r.url = argv[1];
 	r.key = (ProtobufCBinaryData){.data = key, .len = sizeof(key)};
 	check(repo_open(&r, true, &repo, &err));
-	check(repo_run_begin(repo, "bench", &err));
+	check(repo_session_begin(repo, "bench", &err));
 	measure("fresh", repo, put);
 	printf("       %.2f to 1\n", (double)image_bytes / (double)stored);
-	check(repo_run_end(repo, &err)); /* forgets which chunks are known */
-	check(repo_run_begin(repo, "bench", &err));
+	check(repo_session_end(repo, &err)); /* forgets which chunks are known */
+	check(repo_session_begin(repo, "bench", &err));
 	measure("known", repo, put);
 	measure("read", repo, get);
 	memset(image, 0, image_bytes);
 	measure("zero", repo, put);
-	check(repo_run_end(repo, &err));
+	check(repo_session_end(repo, &err));
 	repo_close(repo);
 	return 0;
 }

@@ -59,7 +59,7 @@ static bool may_start(const struct fixture *f, size_t domain)
 	start.domain = name;
 	command.body_case = GANTRY__COMMAND__BODY_DOMAIN_START;
 	command.domain_start = &start;
-	return access_check_command(&f->m, access_user(&f->m, "anna"), &command, &(struct err){0}) == 0;
+	return access_check_command(&f->m, access_find_user(&f->m, "anna"), &command, &(struct err){0}) == 0;
 }
 
 int main(int argc, char **argv)

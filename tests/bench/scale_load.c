@@ -128,13 +128,13 @@ static void give_loads(struct large *l)
 
 static double plan_drain(struct large *l)
 {
-	Gantry__CtlPlanAsk ask = GANTRY__CTL_PLAN_ASK__INIT;
+	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	Gantry__CtlPlanned *planned = NULL;
 	double began = cpu_us(), took;
 
-	ask.question = GANTRY__PLAN_QUESTION__PLAN_QUESTION_DRAIN;
-	ask.name = l->f.m.state->hosts[LARGE_FULL_HOST]->name;
-	assert_int_equal(explain(&l->f.m, &(struct explain_by){0}, &ask, &planned, NULL), 0);
+	request.query = GANTRY__PLAN_QUERY__PLAN_QUERY_DRAIN;
+	request.name = l->f.m.state->hosts[LARGE_FULL_HOST]->name;
+	assert_int_equal(explain(&l->f.m, &(struct explain_by){0}, &request, &planned, NULL), 0);
 	took = cpu_us() - began;
 	assert_int_equal(planned->n_steps, 2 * DOMAINS_PER_HOST);
 	assert_int_equal(planned->n_blocked, 0);
@@ -163,7 +163,7 @@ static double check_reserve(struct large *l)
 	assert_int_equal(fixture_set(&l->f, "reserve-hosts", "3"), 0);
 	took = -cpu_us();
 	p = planner_new(&l->f.m);
-	assert_int_equal(sched_reserve(planner_sched(p), NULL, 0), 0);
+	assert_int_equal(sched_check_reserve(planner_sched(p), NULL, 0), 0);
 	planner_free(p);
 	took += cpu_us();
 	assert_int_equal(fixture_set(&l->f, "reserve-hosts", "1"), 0);
@@ -172,15 +172,15 @@ static double check_reserve(struct large *l)
 
 static double plan_balance(struct large *l, const char *policy)
 {
-	Gantry__CtlPlanAsk ask = GANTRY__CTL_PLAN_ASK__INIT;
+	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	struct explain_by by = {.loads = l->mgr->loads, .wall_ms = l->now_ms + 3600000};
 	Gantry__CtlPlanned *planned = NULL;
 	double took;
 
 	assert_int_equal(fixture_set(&l->f, "balance", policy), 0);
-	ask.question = GANTRY__PLAN_QUESTION__PLAN_QUESTION_BALANCE;
+	request.query = GANTRY__PLAN_QUERY__PLAN_QUERY_BALANCE;
 	took = -cpu_us();
-	assert_int_equal(explain(&l->f.m, &by, &ask, &planned, NULL), 0);
+	assert_int_equal(explain(&l->f.m, &by, &request, &planned, NULL), 0);
 	took += cpu_us();
 	assert_true(planned->n_steps > 0);
 	gantry__ctl_planned__free_unpacked(planned, NULL);

@@ -2,7 +2,7 @@
 
 A JSON object a line: {"argv": [...]} runs a command to its end; with "qmp": PATH it is a QEMU, which is timed until
 its guest
-runs, and then ended. The answer, a line too: {"ms": ..., "status": ..., "said": ...}.
+runs, and then ended. The answer, a line too: {"ms": ..., "status": ..., "output": ...}.
 """
 
 import json
@@ -18,7 +18,7 @@ GIVE_UP_S = 30
 def run(argv):
     began = time.monotonic()
     done = subprocess.run(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    return {"ms": (time.monotonic() - began) * 1000, "status": done.returncode, "said": done.stdout}
+    return {"ms": (time.monotonic() - began) * 1000, "status": done.returncode, "output": done.stdout}
 
 
 def connect(path, began):
@@ -40,9 +40,9 @@ def connect(path, began):
 def execute(qmp, command):
     qmp.write(json.dumps({"execute": command}) + "\n")
     qmp.flush()
-    while "return" not in (answer := json.loads(qmp.readline())):
-        if "error" in answer:
-            raise RuntimeError(f"{command}: {answer['error']['desc']}")
+    while "return" not in (reply := json.loads(qmp.readline())):
+        if "error" in reply:
+            raise RuntimeError(f"{command}: {reply['error']['desc']}")
 
 
 def start_qemu(argv, path):
@@ -56,7 +56,7 @@ def start_qemu(argv, path):
         qmp.readline()
         execute(qmp, "qmp_capabilities")
         execute(qmp, "cont")
-        return {"ms": (time.monotonic() - began) * 1000, "status": 0, "said": ""}
+        return {"ms": (time.monotonic() - began) * 1000, "status": 0, "output": ""}
     finally:
         process.kill()
         process.wait()
@@ -64,5 +64,5 @@ def start_qemu(argv, path):
 
 for line in sys.stdin:
     order = json.loads(line)
-    answer = start_qemu(order["argv"], order["qmp"]) if "qmp" in order else run(order["argv"])
-    print(json.dumps(answer), flush=True)
+    reply = start_qemu(order["argv"], order["qmp"]) if "qmp" in order else run(order["argv"])
+    print(json.dumps(reply), flush=True)

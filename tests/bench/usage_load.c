@@ -43,7 +43,7 @@ static Gantry__UsageSample *sample(uint64_t object, uint64_t time_s, uint32_t st
 	now.value[USAGE_CPUS] = 8;
 	now.value[USAGE_MEMORY_MIB] = 16384;
 	now.value[USAGE_MEMORY_USED_MIB] = 8192 + (uint64_t)rand() % 8192;
-	struct usage used = usage_between(&before, &now);
+	struct usage used = usage_delta(&before, &now);
 
 	return usage_sample_new(object, time_s, &used);
 }

@@ -34,25 +34,25 @@ def main():
     tls.check_hostname = False
     server = http.client.HTTPSConnection("127.0.0.1", 8443, context=tls)
 
-    def ask(path):
+    def timed_get(path):
         began = time.monotonic()
         server.request("GET", f"/api/v1/{path}", headers={"Authorization": f"Bearer {token}"})
         text = server.getresponse().read()
         return (time.monotonic() - began) * 1000, json.loads(text)
 
     def history(number, since):
-        took, answer = ask(f"domains/d{number % domains}/usage?since={since}")
-        assert answer["cpu_percent"].count(None) < len(answer["cpu_percent"]) / 4, answer
+        took, reply = timed_get(f"domains/d{number % domains}/usage?since={since}")
+        assert reply["cpu_percent"].count(None) < len(reply["cpu_percent"]) / 4, reply
         return took
 
     times = {}
-    ask("cluster")  # connects
+    timed_get("cluster")  # connects
     for since in RANGES:
         drop_cache()
         times[f"usage_cold_{since}_ms"] = [history(0, since)]
     fill_cache()
     for since in RANGES:
-        took, totals = ask(f"cluster/usage?since={since}")
+        took, totals = timed_get(f"cluster/usage?since={since}")
         assert len(totals["domains"]) == domains
         times[f"usage_totals_{since}_ms"] = [took]
         times[f"usage_{since}_ms"] = [history(1 + run * 37, since) for run in range(runs)]

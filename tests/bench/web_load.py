@@ -24,8 +24,8 @@ look();"""
 def main():
     user, password, runs = sys.argv[1], sys.argv[2], int(sys.argv[3])
     options = webdriver.ChromeOptions()
-    for word in ("headless=new", "no-sandbox", "disable-dev-shm-usage", "disable-gpu", "window-size=1440,900"):
-        options.add_argument(f"--{word}")
+    for arg in ("headless=new", "no-sandbox", "disable-dev-shm-usage", "disable-gpu", "window-size=1440,900"):
+        options.add_argument(f"--{arg}")
     options.accept_insecure_certs = True  # the cluster has a CA of its own
     driver = webdriver.Chrome(service=Service("/usr/bin/chromedriver"), options=options)
     times = {name: [] for name in PAGES}

@@ -76,7 +76,7 @@ static void request(struct peer *peer, uint32_t type, uint32_t tx_id, const char
 		fail("cannot send");
 }
 
-static const char *ask(struct peer *peer, uint32_t type, uint32_t tx_id, const char *text, const char *rest)
+static const char *round_trip(struct peer *peer, uint32_t type, uint32_t tx_id, const char *text, const char *rest)
 {
 	request(peer, type, tx_id, text, rest);
 	return receive(peer, type);
@@ -87,14 +87,14 @@ static double rate(struct peer *peer, bool transactions, double run_us)
 	double began = now_us(), done = 0;
 
 	for (; now_us() - began < run_us; done++) {
-		uint32_t tx_id = transactions ? (uint32_t)atol(ask(peer, XS_TRANSACTION_START, 0, "", "")) : 0;
+		uint32_t tx_id = transactions ? (uint32_t)atol(round_trip(peer, XS_TRANSACTION_START, 0, "", "")) : 0;
 
-		ask(peer, XS_READ, tx_id, HOME "/memory/target", "");
+		round_trip(peer, XS_READ, tx_id, HOME "/memory/target", "");
 		if (!transactions)
 			continue;
-		ask(peer, XS_WRITE, tx_id, HOME "/memory/target", "1048576");
-		ask(peer, XS_WRITE, tx_id, HOME "/data/updated", "1");
-		ask(peer, XS_TRANSACTION_END, tx_id, "T", "");
+		round_trip(peer, XS_WRITE, tx_id, HOME "/memory/target", "1048576");
+		round_trip(peer, XS_WRITE, tx_id, HOME "/data/updated", "1");
+		round_trip(peer, XS_TRANSACTION_END, tx_id, "T", "");
 	}
 	return done * 1e6 / (now_us() - began);
 }
@@ -109,7 +109,7 @@ static double watch_us(struct peer *writer, struct peer *watcher, double run_us)
 	static double times[100000];
 	size_t n = 0;
 
-	ask(watcher, XS_WATCH, 0, HOME "/data", "token");
+	round_trip(watcher, XS_WATCH, 0, HOME "/data", "token");
 	receive(watcher, XS_WATCH_EVENT);
 	for (double began = now_us(), sent; n < sizeof(times) / sizeof(*times) && (sent = now_us()) - began < run_us;) {
 		request(writer, XS_WRITE, 0, HOME "/data/updated", "1");
@@ -129,7 +129,7 @@ int main(int argc, char **argv)
 		fail("usage: xenstore_load SOCKET reads|transactions|watch SECONDS");
 	peer_connect(&peer, argv[1]);
 	peer_connect(&watcher, argv[1]);
-	ask(&peer, XS_WRITE, 0, HOME "/memory/target", "1048576");
+	round_trip(&peer, XS_WRITE, 0, HOME "/memory/target", "1048576");
 	printf("%.1f\n", strcmp(argv[2], "watch") ? rate(&peer, strcmp(argv[2], "reads"), atof(argv[3]) * 1e6)
 						  : watch_us(&peer, &watcher, atof(argv[3]) * 1e6));
 	return 0;

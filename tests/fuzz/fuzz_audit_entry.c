@@ -30,8 +30,9 @@ static void check(const struct model *m, const Gantry__CtlMessage *request)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static const char *const words[] = {"web1", "destroy", "a\nb", "\xc3\xa4"};
-	struct choices c = {.data = data, .size = size, .words = words, .n_words = ARRAY_SIZE(words)};
+	static const char *const dictionary[] = {"web1", "destroy", "a\nb", "\xc3\xa4"};
+	struct choices c = {
+		.data = data, .size = size, .dictionary = dictionary, .n_dictionary = ARRAY_SIZE(dictionary)};
 	Gantry__CtlMessage proposal = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlPropose propose = GANTRY__CTL_PROPOSE__INIT;
 	ProtobufCMessage *request;

@@ -27,7 +27,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static const char *const words[] = {
+static const char *const dictionary[] = {
 	"mine",	      "victim",
 	"1",	      "2",
 	MINE,	      VICTIM,
@@ -197,7 +197,7 @@ static void mend(struct choices *c, const struct world *w, Gantry__Command *comm
 }
 
 /* As it comes over the socket; NULL: no user may propose such a one. */
-static Gantry__CtlMessage *ask(struct choices *c, const struct world *w)
+static Gantry__CtlMessage *random_request(struct choices *c, const struct world *w)
 {
 	Gantry__CtlMessage *m = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init), *read;
 	Gantry__Command *command = PB_NEW(Gantry__Command, gantry__command__init);
@@ -219,7 +219,7 @@ static Gantry__CtlMessage *ask(struct choices *c, const struct world *w)
 		*(ProtobufCMessage **)((char *)command + f->offset) = random_message(c, f->descriptor, choose(c, 8));
 		mend(c, w, command);
 	}
-	if (!command_row(command->body_case) || command_only_by(command, BY_USER)) {
+	if (!command_lookup(command->body_case) || command_required_proposer(command, BY_USER)) {
 		gantry__ctl_message__free_unpacked(m, NULL);
 		return NULL;
 	}
@@ -236,7 +236,8 @@ static void check_victim(const struct world *w, const Gantry__Domain *before, co
 
 	if (!before || (d && pb_equal(d, before)))
 		return;
-	fprintf(stderr, "who has rights on another domain alone changed this one by %s\n", command_says(command));
+	fprintf(stderr, "who has rights on another domain alone changed this one by %s\n",
+		command_description(command));
 	abort();
 }
 
@@ -244,31 +245,31 @@ static void check_victim(const struct world *w, const Gantry__Domain *before, co
 static void step(struct choices *c, struct world *w)
 {
 	const char *name = choose(c, 2) ? "mallory" : "root2";
-	const Gantry__User *user = access_user(&w->m, name);
+	const Gantry__User *user = access_find_user(&w->m, name);
 	/* He may have been given more meanwhile. */
 	bool single = user && strcmp(name, "mallory") == 0 && user->n_grants == 1 && *user->grants[0]->domain_uuid;
 	const Gantry__Domain *d = single ? model_domain(&w->m, VICTIM) : NULL;
 	Gantry__Domain *before = d ? pb_clone(d) : NULL;
-	Gantry__CtlMessage *asked[AT_ONCE] = {0};
+	Gantry__CtlMessage *requests[AT_ONCE] = {0};
 	struct err err = {0};
 
 	for (size_t i = 0; user && i < AT_ONCE; i++) {
-		asked[i] = ask(c, w);
-		if (!asked[i])
+		requests[i] = random_request(c, w);
+		if (!requests[i])
 			continue;
-		if (access_check_question(&w->m, user, asked[i], &err) == 0) {
-			access_name_by_uuid(&w->m, asked[i]);
+		if (access_check_query(&w->m, user, requests[i], &err) == 0) {
+			access_names_to_uuids(&w->m, requests[i]);
 			continue;
 		}
-		gantry__ctl_message__free_unpacked(asked[i], NULL);
-		asked[i] = NULL;
+		gantry__ctl_message__free_unpacked(requests[i], NULL);
+		requests[i] = NULL;
 	}
 	for (size_t i = 0; i < AT_ONCE; i++) {
-		if (!asked[i])
+		if (!requests[i])
 			continue;
-		apply(w, asked[i]->propose->command);
-		check_victim(w, before, asked[i]->propose->command);
-		gantry__ctl_message__free_unpacked(asked[i], NULL);
+		apply(w, requests[i]->propose->command);
+		check_victim(w, before, requests[i]->propose->command);
+		gantry__ctl_message__free_unpacked(requests[i], NULL);
 	}
 	if (before)
 		gantry__domain__free_unpacked(before, NULL);
@@ -359,7 +360,8 @@ static void check_end(struct world *w)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	struct choices c = {.data = data, .size = size, .words = words, .n_words = ARRAY_SIZE(words)};
+	struct choices c = {
+		.data = data, .size = size, .dictionary = dictionary, .n_dictionary = ARRAY_SIZE(dictionary)};
 	struct world w;
 
 	begin(&w);

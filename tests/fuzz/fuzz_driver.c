@@ -1,10 +1,10 @@
 /* Runs a fuzz target without libFuzzer: every file of a corpus as it is, then changed copies of them for a bounded
  * time.
  *
- *   fuzz_X [--seconds N] [--seed N] [--iteration N] FOLDER|FILE...
+ *   fuzz_X [--seconds N] [--seed N] [--iteration N] DIRECTORY|FILE...
  *
  * Iteration i of seed s is always the same input: --seed S --iteration I repeats just that one. An input that ends the
- * program is also left in the working folder as crash-X-SEED-ITERATION. */
+ * program is also left in the working directory as crash-X-SEED-ITERATION. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -114,7 +114,7 @@ static void driver_add(const char *path)
 		driver_add_file(path);
 		return;
 	}
-	/* Sorted: the order of a folder is no part of the seed. */
+	/* Sorted: the order of a directory is no part of the seed. */
 	n = scandir(path, &names, NULL, driver_by_name);
 	for (int i = 0; i < n; i++) {
 		if (names[i]->d_name[0] != '.') {
@@ -277,7 +277,8 @@ int main(int argc, char **argv)
 			driver_add(argv[i]);
 	}
 	if (!driver.n_samples) {
-		fprintf(stderr, "usage: %s [--seconds N] [--seed N] [--iteration N] FOLDER|FILE...\n", driver.program);
+		fprintf(stderr, "usage: %s [--seconds N] [--seed N] [--iteration N] DIRECTORY|FILE...\n",
+			driver.program);
 		return 2;
 	}
 	printf("%s: seed %llu\n", driver.program, (unsigned long long)driver.seed);

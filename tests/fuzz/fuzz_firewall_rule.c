@@ -7,11 +7,11 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 
-#define WORDS_MAX 6
+#define TOKENS_MAX 6
 
 static Gantry__FirewallRule *read_rule(char *text)
 {
-	const char *words[WORDS_MAX];
+	const char *tokens[TOKENS_MAX];
 	Gantry__FirewallRule *rule = NULL;
 	struct firewall_packet packet = {0};
 	uint8_t address[FIREWALL_IP_BYTES];
@@ -20,12 +20,12 @@ static Gantry__FirewallRule *read_rule(char *text)
 
 	for (const char *list = text; firewall_ip_next(&list, address);)
 		;
-	while (text && n < WORDS_MAX) {
-		words[n] = strsep(&text, " ");
-		firewall_mac_parse(words[n], address);
-		firewall_service_parse(words[n++], &packet, NULL);
+	while (text && n < TOKENS_MAX) {
+		tokens[n] = strsep(&text, " ");
+		firewall_mac_parse(tokens[n], address);
+		firewall_service_parse(tokens[n++], &packet, NULL);
 	}
-	if (firewall_rule_parse(words, n, &rule, &err) < 0 && !*err.text)
+	if (firewall_rule_parse(tokens, n, &rule, &err) < 0 && !*err.text)
 		abort();
 	return rule;
 }
@@ -38,11 +38,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (!rule)
 		return 0;
-	_cleanup_free_ char *written = firewall_rule_text(rule);
+	_cleanup_free_ char *written = firewall_rule_to_string(rule);
 	if (strpbrk(written, "\r\n\x1b"))
 		abort();
 	again = read_rule(written);
-	if (!again || !firewall_rule_same(rule, again))
+	if (!again || !firewall_rule_equal(rule, again))
 		abort();
 	gantry__firewall_rule__free_unpacked(again, NULL);
 	gantry__firewall_rule__free_unpacked(rule, NULL);

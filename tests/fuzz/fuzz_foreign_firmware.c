@@ -17,7 +17,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (swtpm_file_read(data, size, &state, NULL) < 0 ? state.len > 0 : state.len > size)
 		abort();
 	buf_free(&state);
-	if (uefi_keys_take_over(vars, data, size, NULL) == 0)
+	if (uefi_keys_import_vars(vars, data, size, NULL) == 0)
 		uefi_keys_get(vars, "PK", &len);
 	return 0;
 }

@@ -20,7 +20,7 @@ static void try_message(const struct route_match *match, const char *body)
 	struct buf packed = {0};
 	struct err err = {0};
 
-	if (route_message(match, json, &m, &err) == 0) {
+	if (route_build_message(match, json, &m, &err) == 0) {
 		pb_pack(m, &packed);
 		again = gantry__ctl_message__unpack(NULL, packed.len, packed.data);
 		if (!again || !pb_equal(m, again))
@@ -53,9 +53,9 @@ static void try_range(const char *text)
 {
 	uint64_t first, end;
 
-	if (byte_range_wanted(text, &first, &end) && (first >= end || first >= INT64_MAX))
+	if (byte_range_parse_range(text, &first, &end) && (first >= end || first >= INT64_MAX))
 		abort();
-	if (byte_range_sent(text, 10, &first) && first >= INT64_MAX - 9)
+	if (byte_range_parse_content_range(text, 10, &first) && first >= INT64_MAX - 9)
 		abort();
 }
 
@@ -72,7 +72,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	path = text + strcspn(text, " ");
 	if (*path)
 		*path++ = '\0';
-	if (route_has_data(text, path))
+	if (route_is_file_transfer(text, path))
 		try_range(body);
 	if (route_find(text, path, &match) && match.route)
 		try_message(&match, body);

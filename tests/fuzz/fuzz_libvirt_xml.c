@@ -23,7 +23,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	xlcfg_warnings_free(&warnings);
 	if (rc < 0)
 		return 0;
-	spec_complete(spec, zeros);
+	spec_fill_defaults(spec, zeros);
 	if (spec_check(spec, &err) == 0) {
 		char *text = libvirt_xml_write(spec);
 		if (libvirt_xml_read("export", text, strlen(text), &again, NULL, &err) < 0)

@@ -20,7 +20,7 @@ static void as_claims(const char *text)
 	p.client_id = (char *)"gantry";
 	p.user_claim = (char *)"name";
 	p.groups_claim = (char *)"realm.groups";
-	oidc_token_keys(claims);
+	oidc_token_count_keys(claims);
 	if (oidc_token_check(claims, &p, "n", 1000, &err) == 0 && oidc_token_user(claims, &p, &user, &err) == 0 &&
 	    (!user || json_string_length(json_object_get(user, "name")) > LIMIT_NAME_CHARS))
 		abort();
@@ -56,6 +56,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	as_claims(line);
 	as_key(line, (uint8_t *)data + len, size - len);
-	totp_step_of("GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ", line, 59000);
+	totp_match_code("GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ", line, 59000);
 	return 0;
 }

@@ -16,16 +16,16 @@ static void expand(const struct stream_chunk *chunk)
 	struct err err = {0};
 	int rc = 0;
 
-	stream_sum_init(&sum);
+	stream_digest_init(&sum);
 	if (c)
-		rc = compressor_unpack(c, chunk->data, chunk->len, plain, chunk->plain_len, &err);
+		rc = compressor_decompress(c, chunk->data, chunk->len, plain, chunk->plain_len, &err);
 	if (rc == 0 && !chunk->end)
 		rc = stream_chunk_check(chunk, c ? plain : chunk->data, c ? chunk->plain_len : chunk->len, &err);
 	if (rc == 0)
-		rc = stream_sum_add(&sum, chunk, &err);
+		rc = stream_digest_add(&sum, chunk, &err);
 	if (rc < 0 && !*err.text)
 		abort();
-	stream_sum_free(&sum);
+	stream_digest_free(&sum);
 	compressor_free(c);
 	free(plain);
 }
@@ -42,7 +42,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (chunk.len > LIMIT_MIGRATION_CHUNK_BYTES || chunk.plain_len > LIMIT_MIGRATION_CHUNK_BYTES ||
 	    chunk.data < data + 2 || chunk.data + chunk.len != data + size)
 		abort();
-	if (stream_chunk_head(&chunk, head) > sizeof(head))
+	if (stream_chunk_write_header(&chunk, head) > sizeof(head))
 		abort();
 	expand(&chunk);
 	return 0;

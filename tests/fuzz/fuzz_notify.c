@@ -53,8 +53,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	notify_target_complete(complete);
 	if (t.n_to)
 		check_mail(&job);
-	_cleanup_free_ char *body = notify_message_json(&job), *answer = notify_message_answer(complete, notice.text);
-	if (!body || strpbrk(answer, "\r\n\x1b") || strpbrk(t.url, "\r\n ") || strpbrk(t.header, "\r\n"))
+	_cleanup_free_ char *body = notify_message_json(&job),
+			    *reply = notify_message_sanitize_reply(complete, notice.text);
+	if (!body || strpbrk(reply, "\r\n\x1b") || strpbrk(t.url, "\r\n ") || strpbrk(t.header, "\r\n"))
 		abort();
 	gantry__notify_target__free_unpacked(complete, NULL);
 	return 0;

@@ -13,7 +13,7 @@
 #define BLOCK 512u
 #define SUM_AT 148
 
-static void look_into(struct ova_package *p, size_t size, struct err *err)
+static void inspect_package(struct ova_package *p, size_t size, struct err *err)
 {
 	struct buf text = {0};
 	int rc = 0;
@@ -21,17 +21,17 @@ static void look_into(struct ova_package *p, size_t size, struct err *err)
 	for (size_t i = 0; i < p->n_parts; i++)
 		if (p->parts[i].offset > size || p->parts[i].size > size - p->parts[i].offset)
 			abort();
-	if (xva_is(p)) {
+	if (xva_is_archive(p)) {
 		uint64_t bytes;
-		rc = xva_check(p, NULL, NULL, err);
+		rc = xva_verify_checksums(p, NULL, NULL, err);
 		if (rc == 0)
 			rc = xva_disk_bytes(p, "Ref:4", &bytes, err);
 	}
 	/* Without an archive there is nothing to look for beside it. */
-	if (rc == 0 && !p->folder) {
-		rc = ova_envelope(p, NULL, &text, err);
+	if (rc == 0 && !p->directory) {
+		rc = ova_read_envelope(p, NULL, &text, err);
 		if (rc == 0)
-			rc = ova_check(p, NULL, NULL, err);
+			rc = ova_verify_checksums(p, NULL, NULL, err);
 	}
 	if (rc < 0 && err->text[0] == '\0')
 		abort();
@@ -49,7 +49,7 @@ static void read_all(const uint8_t *data, size_t size)
 		abort();
 	snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
 	if (ova_open(path, &p, &err) == 0)
-		look_into(&p, size, &err);
+		inspect_package(&p, size, &err);
 	else if (err.text[0] == '\0')
 		abort();
 	ova_close(&p);

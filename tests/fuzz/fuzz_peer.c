@@ -20,19 +20,19 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static const char *const words[] = {"web1",
-				    "web2",
-				    "vms",
-				    "fast",
-				    "lan",
-				    "br0",
-				    "hostA",
-				    "xvdb",
-				    "tcg",
-				    "/etc/shadow",
-				    "",
-				    "uefi",
-				    "00000000-0000-4000-8000-000000000002"};
+static const char *const dictionary[] = {"web1",
+					 "web2",
+					 "vms",
+					 "fast",
+					 "lan",
+					 "br0",
+					 "hostA",
+					 "xvdb",
+					 "tcg",
+					 "/etc/shadow",
+					 "",
+					 "uefi",
+					 "00000000-0000-4000-8000-000000000002"};
 
 static void must(bool holds, const char *what)
 {
@@ -56,8 +56,9 @@ static void check_arrival(const struct model *m, const Gantry__Domain *d)
 	const Gantry__DomainSpec *spec = d->spec;
 
 	must(!*spec->kernel && !*spec->ramdisk &&
-		     (!*spec->uefi_vars || model_is(spec->uefi_vars, FIRMWARE_VARS_TEMPLATE)) && !*spec->uefi_vars_of &&
-		     !strchr(spec->firmware, '/') && !spec->n_shares && !spec->n_pci && !spec->n_usb && !spec->n_held,
+		     (!*spec->uefi_vars || model_str_equal(spec->uefi_vars, FIRMWARE_VARS_TEMPLATE)) &&
+		     !*spec->uefi_vars_of && !strchr(spec->firmware, '/') && !spec->n_shares && !spec->n_pci &&
+		     !spec->n_usb && !spec->n_held,
 	     "a domain has something of a host");
 	must(!d->n_labels, "a domain has a label that is not allowed");
 	for (size_t i = 0; i < spec->n_disks; i++) {
@@ -65,43 +66,43 @@ static void check_arrival(const struct model *m, const Gantry__Domain *d)
 		const Gantry__Volume *v = model_volume(m, disk->pool, disk->volume);
 
 		must(!*disk->path && !*disk->script &&
-			     (v ? model_is(v->pool, "vms") && v->move_task == d->task_id : disk->empty),
+			     (v ? model_str_equal(v->pool, "vms") && v->move_task == d->task_id : disk->empty),
 		     "a domain has a disk that is not its own");
 	}
 	for (size_t i = 0; i < spec->n_nics; i++)
-		must(model_is(spec->nics[i]->bridge, "lan") && !*spec->nics[i]->script && !*spec->nics[i]->vlan,
+		must(model_str_equal(spec->nics[i]->bridge, "lan") && !*spec->nics[i]->script && !*spec->nics[i]->vlan,
 		     "a domain is in another network");
 }
 
 /* Most random requests would be refused for their first field, so this changes a real one. */
-static void ask(struct choices *c, struct fixture *south, const Gantry__PeerAsk *real)
+static void fuzz_request(struct choices *c, struct fixture *south, const Gantry__PeerRequest *real)
 {
-	Gantry__PeerAsk *request = pb_clone(real);
+	Gantry__PeerRequest *request = pb_clone(real);
 	Gantry__DomainSpec *spec = request->offer->spec;
 	ProtobufCMessage *const parts[] = {&request->base,	  &request->offer->base, &spec->base,
 					   &spec->disks[0]->base, &spec->nics[0]->base,	 &request->offer->source->base};
 
 	random_fields(c, parts[choose(c, ARRAY_SIZE(parts))], 1 + choose(c, 2));
-	gantry__peer_answer__free_unpacked(peer_take(south, request), NULL);
-	gantry__peer_ask__free_unpacked(request, NULL);
+	gantry__peer_reply__free_unpacked(peer_take(south, request), NULL);
+	gantry__peer_request__free_unpacked(request, NULL);
 	for (size_t i = 0; i < south->m.state->n_domains; i++)
 		check_arrival(&south->m, south->m.state->domains[i]);
 	check_state(&south->m);
 }
 
-static void answer(struct choices *c, struct fixture *north, const char *id)
+static void fuzz_reply(struct choices *c, struct fixture *north, const char *id)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdPeerAnswer body = GANTRY__CMD_PEER_ANSWER__INIT;
+	Gantry__CmdPeerReply body = GANTRY__CMD_PEER_REPLY__INIT;
 
 	body.task_id = MIGRATION;
-	body.verb = peer_verb_due(&north->m, model_task(&north->m, MIGRATION));
-	body.answer = (Gantry__PeerAnswer *)random_message(c, &gantry__peer_answer__descriptor, 6);
-	pb_set_string(&body.answer->id, id);
-	command.body_case = GANTRY__COMMAND__BODY_PEER_ANSWER;
-	command.peer_answer = &body;
+	body.verb = peer_next_request_type(&north->m, model_task(&north->m, MIGRATION));
+	body.reply = (Gantry__PeerReply *)random_message(c, &gantry__peer_reply__descriptor, 6);
+	pb_set_string(&body.reply->id, id);
+	command.body_case = GANTRY__COMMAND__BODY_PEER_REPLY;
+	command.peer_reply = &body;
 	fixture_apply(north, &command);
-	gantry__peer_answer__free_unpacked(body.answer, NULL);
+	gantry__peer_reply__free_unpacked(body.reply, NULL);
 	must(model_domain(&north->m, WEB1) && model_volume(&north->m, "vms", "web1")->state == VOL(READY),
 	     "an answer has taken a domain that was not released");
 	check_state(&north->m);
@@ -109,9 +110,10 @@ static void answer(struct choices *c, struct fixture *north, const char *id)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	struct choices c = {.data = data, .size = size, .words = words, .n_words = ARRAY_SIZE(words)};
+	struct choices c = {
+		.data = data, .size = size, .dictionary = dictionary, .n_dictionary = ARRAY_SIZE(dictionary)};
 	struct fixture north, south;
-	Gantry__PeerAsk *real;
+	Gantry__PeerRequest *real;
 
 	peer_cluster_start(&north, 'a');
 	peer_cluster_start(&south, 'b');
@@ -120,14 +122,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		   "{'domain_report': {'uuid': '" WEB1 "', 'host': 'hostA', 'generation': 1, 'state': 'running'}}");
 	fixture_ok(&north, "{'migrate_start': {'domain': 'web1', 'options': {'cluster': 'other'}}}");
 	fixture_ok(&south, "{'pool_add': {'pool': {'name': 'fast', 'type': 'dir', 'target': '/fast'}}}");
-	real = peer_ask_due(&north.m, model_task(&north.m, MIGRATION));
+	real = peer_next_request(&north.m, model_task(&north.m, MIGRATION));
 	for (int i = 0; i < STEPS; i++) {
-		ask(&c, &south, real);
-		answer(&c, &north, real->id);
+		fuzz_request(&c, &south, real);
+		fuzz_reply(&c, &north, real->id);
 	}
 	fixture_ok(&south, "{'peer_delete': {'name': 'other'}}");
 	must(!south.m.state->n_domains, "a deleted peer has left a domain");
-	gantry__peer_ask__free_unpacked(real, NULL);
+	gantry__peer_request__free_unpacked(real, NULL);
 	fixture_end(&north);
 	fixture_end(&south);
 	return 0;

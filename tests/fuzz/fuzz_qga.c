@@ -12,7 +12,7 @@ static void read_addresses(const uint8_t *data, size_t size)
 	Gantry__Nic nic = {.mac = (char *)"00:16:3e:00:00:01"}, *nics = &nic;
 	struct qga_addresses found = {0};
 
-	qga_addresses_read((const char *)data, size, &(Gantry__DomainSpec){.nics = &nics, .n_nics = 1}, &found);
+	qga_addresses_parse((const char *)data, size, &(Gantry__DomainSpec){.nics = &nics, .n_nics = 1}, &found);
 	for (size_t i = 0; i < found.n; i++)
 		if (i >= LIMIT_GUEST_ADDRESSES || found.text[i][strspn(found.text[i], "0123456789abcdef.:")] != '\0')
 			abort();
@@ -26,7 +26,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	size_t step = size ? data[0] % 64 + 1 : 1;
 	char *where = NULL;
 
-	if (qga_disk_read((const char *)data, size, "xvdb", &where) == QGA_DISK_MOUNTED &&
+	if (qga_disk_parse_mounts((const char *)data, size, "xvdb", &where) == QGA_DISK_MOUNTED &&
 	    where[strcspn(where, "\n\r\x1b")] != '\0')
 		abort();
 	free(where);

@@ -17,7 +17,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	Gantry__DomainSpec *spec = NULL;
 	struct err err = {0};
 
-	qm_config_is((const char *)data, size);
+	qm_config_detect((const char *)data, size);
 	int rc = qm_config_read("fuzz", (const char *)data, size, disks, 1, &spec, &warnings, &err);
 	if (rc < 0 && (err.text[0] == '\0' || spec))
 		abort();
@@ -29,7 +29,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		for (size_t k = 0; k < i; k++)
 			if (strcmp(spec->disks[i]->vdev, spec->disks[k]->vdev) == 0)
 				abort();
-	spec_complete(spec, zeros);
+	spec_fill_defaults(spec, zeros);
 	if (spec_check(spec, &err) < 0 && err.text[0] == '\0')
 		abort();
 	gantry__domain_spec__free_unpacked(spec, NULL);

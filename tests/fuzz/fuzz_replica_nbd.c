@@ -30,7 +30,7 @@ static void on_request(void *data, struct request *r)
 	if (r->kind == REQUEST_READ || r->kind == REQUEST_WRITE) {
 		assert(r->len <= PART_BYTES);
 		if (r->kind == REQUEST_READ)
-			r->data = disk_buffer(r->len);
+			r->data = disk_alloc_buffer(r->len);
 		memset(r->data, 0, r->len);
 	}
 	in_flight[n_in_flight++] = r;
@@ -47,7 +47,7 @@ static void complete_newest_request(void)
 	struct request *r = in_flight[--n_in_flight];
 
 	if (connected)
-		nbd_answer(r);
+		nbd_send_reply(r);
 	free(r->data);
 	free(r);
 }

@@ -21,7 +21,7 @@ static void fuzz_set_up(void)
 
 	if (tls_context_for_join("0000000000000000000000000000000000000000000000000000000000000000", &fuzz_context,
 				 NULL) < 0 ||
-	    pki_make_ca("c", "u", &ca, &ca_key, NULL) < 0 || pki_make_request("h", &csr, &key, NULL) < 0 ||
+	    pki_make_ca("c", "u", &ca, &ca_key, NULL) < 0 || pki_make_csr("h", &csr, &key, NULL) < 0 ||
 	    pki_sign(&ca, &ca_key, &csr, "h", "u", &cert, NULL) < 0)
 		abort();
 	bio = BIO_new_mem_buf(cert.data, (int)cert.len);
@@ -57,7 +57,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	rc = rpc_tls_handshake(server, &can_refuse, &err);
 	if (rc > 0 || can_refuse || (rc < 0) != (err.text[0] != '\0') || out.len > LIMIT_RPC_QUEUE_BYTES)
 		abort();
-	rpc_tls_goodbye(server);
+	rpc_tls_shutdown(server);
 	rpc_tls_free(server);
 	buf_free(&out);
 	return 0;

@@ -14,8 +14,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static int answer(void *data, const char *const *argv, const char *input, uint32_t timeout_s, char **ret,
-		  struct err *err)
+static int fake_source_reply(void *data, const char *const *argv, const char *input, uint32_t timeout_s, char **ret,
+			     struct err *err)
 {
 	const char *next = strsep(data, "\f");
 
@@ -39,7 +39,7 @@ static void check_plan(const struct source *s, struct machine *m)
 	now->max_vcpus++;
 	for (size_t i = 0; i < now->n_nics; i++)
 		pb_set_string(i % 2 ? &now->nics[i]->mac : &now->nics[i]->bridge, "other");
-	free(takeover_config_back(s, m, now));
+	free(takeover_hand_back_config(s, m, now));
 	gantry__domain_spec__free_unpacked(now, NULL);
 }
 
@@ -52,7 +52,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	Gantry__ClusterModel cluster = GANTRY__CLUSTER_MODEL__INIT;
 	Gantry__CtlModel model = GANTRY__CTL_MODEL__INIT;
 	struct err err = {0};
-	struct source s = {.url = "fuzz", .run = answer, .data = &rest, .err = &err};
+	struct source s = {.url = "fuzz", .run = fake_source_reply, .data = &rest, .err = &err};
 
 	s.kind = text[0] == 'p' ? &source_pve : text[0] == 'x' ? &source_xen : &source_libvirt;
 	pool.name = "vms";
@@ -62,7 +62,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	cluster.pools = pools;
 	cluster.n_pools = 1;
 	model.model = &cluster;
-	int rc = takeover_read(&s, &model);
+	int rc = takeover_read_machines(&s, &model);
 	for (size_t i = 0; rc == 0 && i < s.n_machines; i++) {
 		rc = takeover_plan(&s, s.machines[i], &model, &choices);
 		if (rc == 0 && s.machines[i]->obstacles.n == 0)

@@ -1,4 +1,5 @@
-/* The descriptor of a disk on ESXi names no file in another folder, and a delta writes nothing outside of its disk. */
+/* The descriptor of a disk on ESXi names no file in another directory, and a delta writes nothing outside of its disk.
+ */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>

@@ -10,7 +10,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void check_machine(const struct vsphere_machine *m)
 {
 	for (size_t i = 0; i < m->spec->n_nics; i++) {
-		const char *mac = m->spec->nics[i]->mac, *address = m->cards[i].address ?: "";
+		const char *mac = m->spec->nics[i]->mac, *address = m->nics[i].address ?: "";
 		if (mac[strspn(mac, "0123456789abcdef:")] || address[strspn(address, "0123456789.,")])
 			abort();
 	}
@@ -35,6 +35,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	vsphere_list_read(text, size, &list, &token, &err);
 	vsphere_list_clear(&list);
 	free(token);
-	vsphere_starts_with_host(text, size, "1");
+	vsphere_has_autostart(text, size, "1");
 	return 0;
 }

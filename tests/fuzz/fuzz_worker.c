@@ -9,8 +9,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static const char *const words[] = {"host1", "host2"};
-	struct choices c = {.data = data, .size = size, .words = words, .n_words = ARRAY_SIZE(words)};
+	static const char *const dictionary[] = {"host1", "host2"};
+	struct choices c = {
+		.data = data, .size = size, .dictionary = dictionary, .n_dictionary = ARRAY_SIZE(dictionary)};
 	struct member *worker;
 
 	make_cluster(1);

@@ -32,7 +32,7 @@ static void step(struct world *world, int who, enum store_event_kind kind, const
 static void reconnect(struct world *world, int who)
 {
 	step(world, who, STORE_CLOSED, NULL, 0);
-	world->clients[who] = xenstore_open(world->store, who ? (uint32_t)who + 2 : 0, &world->clients[who]);
+	world->clients[who] = xenstore_open_client(world->store, who ? (uint32_t)who + 2 : 0, &world->clients[who]);
 }
 
 /* A client gets whole, valid messages, and a guest never the secret. */
@@ -111,7 +111,7 @@ static void begin(struct world *world)
 	reconnect(world, GUEST_3);
 	reconnect(world, PORT_4);
 	for (size_t i = 0; i < 2; i++)
-		world->programs[i] = relay_open(&world->relay, -1);
+		world->programs[i] = relay_add_client(&world->relay, -1);
 }
 
 static void send_bytes(struct world *world, int who, bool cut, const struct buf *bytes)
@@ -120,8 +120,8 @@ static void send_bytes(struct world *world, int who, bool cut, const struct buf 
 		struct relay_client **program = &world->programs[who - PROGRAM_A];
 
 		if (cut || (*program)->broken) {
-			relay_close(&world->relay, *program);
-			*program = relay_open(&world->relay, -1);
+			relay_close_client(&world->relay, *program);
+			*program = relay_add_client(&world->relay, -1);
 		}
 		buf_append(&(*program)->in, bytes->data, bytes->len);
 		relay_step(&world->relay, world->now_ms);

@@ -20,7 +20,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (rc < 0 && (err.text[0] == '\0' || spec))
 		abort();
 	if (rc == 0) {
-		spec_complete(spec, zeros);
+		spec_fill_defaults(spec, zeros);
 		if (spec_check(spec, &err) < 0 && err.text[0] == '\0')
 			abort();
 		gantry__domain_spec__free_unpacked(spec, NULL);

@@ -31,7 +31,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		for (size_t k = 0; k < i; k++)
 			if (strcmp(spec->disks[i]->vdev, spec->disks[k]->vdev) == 0)
 				abort();
-	spec_complete(spec, zeros);
+	spec_fill_defaults(spec, zeros);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	free(bytes);
 	return 0;

@@ -1,7 +1,8 @@
 # One line a target: fuzz_NAME.c has LLVMFuzzerTestOneInput(), corpus/NAME/ has at least one sample.
 # gcc builds it against fuzz_driver.c, which changes the samples for a bounded time: tools/test fuzz.
 # libFuzzer, with coverage: CC=clang meson setup build-fuzz -Db_sanitize=address,undefined -Db_lundef=false
-#   -Dc_args=-fsanitize=fuzzer-no-link; ninja -C build-fuzz tests/fuzz/libfuzzer_NAME; run it with a folder of samples.
+#   -Dc_args=-fsanitize=fuzzer-no-link; ninja -C build-fuzz tests/fuzz/libfuzzer_NAME; run it with a directory of
+# samples.
 fuzz_targets = {
   'audit_entry' : [dep_clusterd_daemon, declare_dependency(sources : files('random_message.c'))],
   'cluster_file' : [dep_clusterctl],

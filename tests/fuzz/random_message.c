@@ -9,7 +9,7 @@
 #include "lib/pb/pb.h"
 
 #define DEPTH_MAX 6
-#define FIRST_WORDS 6
+#define COMMON_ENTRIES 6
 
 size_t choose(struct choices *c, size_t limit)
 {
@@ -42,7 +42,8 @@ static char *random_text(struct choices *c)
 
 	/* The first ones are those that others may have, too. */
 	if (kind < 6)
-		return str_dup(c->words[choose(c, kind < 3 && c->n_words > FIRST_WORDS ? FIRST_WORDS : c->n_words)]);
+		return str_dup(c->dictionary[choose(
+			c, kind < 3 && c->n_dictionary > COMMON_ENTRIES ? COMMON_ENTRIES : c->n_dictionary)]);
 	if (kind < 7)
 		return str_dup(odd[choose(c, ARRAY_SIZE(odd))]);
 	len = lengths[choose(c, ARRAY_SIZE(lengths))];
@@ -107,7 +108,7 @@ static void set_fields(struct choices *c, ProtobufCMessage *message, size_t ofte
 
 static void set_value(struct choices *c, const ProtobufCFieldDescriptor *f, void *at, size_t often, int depth)
 {
-	const ProtobufCEnumDescriptor *words = f->descriptor;
+	const ProtobufCEnumDescriptor *enum_type = f->descriptor;
 	bool repeated = f->label == PROTOBUF_C_LABEL_REPEATED;
 	ProtobufCMessage **message = at;
 	char *text;
@@ -136,7 +137,8 @@ static void set_value(struct choices *c, const ProtobufCFieldDescriptor *f, void
 			set_fields(c, *message, often, depth + 1);
 		break;
 	case PROTOBUF_C_TYPE_ENUM:
-		*(int *)at = choose(c, 8) ? words->values[choose(c, words->n_values)].value : (int)random_number(c);
+		*(int *)at =
+			choose(c, 8) ? enum_type->values[choose(c, enum_type->n_values)].value : (int)random_number(c);
 		break;
 	case PROTOBUF_C_TYPE_BOOL:
 		*(protobuf_c_boolean *)at = choose(c, 2) > 0;

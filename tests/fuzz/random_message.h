@@ -9,8 +9,8 @@
 struct choices {
 	const uint8_t *data;
 	size_t size, at; /* behind the end all choices are 0 */
-	const char *const *words;
-	size_t n_words;
+	const char *const *dictionary;
+	size_t n_dictionary;
 };
 
 /* A number below `limit`, which is at most 65536. */

@@ -40,9 +40,11 @@ def pytest_addoption(parser):
         default=[],
         help="only faults of this kind, one in every step; may be given again: soak_plan.py has them",
     )
-    parser.addoption("--soak-logs", help="a folder for the lab's logs when a step fails")
+    parser.addoption("--soak-logs", help="a directory for the lab's logs when a step fails")
     parser.addoption("--all-ways", action="store_true", help="the console's jobs in all eight ways, not in two")
-    parser.addoption("--pictures", help="a folder in which the console's jobs save the pictures of the documentation")
+    parser.addoption(
+        "--pictures", help="a directory in which the console's jobs save the pictures of the documentation"
+    )
 
 
 def pytest_configure(config):
@@ -91,16 +93,16 @@ def pytest_runtest_protocol(item):
     """Takes turns with the other workers of pytest-xdist: a test marked alone waits until theirs have ended, and
     they for it.
 
-    Whoever waits for the room keeps the door, so that no later one slips in before it.
+    Whoever waits for the run lock holds the queue lock, so that no later one slips in before it.
     """
     if not hasattr(item.config, "workerinput"):
         yield
         return
-    folder = Path(item.config.option.basetemp).parent
-    with open(f"{folder}/room", "w") as room:
-        with open(f"{folder}/door", "w") as door:
-            fcntl.flock(door, fcntl.LOCK_EX)
-            fcntl.flock(room, fcntl.LOCK_EX if item.get_closest_marker("alone") else fcntl.LOCK_SH)
+    directory = Path(item.config.option.basetemp).parent
+    with open(f"{directory}/run.lock", "w") as run_lock:
+        with open(f"{directory}/queue.lock", "w") as queue_lock:
+            fcntl.flock(queue_lock, fcntl.LOCK_EX)
+            fcntl.flock(run_lock, fcntl.LOCK_EX if item.get_closest_marker("alone") else fcntl.LOCK_SH)
         yield
 
 
@@ -125,16 +127,16 @@ def make_lab(name, hosts=3, **options):
     return Lab(f"test-{name[-19:]}-{os.getpid()}", hosts=hosts, with_parent=os.getpid(), **options)
 
 
-def keep_logs(cluster, folder):
-    """What --soak-logs wants of a step that failed. folder: None: nothing."""
-    if not folder:
+def keep_logs(cluster, directory):
+    """What --soak-logs wants of a step that failed. directory: None: nothing."""
+    if not directory:
         return
     shutil.copytree(
-        cluster.lab.state, Path(folder), ignore=shutil.ignore_patterns("store", "*.sock", "nfs"), dirs_exist_ok=True
+        cluster.lab.state, Path(directory), ignore=shutil.ignore_patterns("store", "*.sock", "nfs"), dirs_exist_ok=True
     )
     for what in (["events"], ["task", "list"], ["list"], ["host", "list"]):
-        Path(folder, f"{'-'.join(what)}.json").write_text(cluster.ctl(*what, "-o", "json", check=False).stdout)
-    print(f"the lab's logs are in {folder}", flush=True)
+        Path(directory, f"{'-'.join(what)}.json").write_text(cluster.ctl(*what, "-o", "json", check=False).stdout)
+    print(f"the lab's logs are in {directory}", flush=True)
 
 
 @pytest.fixture(scope="module")

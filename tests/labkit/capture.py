@@ -42,19 +42,19 @@ class Capture:
             stderr=subprocess.PIPE,
             text=True,
         )
-        said = self.listener.stderr.readline()
-        if said != "ready\n":
+        output = self.listener.stderr.readline()
+        if output != "ready\n":
             self.listener.kill()
-            raise OSError(f"no capture on {self.interface}: {said}{self.listener.communicate()[1]}")
+            raise OSError(f"no capture on {self.interface}: {output}{self.listener.communicate()[1]}")
         return self
 
     def __exit__(self, *_):
         try:
-            said = self.listener.communicate(timeout=END_TIMEOUT_S)[1]  # closes its standard input
+            output = self.listener.communicate(timeout=END_TIMEOUT_S)[1]  # closes its standard input
         except subprocess.TimeoutExpired:
             self.listener.kill()
             raise
-        self.frames, lost = map(int, said.split())
+        self.frames, lost = map(int, output.split())
         self.bytes = self.file.seek(0, 2)
         if lost:
             raise OSError(

@@ -23,25 +23,25 @@ CONF = """\
 fsid = {fsid}
 mon_host = {monitors}
 public_addr = {address}
-keyring = {folder}/keyring
-run_dir = {folder}
+keyring = {directory}/keyring
+run_dir = {directory}
 admin_socket =
 pid_file =
-log_file = {folder}/$name.log
+log_file = {directory}/$name.log
 log_to_stderr = false
-mon_data = {folder}/$name
+mon_data = {directory}/$name
 mon_data_avail_warn = 1
 mon_data_avail_crit = 1
 mon_allow_pool_size_one = true
 mon_warn_on_pool_no_redundancy = false
 mon_osd_down_out_interval = 5
 auth_allow_insecure_global_id_reclaim = false
-mgr_data = {folder}/$name
+mgr_data = {directory}/$name
 mgr_stats_period = 1
 # The manager only has to count. Its modules in Python would take most of the time of the start.
 mgr_initial_modules =
-mgr_module_path = {folder}/mgr.a
-osd_data = {folder}/$name
+mgr_module_path = {directory}/mgr.a
+osd_data = {directory}/$name
 osd_pool_default_size = {copies}
 osd_pool_default_min_size = 1
 osd_crush_chooseleaf_type = 0
@@ -54,23 +54,23 @@ memstore_device_bytes = {disk_bytes}
 
 
 class Ceph:
-    def __init__(self, lab, folder, shared, size=1, disk_mib=2048):
-        """folder: for the daemons; shared: a folder that the lab's hosts see, too; size: the number of monitors, and
-        that of OSDs. With more than one OSD each object is on two."""
+    def __init__(self, lab, directory, shared, size=1, disk_mib=2048):
+        """directory: for the daemons; shared: a directory that the lab's hosts see, too; size: the number of monitors,
+        and that of OSDs. With more than one OSD each object is on two."""
         self.lab = lab
-        self.folder = Path(folder)
+        self.directory = Path(directory)
         self.shared = Path(shared)
         self.size = size
         self.monitors = {f"mon.{chr(ord('a') + i)}": f"{ADDRESS}:{MONITOR_PORT + i}" for i in range(size)}
         self.daemons = {}
-        self.conf = self.folder / "ceph.conf"
+        self.conf = self.directory / "ceph.conf"
         self.fsid = uuid.uuid4()
         self.conf.write_text(
             CONF.format(
                 fsid=self.fsid,
                 address=ADDRESS,
                 monitors=",".join(self.monitors.values()),
-                folder=folder,
+                directory=directory,
                 copies=min(size, 2),
                 disk_bytes=disk_mib << 20,
             )
@@ -122,16 +122,16 @@ class Ceph:
         self.daemons.pop(name).wait()
 
     def add_key(self, name, *caps):
-        self.run("ceph-authtool", self.folder / "keyring", "--gen-key", "-n", name, *caps)
+        self.run("ceph-authtool", self.directory / "keyring", "--gen-key", "-n", name, *caps)
 
     def start_monitors(self):
-        monmap = self.folder / "monmap"
+        monmap = self.directory / "monmap"
         each = []
         for i, (name, address) in enumerate(self.monitors.items()):
             each += ["--addv", name.split(".")[1], f"[v2:{ADDRESS}:{MONITOR_V2_PORT + i},v1:{address}]"]
         self.run("monmaptool", "--create", "--fsid", self.fsid, *each, monmap)
         for name in self.monitors:
-            self.run("ceph-mon", "-n", name, "--mkfs", "--monmap", monmap, "--keyring", self.folder / "keyring")
+            self.run("ceph-mon", "-n", name, "--mkfs", "--monmap", monmap, "--keyring", self.directory / "keyring")
             self.start(name)
 
     def add_pool(self, name):
@@ -140,12 +140,12 @@ class Ceph:
 
     def up(self):
         """Starts everything, and creates the pool and its user."""
-        keyring = self.folder / "keyring"
+        keyring = self.directory / "keyring"
         keyring.write_text("")
         for name in (*self.monitors, "mgr.a", *(f"osd.{i}" for i in range(self.size))):
-            (self.folder / name).mkdir()
+            (self.directory / name).mkdir()
         self.add_key("mon.", "--cap", "mon", "allow *")
-        self.add_key("client.admin", *(word for kind in ("mon", "osd", "mgr") for word in ("--cap", kind, "allow *")))
+        self.add_key("client.admin", *(arg for kind in ("mon", "osd", "mgr") for arg in ("--cap", kind, "allow *")))
         self.add_key("mgr.a", "--cap", "mon", "allow profile mgr", "--cap", "osd", "allow *")
         for i in range(self.size):
             self.add_key(f"osd.{i}", "--cap", "mon", "allow profile osd", "--cap", "osd", "allow *")
@@ -171,8 +171,8 @@ class Ceph:
 
     def refused(self):
         """The addresses that are blocklisted, with the time when that ends."""
-        said = self.run("ceph", "osd", "blocklist", "ls", "--format", "json").strip()
-        entries, _ = json.JSONDecoder().raw_decode(said)  # how many there are follows
+        output = self.run("ceph", "osd", "blocklist", "ls", "--format", "json").strip()
+        entries, _ = json.JSONDecoder().raw_decode(output)  # how many there are follows
         return {entry["addr"]: entry["until"] for entry in entries}
 
     def writer(self, image):
@@ -182,7 +182,7 @@ class Ceph:
 
     def export(self, image):
         """The path of a file with the present content of an image of the pool."""
-        path = self.folder / f"{image}.exported"
+        path = self.directory / f"{image}.exported"
         path.unlink(missing_ok=True)
         self.run("rbd", "export", f"{POOL}/{image}", path)
         return path
@@ -195,9 +195,9 @@ class Ceph:
 @contextlib.contextmanager
 def small_ceph(lab, **options):
     """A running Ceph, until the block ends."""
-    with tempfile.TemporaryDirectory(prefix="lab-ceph-", dir="/dev/shm", ignore_cleanup_errors=True) as folder:
+    with tempfile.TemporaryDirectory(prefix="lab-ceph-", dir="/dev/shm", ignore_cleanup_errors=True) as directory:
         with tempfile.TemporaryDirectory(prefix="lab-ceph-") as shared:
-            ceph = Ceph(lab, folder, shared, **options)
+            ceph = Ceph(lab, directory, shared, **options)
             try:
                 ceph.up()
                 yield ceph

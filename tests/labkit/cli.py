@@ -18,7 +18,7 @@ def build_parser():
     commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
     up = commands.add_parser("up", help="start a lab")
     up.add_argument("--hosts", type=int, default=3)
-    up.add_argument("--build", help="meson build folder with the programs (default: build)")
+    up.add_argument("--build", help="meson build directory with the programs (default: build)")
     up.add_argument("--token", type=int, help="corosync token in ms, for who writes corosync.conf")
     up.add_argument("--with-parent", type=int, metavar="PID", help="go down by itself when this process ends")
     form = commands.add_parser("cluster", help="make a cluster of the hosts, with fence devices and a pool")
@@ -46,8 +46,8 @@ def build_parser():
     store.add_argument("action", choices=("start", "stop", "kill"))
     san = commands.add_parser("san", help="the iSCSI target of a lab of virtual machines")
     san.add_argument("action", choices=("start", "stop", "kill", "lun", "remove", "portal", "chap"))
-    words = "lun NUMBER MIB, remove NUMBER, portal NUMBER up|down, chap [USER PASSWORD [ITS_USER ITS_PASSWORD]]"
-    san.add_argument("arguments", nargs="*", help=words)
+    usage = "lun NUMBER MIB, remove NUMBER, portal NUMBER up|down, chap [USER PASSWORD [ITS_USER ITS_PASSWORD]]"
+    san.add_argument("arguments", nargs="*", help=usage)
     service = commands.add_parser("service", help="a host's services")
     service.add_argument("host")
     service.add_argument("action", choices=("status", "start", "stop", "restart", "kill", "pause", "cont"))
@@ -77,16 +77,16 @@ def print_services(reply):
         print(f"{service['name']:14} {state}, started {service['starts']} times, last exit {service['last_exit']}")
 
 
-def command_san(lab, action, words):
+def command_san(lab, action, usage):
     try:
         if action == "lun":
-            lab.san("lun", number=int(words[0]), mib=int(words[1]))
+            lab.san("lun", number=int(usage[0]), mib=int(usage[1]))
         elif action == "remove":
-            lab.san("remove", number=int(words[0]))
+            lab.san("remove", number=int(usage[0]))
         elif action == "portal":
-            lab.san("portal", number=int(words[0]), up={"up": True, "down": False}[words[1]])
+            lab.san("portal", number=int(usage[0]), up={"up": True, "down": False}[usage[1]])
         elif action == "chap":
-            lab.san("chap", **dict(zip(("user", "password", "mutual_user", "mutual_password"), words)))
+            lab.san("chap", **dict(zip(("user", "password", "mutual_user", "mutual_password"), usage)))
         else:
             lab.san(action)
     except (IndexError, KeyError, ValueError):
@@ -136,7 +136,7 @@ def main():
         kind = VmLab if args.vm or is_vm_lab(state_dir(args.name)) else Lab
         if args.command == "up":
             lab = kind(args.name, args.hosts, args.build, args.token, args.with_parent)
-            lab.say = print
+            lab.progress = print
         else:
             lab = kind(args.name)
         return run_command(lab, args)

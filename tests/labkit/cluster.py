@@ -19,7 +19,7 @@ from .linux import patience
 
 POOL = "vms"
 STORE = "10.79.0.254"
-ASKING_PAUSE_MAX_S = 10
+POLL_PAUSE_MAX_S = 10
 DAEMON_START_S = 60  # clusterctl's default
 
 
@@ -31,27 +31,27 @@ def wait_until(what, condition, timeout, interval=0.1):
     """
     began = time.monotonic()
     while True:
-        asked = time.monotonic()
+        requested_at = time.monotonic()
         value = condition()
         if value:
             return value
         now = time.monotonic()
         if now - began > patience(timeout):
             raise LabError(f"waited {now - began:.0f} s in vain: {what}")
-        time.sleep(max(interval, min(2 * (now - asked), ASKING_PAUSE_MAX_S)))
+        time.sleep(max(interval, min(2 * (now - requested_at), POLL_PAUSE_MAX_S)))
 
 
 class Cluster:
     tick_ms = 10  # of Linux guests and all guests of virtual hosts, whose ticks are costly; their options prevail
 
-    def __init__(self, lab, say=lambda text: None, name="demo", hosts=None, accel="tcg", workers=()):
+    def __init__(self, lab, progress=lambda text: None, name="demo", hosts=None, accel="tcg", workers=()):
         """hosts: only these of the lab; others may form another cluster. workers: those of them that join as such."""
         self.lab = lab
         self.name = name
         self.accel = accel
         self.hosts = hosts or lab.hosts
         self.workers = workers
-        self.say = say
+        self.progress = progress
         self.guests = {}  # name -> the guest's address
         self.in_step = {}  # host -> the number of its boot in which it was seen in the quorum
 
@@ -114,7 +114,7 @@ class Cluster:
     def init(self):
         """Returns what the command has printed."""
         first = self.hosts[0]
-        self.say(f"clusterctl cluster init, on {first}")
+        self.progress(f"clusterctl cluster init, on {first}")
         done = self.enroll(
             "init",
             self.name,
@@ -138,7 +138,7 @@ class Cluster:
     def join(self, host, *options):
         first = self.hosts[0]
         token = self.ctl("cluster", "token", host=first).stdout.split()[-1]
-        self.say(f"clusterctl cluster join, on {host}")
+        self.progress(f"clusterctl cluster join, on {host}")
         self.enroll(
             "join",
             host_address(first),
@@ -196,7 +196,7 @@ class Cluster:
 
     def is_online(self, name):
         """The host says so itself, with its agent there."""
-        now = self.word_of(name)
+        now = self.cluster_status(name)
         if not now.get("quorate") or not now.get("agent_connected"):
             return False  # only just booting: what the model says is from before
         try:
@@ -244,7 +244,7 @@ class Cluster:
 
         wait_until("all that have power are in the quorum", all_are, timeout)
 
-    def word_of(self, host):
+    def cluster_status(self, host):
         """What `cluster status` says there; {} if nobody answers."""
         try:
             done = self.ctl("cluster", "status", "-o", "json", host=host, check=False)
@@ -253,13 +253,13 @@ class Cluster:
         return json.loads(done.stdout) if done.returncode == 0 else {}
 
     def is_quorate(self, host):
-        return self.word_of(host).get("quorate", False)
+        return self.cluster_status(host).get("quorate", False)
 
     def wait_synced(self, count=3, host="hostA", timeout=90):
         """So many hosts have the whole log, as `host` sees it."""
 
         def synced():
-            now = self.word_of(host)
+            now = self.cluster_status(host)
             return now.get("quorate") and sum(member.get("synced", False) for member in now["members"]) == count
 
         wait_until(f"{count} hosts are synced", synced, timeout)

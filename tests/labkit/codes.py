@@ -13,7 +13,7 @@ from .layout import TESTS
 def _read_enum(name, prefix):
     proto = (TESTS.parent / "proto/common.proto").read_text()
     body = re.search(rf"^enum {name} {{(.*?)^}}", proto, re.M | re.S)[1]
-    return {word: int(number) for word, number in re.findall(rf"^\s*{prefix}(\w+) = (\d+)", body, re.M)}
+    return {symbol: int(number) for symbol, number in re.findall(rf"^\s*{prefix}(\w+) = (\d+)", body, re.M)}
 
 
 Status = enum.IntEnum("Status", _read_enum("Status", "STATUS_"))
@@ -22,7 +22,7 @@ Reason = enum.Enum("Reason", _read_enum("ReasonCode", "REASON_"))
 
 def reason_codes(item):
     """The Reasons of a domain, host, task or volume from Cluster.json(); none if its reason is only a text."""
-    return [Reason[word.upper()] for word in (item.get("why") or {}).get("codes", [])]
+    return [Reason[symbol.upper()] for symbol in (item.get("why") or {}).get("codes", [])]
 
 
 def finding_kinds(done):

@@ -30,22 +30,24 @@ class Show:
         print(f"{time.monotonic() - self.start:7.1f} s  {text}", flush=True)
 
 
-def migrate(cluster, say, result):
+def migrate(cluster, progress, result):
     lab, address = cluster.lab, cluster.guests[GUEST]
-    say(f"clusterctl migrate {GUEST} hostC      (the guest keeps running)")
+    progress(f"clusterctl migrate {GUEST} hostC      (the guest keeps running)")
     began = time.monotonic()
     process = cluster.start_ctl("migrate", GUEST, "hostC")
     out, err = process.communicate(timeout=180)
     total = time.monotonic() - began
     for line in err.strip().splitlines()[-4:]:
-        say("    " + line)
+        progress("    " + line)
     if process.returncode:
         raise LabError(f"migrate failed ({process.returncode}): {err.strip()}")
     time.sleep(2)
     gap = lab.observer.gaps(since=began, guest=address)[0]
     ok = gap.same_boot and not lab.observer.faults(address, since=began)
     verify = cluster.console(GUEST, "verify", "VERIFY")
-    say(f"migrated in {total:.1f} s; longest gap between its packets: {gap.seconds * 1000:.0f} ms; memory: {verify}")
+    progress(
+        f"migrated in {total:.1f} s; longest gap between its packets: {gap.seconds * 1000:.0f} ms; memory: {verify}"
+    )
     task = [task for task in cluster.json("task", "list") if task["kind"] == "migrate"][-1]
     result["migrate"] = {
         "ok": bool(ok and "VERIFY ok" in verify),
@@ -55,9 +57,9 @@ def migrate(cluster, say, result):
     }
 
 
-def failover(cluster, say, result):
+def failover(cluster, progress, result):
     lab, address = cluster.lab, cluster.guests[GUEST]
-    say("power failure of hostC          (SIGKILL to all of its processes)")
+    progress("power failure of hostC          (SIGKILL to all of its processes)")
     killed_ms, killed = time.time() * 1000, time.monotonic()
     lab.kill("hostC")
     domain = wait_until(
@@ -88,7 +90,7 @@ def failover(cluster, say, result):
         "total_s": round((running - killed_ms) / 1000, 2),
         **{name: round(value, 2) for name, value in parts.items()},
     }
-    say(
+    progress(
         f"{GUEST} runs on {domain['host']} again after {result['failover']['total_s']} s: "
         f"detection {parts['detect_s']:.2f}, "
         f"fencing {parts['fence_s']:.2f}, decision {parts['decide_s']:.2f}, start {parts['start_s']:.2f} s; "
@@ -96,7 +98,7 @@ def failover(cluster, say, result):
     )
 
 
-def check_disk(cluster, say, result):
+def check_disk(cluster, progress, result):
     line = cluster.console(GUEST, "status", "STATUS", timeout=60)
     time.sleep(1)
     check = subprocess.run(
@@ -104,58 +106,60 @@ def check_disk(cluster, say, result):
         capture_output=True,
         text=True,
     )
-    say(f"guest: {line}")
-    say(f"disk of {GUEST}, read from the storage: {check.stdout.strip()}")
+    progress(f"guest: {line}")
+    progress(f"disk of {GUEST}, read from the storage: {check.stdout.strip()}")
     report = json.loads(check.stdout)
     result["disk_ok"] = check.returncode == 0 and report.get("boots", 0) >= 2
 
 
-def maintain(cluster, say, result):
+def maintain(cluster, progress, result):
     address, began = cluster.guests[GUEST], time.monotonic()
-    say("clusterctl cluster roll        (drains and maintains each host, then migrates its domains back)")
+    progress("clusterctl cluster roll        (drains and maintains each host, then migrates its domains back)")
     done = cluster.ctl("cluster", "roll", timeout=180)
     seconds = time.monotonic() - began
     gap = cluster.lab.observer.gaps(since=began, guest=address)[0]
-    say(
+    progress(
         f"{done.stdout.strip()} in {seconds:.1f} s; longest gap of {GUEST} in this time: {gap.seconds * 1000:.0f} ms"
     )
     result["roll"] = {"ok": gap.same_boot, "total_s": round(seconds, 1), "downtime_ms": round(gap.seconds * 1000, 1)}
 
 
-def apply_policy(cluster, say, settings, effect):
+def apply_policy(cluster, progress, settings, effect):
     config = f"settings: {{{settings}}}"
-    say(f"clusterctl cluster apply cluster.yaml      ({config}: {effect})")
+    progress(f"clusterctl cluster apply cluster.yaml      ({config}: {effect})")
     cluster.put_file("hostA", "/run/cluster.yaml", config + "\n")
     cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA")
 
 
-def balance(cluster, say, result):
+def balance(cluster, progress, result):
     source, third = (host for host in cluster.hosts if host != cluster.domain(GUEST)["host"])
-    say(f"clusterctl create small1.cfg --host {source}; clusterctl create small2.cfg --host {third}")
+    progress(f"clusterctl create small1.cfg --host {source}; clusterctl create small2.cfg --host {third}")
     address = cluster.add_guest("small1", host=source, memory=32, mb=4, disk=False, bare=True)
     cluster.add_guest("small2", host=third, memory=64, mb=4, disk=False, bare=True)
     began = time.monotonic()
-    apply_policy(cluster, say, "balance: pack, balance-warmup: 5s", "use few hosts")
+    apply_policy(cluster, progress, "balance: pack, balance-warmup: 5s", "use few hosts")
     wait_until(f"small1 has left {source}", lambda: cluster.domain("small1")["host"] != source, 60)
     destination = cluster.wait_state("small1", "running")["host"]
     seconds = time.monotonic() - began
     alive = cluster.lab.observer.wait_tick(address)
     gap = cluster.lab.observer.gaps(since=began, guest=address)[0]
-    say(f"balancing has migrated small1 to {destination}, to empty {source}; longest gap: {gap.seconds * 1000:.0f} ms")
+    progress(
+        f"balancing has migrated small1 to {destination}, to empty {source}; longest gap: {gap.seconds * 1000:.0f} ms"
+    )
     result["balance"] = {"ok": bool(alive and gap.same_boot), "total_s": round(seconds, 1)}
-    apply_policy(cluster, say, "balance: rules", "the default, so domains stay where you put them")
+    apply_policy(cluster, progress, "balance: rules", "the default, so domains stay where you put them")
 
 
-def create_cluster(lab, say):
-    cluster = Cluster(lab, say, accel="auto")
+def create_cluster(lab, progress):
+    cluster = Cluster(lab, progress, accel="auto")
     cluster.create_all()
     cluster.overstate_cpus()
     how = "with KVM" if cluster.accel == "kvm" else "in QEMU's emulator, because KVM does not work here"
-    say(f"three hosts with fence devices and the NFS pool '{POOL}'; guests run {how}")
+    progress(f"three hosts with fence devices and the NFS pool '{POOL}'; guests run {how}")
     return cluster
 
 
-def open_console(cluster, say):
+def open_console(cluster, progress):
     """The web console for a browser of this machine; returns what to tell its user."""
     lab = cluster.lab
     if not (lab.build / "web").exists():
@@ -169,7 +173,7 @@ def open_console(cluster, say):
     with open(lab.state / "web_door.log", "wb") as log:
         door = subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=log, start_new_session=True)
     if not door.stdout.readline():
-        say(f"cannot forward a port to the web console: {(lab.state / 'web_door.log').read_text().strip()[-200:]}")
+        progress(f"cannot forward a port to the web console: {(lab.state / 'web_door.log').read_text().strip()[-200:]}")
         return ""
     return f"""In a browser on this machine: https://127.0.0.1:{WEB_PORT}, as user demo with password {password}
 (from elsewhere: ssh -L {WEB_PORT}:127.0.0.1:{WEB_PORT} THIS-MACHINE; the certificate is the demo cluster's own)"""
@@ -177,27 +181,27 @@ def open_console(cluster, say):
 
 def run(name, json_path):
     result = {**{use: {"ok": False} for use in USES}, "disk_ok": False}
-    say, failed = Show(), []
+    progress, failed = Show(), []
     lab = Lab(name, hosts=3)
     if lab.is_up():
-        say(f"removing an existing lab named {name}")
+        progress(f"removing an existing lab named {name}")
         lab.down()
     try:
-        say("tools/lab up                    (three hosts, a network, NFS storage, a power controller)")
+        progress("tools/lab up                    (three hosts, a network, NFS storage, a power controller)")
         lab.up()
-        cluster = create_cluster(lab, say)
-        say(f"clusterctl vol create {POOL}/{GUEST} 64M; clusterctl create {GUEST}.cfg --host hostB")
+        cluster = create_cluster(lab, progress)
+        progress(f"clusterctl vol create {POOL}/{GUEST} 64M; clusterctl create {GUEST}.cfg --host hostB")
         cluster.add_guest(GUEST, host="hostB", memory=256, mb=64, rate=8)
-        say(f"{GUEST} (Debian's kernel, a disk in the pool) runs and sends a packet every 10 ms")
+        progress(f"{GUEST} (Debian's kernel, a disk in the pool) runs and sends a packet every 10 ms")
         time.sleep(2)
-        migrate(cluster, say, result)
-        failover(cluster, say, result)
-        check_disk(cluster, say, result)
-        say("hostC is powered on again")
+        migrate(cluster, progress, result)
+        failover(cluster, progress, result)
+        check_disk(cluster, progress, result)
+        progress("hostC is powered on again")
         cluster.switch_on("hostC")
-        maintain(cluster, say, result)
-        balance(cluster, say, result)
-        console = open_console(cluster, say)
+        maintain(cluster, progress, result)
+        balance(cluster, progress, result)
+        console = open_console(cluster, progress)
         print(cluster.ctl("list").stdout, end="")
         print(cluster.ctl("host", "list").stdout, end="")
         print(
@@ -210,16 +214,16 @@ The cluster is running. Try, as root in {TREE}:
 To remove it: tools/demo{'' if name == DEFAULT_NAME else f' --name {name}'} --down"""
         )
     except KeyboardInterrupt:
-        say("interrupted; removing the cluster")
+        progress("interrupted; removing the cluster")
         lab.down()
         return 128 + signal.SIGINT
     except (LabError, subprocess.SubprocessError, KeyError, IndexError, ValueError) as error:
-        say(f"FAILED: {error!r}")
+        progress(f"FAILED: {error!r}")
         failed.append("the step above")
         output = getattr(error, "stderr", None)
         if output:
-            say(output)
-        say(f"the lab is still running for analysis: tools/lab --name {name} status; logs: {lab.state}")
+            progress(output)
+        progress(f"the lab is still running for analysis: tools/lab --name {name} status; logs: {lab.state}")
     json_path.write_text(json.dumps(result, indent=1) + "\n")
     failed += [use for use in USES if not result[use]["ok"]] + ([] if result["disk_ok"] else ["the check of the disk"])
     return f"tools/demo: not successful: {', '.join(failed)}" if failed else 0

@@ -55,9 +55,9 @@ def press_button(name):
     with socket.socket(socket.AF_UNIX) as monitor:
         monitor.connect(f"{HOME}/{name}.monitor")
         monitor.sendall(b"system_powerdown\n")
-        said = b""
-        while said.count(b"(qemu)") < 2 and (more := monitor.recv(4096)):
-            said += more
+        output = b""
+        while output.count(b"(qemu)") < 2 and (more := monitor.recv(4096)):
+            output += more
 
 
 # ---- Proxmox
@@ -66,11 +66,11 @@ def press_button(name):
 def guests():
     """(node, "qemu" or "lxc", number, file)"""
     for node in os.listdir("/etc/pve/nodes"):
-        for kind, folder in (("qemu", "qemu-server"), ("lxc", "lxc")):
-            folder = f"/etc/pve/nodes/{node}/{folder}"
-            for name in os.listdir(folder) if os.path.isdir(folder) else []:
+        for kind, directory in (("qemu", "qemu-server"), ("lxc", "lxc")):
+            directory = f"/etc/pve/nodes/{node}/{directory}"
+            for name in os.listdir(directory) if os.path.isdir(directory) else []:
                 if name.endswith(".conf"):
-                    yield node, kind, int(name[:-5]), f"{folder}/{name}"
+                    yield node, kind, int(name[:-5]), f"{directory}/{name}"
 
 
 def settings(path):
@@ -165,16 +165,16 @@ def pve_request(verb, path, options):
     return json.loads(read(f"{HOME}/{name}.json"))
 
 
-def pvesh(verb, path, *words):
-    answer = pve_request(verb, path, {key[2:]: value for key, value in zip(words[::2], words[1::2])})
-    if answer is not None:
-        print(json.dumps(answer))
+def pvesh(verb, path, *args):
+    reply = pve_request(verb, path, {key[2:]: value for key, value in zip(args[::2], args[1::2])})
+    if reply is not None:
+        print(json.dumps(reply))
 
 
 # ---- Xen
 
 
-def xl(verb, *words):
+def xl(verb, *args):
     if verb == "list":
         print(f"{'Name':<40}    ID   Mem VCPUs\tState\tTime(s)")
         names = [name[4:-4] for name in os.listdir(HOME) if re.fullmatch(r"xen-.*\.pid", name)]
@@ -182,17 +182,17 @@ def xl(verb, *words):
             print(f"{name:<40} {number:5} {1024:5} {1:5}     {'-b----' if number else 'r-----'}  {12.5:8.1f}")
     elif verb == "create":
         config = {}
-        exec(read(words[-1]), config)  # the tests' files are valid Python, as xm's were
+        exec(read(args[-1]), config)  # the tests' files are valid Python, as xm's were
         disks = [re.search(r"/[^,]+", disk)[0] for disk in config["disk"] if "cdrom" not in disk]
         start(f"xen-{config['name']}", disks)
-    elif verb == "shutdown" and runs(f"xen-{words[-1]}"):
-        press_button(f"xen-{words[-1]}")
+    elif verb == "shutdown" and runs(f"xen-{args[-1]}"):
+        press_button(f"xen-{args[-1]}")
     else:
-        die(f"{words[-1]} is an invalid domain identifier (rc=-6)")
+        die(f"{args[-1]} is an invalid domain identifier (rc=-6)")
 
 
-def findmnt(*words):
-    on_nfs = (words[-1] + "/").startswith(STORAGE + "/")
+def findmnt(*args):
+    on_nfs = (args[-1] + "/").startswith(STORAGE + "/")
     mount = (STORAGE, EXPORT, "nfs4") if on_nfs else ("/", "/dev/mapper/pve-root", "ext4")
     print(json.dumps({"filesystems": [dict(zip(("target", "source", "fstype"), mount))]}))
 

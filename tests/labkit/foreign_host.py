@@ -87,8 +87,8 @@ class ForeignHost:
         self.sshd = self.fingerprint = None
 
     def __enter__(self):
-        for folder in (f"{HOME}/bin", STORAGE, "/etc/xen/auto", "/var/lib", "/var/log", "/var/cache", "/var/tmp"):
-            self.path(folder).mkdir(parents=True)
+        for directory in (f"{HOME}/bin", STORAGE, "/etc/xen/auto", "/var/lib", "/var/log", "/var/cache", "/var/tmp"):
+            self.path(directory).mkdir(parents=True)
         self.path("/var/run").symlink_to("/run")
         for name, text in ETC.items():
             self.write(f"/etc/{name}", text)
@@ -115,8 +115,10 @@ class ForeignHost:
         home = self.path(HOME)
         for name in ("key", "host-key"):
             subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", home / name], check=True)
-        said = subprocess.run(["ssh-keygen", "-lf", home / "host-key.pub"], check=True, capture_output=True, text=True)
-        self.fingerprint = said.stdout.split()[1]
+        output = subprocess.run(
+            ["ssh-keygen", "-lf", home / "host-key.pub"], check=True, capture_output=True, text=True
+        )
+        self.fingerprint = output.stdout.split()[1]
         for host in self.lab.hosts:
             shutil.copy(home / "key", self.lab.host_path(host, KEY))
 

@@ -38,13 +38,13 @@ class HardwareWatchdog:
         """Until it has fired, or is stopped with the host's power."""
         fifo = os.open(self.path, os.O_RDONLY | os.O_NONBLOCK)
         try:
-            while not self.look(fifo, time.monotonic()):
+            while not self.poll_expired(fifo, time.monotonic()):
                 await asyncio.sleep(POLL_S)
         finally:
             os.close(fifo)
         await fire()
 
-    def look(self, fifo, now):
+    def poll_expired(self, fifo, now):
         """Take in what was written; True when it is time to fire."""
         try:
             data = os.read(fifo, READ_MAX)

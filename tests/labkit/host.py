@@ -62,8 +62,8 @@ class Host:
         }
 
     def prepare(self, count):
-        for folder in DURABLE.values():
-            (self.state / folder).mkdir(parents=True, exist_ok=True)
+        for directory in DURABLE.values():
+            (self.state / directory).mkdir(parents=True, exist_ok=True)
         names = [f"{host_address(name)} {name}" for name in host_names(count)]
         (self.state / "hosts").write_text("\n".join(["127.0.0.1 localhost", *names, f"{HUB_ADDRESS} hub store", ""]))
 
@@ -142,7 +142,7 @@ class Host:
         self.clear()
 
     def listen(self):
-        """The init's control socket lives on the state folder's side, so that it is reached from outside."""
+        """The init's control socket lives on the state directory's side, so that it is reached from outside."""
         path = self.state / "init.sock"
         path.unlink(missing_ok=True)
         listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
@@ -151,12 +151,12 @@ class Host:
         return listener
 
     def release(self):
-        """The build folder whose programs the host has: the lab's, unless Lab.install() gave it another one."""
+        """The build directory whose programs the host has: the lab's, unless Lab.install() gave it another one."""
         chosen = self.state / "release"
         return Path(chosen.read_text()) if chosen.exists() else self.build
 
     def programs(self):
-        """Links of the host's own bin folder; a program that is not built yet dangles until it is."""
+        """Links of the host's own bin directory; a program that is not built yet dangles until it is."""
         links = {
             "fence_lab": str(TESTS / "labkit" / "fence_lab"),
             "fence_gantry": str(TREE / "fencing" / "fence_gantry"),

@@ -165,7 +165,7 @@ class Init:
         selector.register(wake, selectors.EVENT_READ)
         selector.register(self.listener, selectors.EVENT_READ)
         selector.register(self.notices, selectors.EVENT_READ)
-        looked = time.monotonic()
+        polled_at = time.monotonic()
         while True:
             for key, _ in selector.select(self.poll_s):
                 if key.fileobj is self.listener:
@@ -176,9 +176,9 @@ class Init:
                     os.read(wake, 4096)
             self.reap()
             now = time.monotonic()
-            self.watch(now - looked)
-            looked = now
-            self.tend()
+            self.watch(now - polled_at)
+            polled_at = now
+            self.supervise()
 
     def hear(self):
         """One notice of a service; the kernel says of which process it is."""
@@ -231,10 +231,10 @@ class Init:
             service.not_before = 0.0
             self.start_if_possible(service)
         for connection in service.waiting:
-            answer(connection, {"ok": True, **service.describe()})
+            send_reply(connection, {"ok": True, **service.describe()})
         service.waiting.clear()
 
-    def tend(self):
+    def supervise(self):
         now = time.monotonic()
         for service in self.services.values():
             if service.kill_at is not None and now >= service.kill_at:
@@ -261,7 +261,7 @@ class Init:
         except (OSError, ValueError, KeyError, TypeError) as error:
             reply = {"ok": False, "error": f"bad request: {error!r}"}
         if reply is not None:
-            answer(connection, reply)
+            send_reply(connection, reply)
 
     def act(self, request, connection):
         """Do one request; None means that the answer comes when the service has ended."""
@@ -351,7 +351,7 @@ def receive_notice(notices):
     return data.decode(errors="replace"), sender
 
 
-def answer(connection, reply):
+def send_reply(connection, reply):
     """Answer and hang up; a caller that has gone away is no concern of the host's."""
     try:
         connection.sendall(json.dumps(reply).encode() + b"\n")
@@ -365,9 +365,9 @@ def make_run():
     linux.mount_tmpfs("/dev/shm", 0o1777)
     linux.mount_tmpfs("/run", 0o755)
     os.makedirs(HOST_BIN)
-    for folder, mode in (("/run/lock", 0o1777), ("/run/gantry", 0o755), ("/run/corosync", 0o755)):
-        os.mkdir(folder)
-        os.chmod(folder, mode)
+    for directory, mode in (("/run/lock", 0o1777), ("/run/gantry", 0o755), ("/run/corosync", 0o755)):
+        os.mkdir(directory)
+        os.chmod(directory, mode)
 
 
 def link_programs(programs):
@@ -383,7 +383,7 @@ def link_programs(programs):
 def mount_host(config):
     """Give the host its own /proc, /sys, /run and disks. Sources are opened first: /run will cover them."""
     state = Path(config["state"])
-    sources = {path: os.open(state / folder, os.O_PATH) for path, folder in DURABLE.items()}
+    sources = {path: os.open(state / directory, os.O_PATH) for path, directory in DURABLE.items()}
     sources["/etc/hosts"] = os.open(state / "hosts", os.O_PATH)
     linux.make_mounts_private()
     linux.mount_proc()

@@ -149,7 +149,7 @@ class Network:
 
 
 def hardware_address(bridge, number):
-    """Fixed, as a real card's: a host that boots again must be found under what the others remember."""
+    """Fixed, as a real NIC's: a host that boots again must be found under what the others remember."""
     return f"02:{'79' if bridge == 'br-lab' else '80'}:00:00:00:{number:02x}"
 
 
@@ -170,8 +170,8 @@ def cut_commands(hosts):
 def may_go_without_io_flusher():
     """A line for nfs-ganesha of Debian 13, which ends where it may not ask the kernel for memory before others; that of
     Debian 12 neither asks nor knows the line."""
-    said = subprocess.run([*GANESHA, "-v"], stdout=subprocess.PIPE, text=True, check=False).stdout
-    return "" if "V4." in said else "allow_set_io_flusher_fail = true;"
+    output = subprocess.run([*GANESHA, "-v"], stdout=subprocess.PIPE, text=True, check=False).stdout
+    return "" if "V4." in output else "allow_set_io_flusher_fail = true;"
 
 
 def listens(address, port):
@@ -180,7 +180,7 @@ def listens(address, port):
 
 
 class Store:
-    """The NFS server: rpcbind and nfs-ganesha, exporting the state folder's store/ as /pool."""
+    """The NFS server: rpcbind and nfs-ganesha, exporting the state directory's store/ as /pool."""
 
     def __init__(self, state):
         self.state = state
@@ -193,8 +193,8 @@ class Store:
     def prepare(self):
         if not RPCBIND.exists():
             raise LabError(f"the NFS server is missing in {SYSROOT}: run tools/setup")
-        for folder in ("store", "low-ports", "nfs"):
-            (self.state / folder).mkdir(exist_ok=True)
+        for directory in ("store", "low-ports", "nfs"):
+            (self.state / directory).mkdir(exist_ok=True)
         (self.state / "nfs" / "passwd").write_text(RPCBIND_PASSWD)
         (self.state / "nfs" / "ganesha.conf").write_text(
             GANESHA_CONF.format(
@@ -211,11 +211,11 @@ class Store:
     async def start(self):
         if self.running():
             return
-        folder = self.state / "nfs"
+        directory = self.state / "nfs"
         if self.rpcbind is None or self.rpcbind.returncode is not None:
-            self.rpcbind = await spawn([*WITH_PASSWD, folder / "passwd", RPCBIND, "-f"], folder / "rpcbind.log")
-            await self.wait_ready(self.rpcbind, "rpcbind", lambda: listens("127.0.0.1", 111), folder / "rpcbind.log")
-        log = folder / "ganesha.log"
+            self.rpcbind = await spawn([*WITH_PASSWD, directory / "passwd", RPCBIND, "-f"], directory / "rpcbind.log")
+            await self.wait_ready(self.rpcbind, "rpcbind", lambda: listens("127.0.0.1", 111), directory / "rpcbind.log")
+        log = directory / "ganesha.log"
         log.touch()
         starts = log.read_bytes().count(GANESHA_READY)
         self.ganesha = await spawn(
@@ -223,13 +223,13 @@ class Store:
                 *GANESHA,
                 "-F",
                 "-f",
-                str(folder / "ganesha.conf"),
+                str(directory / "ganesha.conf"),
                 "-L",
                 str(log),
                 "-p",
                 "/run/ganesha/ganesha.pid",
             ],
-            folder / "ganesha.out",
+            directory / "ganesha.out",
         )
         # Its ports are open before rpcbind knows them, and clients ask rpcbind.
         await self.wait_ready(self.ganesha, "nfs-ganesha", lambda: log.read_bytes().count(GANESHA_READY) > starts, log)

@@ -22,22 +22,22 @@ def newest_kernel(flavour, root=SYSROOT):
     """(modules directory, kernel image) of the newest kernel of Debian's flavour (cloud-amd64, amd64) below root.
     LabError if there is none."""
     found = []
-    for folder in root.glob("lib/modules/*"):
-        if not re.fullmatch(rf"[\d.]+[-+]\w+-{flavour}", folder.name):
+    for directory in root.glob("lib/modules/*"):
+        if not re.fullmatch(rf"[\d.]+[-+]\w+-{flavour}", directory.name):
             continue
-        image = root / f"boot/vmlinuz-{folder.name}"
-        if image.exists() and (folder / "modules.dep").exists():
-            found.append(([int(part) for part in re.findall(r"\d+", folder.name)], folder, image))
+        image = root / f"boot/vmlinuz-{directory.name}"
+        if image.exists() and (directory / "modules.dep").exists():
+            found.append(([int(part) for part in re.findall(r"\d+", directory.name)], directory, image))
     if not found:
         raise LabError(f"linux-image-{flavour} is missing in {root}: run tools/setup (for virtual hosts: with 'vm')")
     return max(found)[1:]
 
 
-def module_order(folder, names):
+def module_order(directory, names):
     """Paths of the named modules and all they need, each after what it needs. What the kernel has built in is
     absent."""
     needs, by_name = {}, {}
-    for line in (folder / "modules.dep").read_text().splitlines():
+    for line in (directory / "modules.dep").read_text().splitlines():
         path, _, dependencies = line.partition(":")
         needs[path] = dependencies.split()
         by_name[re.sub(r"\.ko(\.\w+)?$", "", Path(path).name).replace("-", "_")] = path
@@ -78,12 +78,12 @@ class Archive:
         self.data += content
         self.pad()
 
-    def add_modules(self, folder, names):
+    def add_modules(self, directory, names):
         """The named modules and what they need in modules/, and their order in modules/order."""
-        order = module_order(folder, names)
+        order = module_order(directory, names)
         names = [re.sub(r"\.(xz|gz|zst)$", "", Path(path).name) for path in order]
         for path, name in zip(order, names):
-            self.add(f"modules/{name}", 0o100644, read_module(folder / path))
+            self.add(f"modules/{name}", 0o100644, read_module(directory / path))
         self.add("modules/order", 0o100644, "".join(f"{name}\n" for name in names).encode())
 
     def pad(self):

@@ -14,13 +14,13 @@ marks = itertools.count(1)
 def write_initramfs(build, path):
     """Writes the guest's initramfs with a second archive behind it. `virtiofs-start` there loads the modules."""
     files = Path(build) / "tests" / "lab"
-    folder, _ = newest_kernel("cloud-amd64")
+    directory, _ = newest_kernel("cloud-amd64")
     archive, script = Archive(), "#!/bin/sh\n"
     archive.add("bin/ioload", 0o100755, (files / "ioload").read_bytes())
-    for module in module_order(folder, ["virtiofs"]):
+    for module in module_order(directory, ["virtiofs"]):
         if "/fuse/" in module:
             name = f"modules/{Path(module).name}"
-            archive.add(name, 0o100644, read_module(folder / module))
+            archive.add(name, 0o100644, read_module(directory / module))
             script += f"insmod /{name}\n"
     archive.add("bin/virtiofs-start", 0o100755, script.encode())
     Path(path).write_bytes((files / "guest.initrd").read_bytes() + gzip.compress(archive.finish(), 1))
@@ -29,10 +29,10 @@ def write_initramfs(build, path):
 
 def read_load(line):
     """(operations, bytes, seconds) of ioload's last line."""
-    words = line.partition("LOAD ")[2].split()
-    if words[0] == "BAD":
+    fields = line.partition("LOAD ")[2].split()
+    if fields[0] == "BAD":
         raise LabError(f"ioload in the guest: {line}")
-    return int(words[0]), int(words[1]), int(words[2]) / 1e6
+    return int(fields[0]), int(fields[1]), int(fields[2]) / 1e6
 
 
 def shell(cluster, name, command, timeout=60):
@@ -60,6 +60,6 @@ def configure_host(cluster, host, *lines):
 
 
 def vhost_threads(cluster, host):
-    """Returns how many queues of network cards the host's kernel serves."""
+    """Returns how many queues of NICs the host's kernel serves."""
     names = cluster.lab.exec(host, ["ps", "-eL", "-o", "comm="]).stdout.split()
     return sum(name.startswith("vhost-") for name in names)

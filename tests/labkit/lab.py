@@ -33,7 +33,7 @@ from .layout import (
     SYSTEM_PATH,
     TESTS,
     LabError,
-    build_folder,
+    find_build_dir,
     host_address,
     host_names,
     link_names,
@@ -97,10 +97,10 @@ class Lab:
         self.name = name
         self.state = state_dir(name)
         self.hosts = host_names(hosts)
-        self.build = build_folder(build)
+        self.build = find_build_dir(build)
         self.token = token or min(TOKEN_MS * self.deadline_scale, TOKEN_MAX_MS)
         self.with_parent = with_parent
-        self.say = lambda text: None
+        self.progress = lambda text: None
         if self.is_up():
             known = json.loads((self.state / "lab.json").read_text())
             self.hosts, self.build, self.token = known["hosts"], Path(known["build"]), known["token"]
@@ -126,7 +126,7 @@ class Lab:
         return self
 
     def down(self):
-        """End the lab and remove its folder; nothing happens if there is none."""
+        """End the lab and remove its directory; nothing happens if there is none."""
         if not self.state.exists():
             return
         for host in self.hosts:
@@ -280,11 +280,11 @@ class Lab:
     def service(self, host, action, name=None):
         """start, stop, restart, kill, pause or cont a service, or status of all; the init's answer as a dict."""
         self._require_host(host)
-        return self._ask(self.host_state(host) / "init.sock", {"action": action, "service": name}, host)
+        return self._request(self.host_state(host) / "init.sock", {"action": action, "service": name}, host)
 
     def install(self, host, build):
-        """Give the host the programs of another build folder, as a package does it: both daemons are started anew. It
-        keeps them over a power loss."""
+        """Give the host the programs of another build directory, as a package does it: both daemons are started anew.
+        It keeps them over a power loss."""
         (self.host_state(host) / "release").write_text(str(Path(build).absolute()))
         for program, path in self.programs(host, Path(build).absolute()).items():
             self.exec(host, ["ln", "-sfn", path, f"{HOST_BIN}/{program}"])
@@ -292,20 +292,20 @@ class Lab:
             self.service(host, "restart", service)
 
     def programs(self, _, build):
-        """The programs of a build folder, as the host sees them."""
-        return {program: str(build / folder / program) for program, folder in PROGRAMS.items()}
+        """The programs of a build directory, as the host sees them."""
+        return {program: str(build / directory / program) for program, directory in PROGRAMS.items()}
 
     def clock(self, host, seconds):
         """Set the wall clock of the host's daemons that many seconds off, until it boots again. Those that were
         started before the
         first call do not see it: call it with 0 and restart them, then it can be moved while they run."""
         self._require_host(host)
-        self._ask(self.host_state(host) / "init.sock", {"action": "clock", "seconds": seconds}, host)
+        self._request(self.host_state(host) / "init.sock", {"action": "clock", "seconds": seconds}, host)
 
     def setenv(self, host, **variables):
         """Add to the environment of the daemons that the host starts from now on, until it boots again."""
         self._require_host(host)
-        self._ask(self.host_state(host) / "init.sock", {"action": "setenv", "variables": variables}, host)
+        self._request(self.host_state(host) / "init.sock", {"action": "setenv", "variables": variables}, host)
 
     def services(self, host):
         return {service["name"]: service for service in self.service(host, "status")["services"]}
@@ -334,7 +334,7 @@ class Lab:
             return [json.loads(line) for line in lines]
 
     def command(self, command, **arguments):
-        return self._ask(self.state / "control.sock", {"command": command, **arguments}, f"lab {self.name}")
+        return self._request(self.state / "control.sock", {"command": command, **arguments}, f"lab {self.name}")
 
     # -- files
 
@@ -344,15 +344,15 @@ class Lab:
 
     def host_path(self, host, path):
         """Where a durable file of a host (below /etc/gantry, /var/lib/gantry, ...) really is, host on or off."""
-        for prefix, folder in DURABLE.items():
+        for prefix, directory in DURABLE.items():
             if path == prefix or path.startswith(prefix + "/"):
-                return self.host_state(host) / folder / path[len(prefix) + 1 :]
+                return self.host_state(host) / directory / path[len(prefix) + 1 :]
         raise LabError(f"{path} is not on a durable disk of the host; those are: {', '.join(DURABLE)}")
 
     def wipe(self, host):
         """Takes what a cluster has left there from the system disk of a host that is off."""
-        for folder in ("/var/lib/gantry", "/etc/gantry", "/etc/corosync"):
-            for path in self.host_path(host, folder).rglob("*"):
+        for directory in ("/var/lib/gantry", "/etc/gantry", "/etc/corosync"):
+            for path in self.host_path(host, directory).rglob("*"):
                 if path.is_file():
                     path.unlink()
 
@@ -414,7 +414,7 @@ class Lab:
         if not self.is_up():
             raise LabError(f"lab {self.name} is not up; start it with: tools/lab --name {self.name} up")
 
-    def _ask(self, path, request, whom):
+    def _request(self, path, request, whom):
         try:
             with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as control:
                 control.settimeout(COMMAND_TIMEOUT_S)
@@ -430,22 +430,22 @@ class Lab:
         return reply
 
     def _try_lock(self):
-        """Lock the state folder: a descriptor, or None while a supervisor holds it (or it is being made)."""
+        """Lock the state directory: a descriptor, or None while a supervisor holds it (or it is being made)."""
         try:
-            folder = os.open(self.state, os.O_RDONLY | os.O_DIRECTORY)
+            directory = os.open(self.state, os.O_RDONLY | os.O_DIRECTORY)
         except FileNotFoundError:
             return None
         try:
-            fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            if os.fstat(folder).st_ino == os.stat(self.state).st_ino:
-                return folder
+            fcntl.flock(directory, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            if os.fstat(directory).st_ino == os.stat(self.state).st_ino:
+                return directory
         except (BlockingIOError, FileNotFoundError):
             pass
-        os.close(folder)
+        os.close(directory)
         return None
 
     def _take_state(self):
-        """An empty, locked state folder."""
+        """An empty, locked state directory."""
         self.state.mkdir(parents=True, exist_ok=True)
         lock = self._try_lock()
         if lock is None:
@@ -499,10 +499,12 @@ class Lab:
         starter.wait()
         with os.fdopen(report_read, "rb", 0) as report:
             ready, _, _ = select.select([report], [], [], UP_TIMEOUT_S)
-            said = report.read(65536).decode() if ready else f"error not up after {UP_TIMEOUT_S} s"
-        if said != "ok":
+            output = report.read(65536).decode() if ready else f"error not up after {UP_TIMEOUT_S} s"
+        if output != "ok":
             tail = (self.state / "supervisor.log").read_text(errors="replace")[-2000:]
-            raise LabError(f"lab {self.name}: {said.removeprefix('error ') or 'its supervisor died'}\n{tail}".rstrip())
+            raise LabError(
+                f"lab {self.name}: {output.removeprefix('error ') or 'its supervisor died'}\n{tail}".rstrip()
+            )
 
     def _kill_supervisor(self):
         """SIGKILL to the lab's PID 1, then wait until the kernel has taken everything down; True once it has."""

@@ -27,7 +27,7 @@ HOST_BIN = "/run/lab/bin"
 NOTIFY_SOCKET = "/run/lab/notify"
 WATCHDOG_FIFO = "/run/lab/watchdog"
 CLOCK_FILE = "/run/lab/clock"
-VM_STATE = "/run/lab/state"  # its state folder, as a host that is a virtual machine sees it
+VM_STATE = "/run/lab/state"  # its state directory, as a host that is a virtual machine sees it
 VM_INIT_SOCKET = "/run/lab/init.sock"
 HOST_PATH = f"{HOST_BIN}:{SYSTEM_PATH}"
 
@@ -39,7 +39,7 @@ GUEST_OPTIONS = (
     "init_blk_tracer,tracer_init_tracefs,trace_eval_init,slab_sysfs_init"
 )
 
-# Where a build folder has the programs of a host.
+# Where a build directory has the programs of a host.
 PROGRAMS = {
     "clusterd": "clusterd/daemon",
     "gantry-agent": "agent/daemon",
@@ -53,7 +53,7 @@ PROGRAMS = {
     "gantry-backup-disk.so": "storage/backup/program",  # beside it
 }
 
-# What a host keeps over a power loss, as it would on its disk: path in the host -> folder in the state folder.
+# What a host keeps over a power loss, as it would on its disk: path in the host -> directory in the state directory.
 DURABLE = {
     "/etc/corosync": "etc-corosync",
     "/var/lib/corosync": "var-lib-corosync",
@@ -71,7 +71,7 @@ class LabError(Exception):
     """What went wrong, with the thing it went wrong with, for the user to read."""
 
 
-def build_folder(chosen=None):
+def find_build_dir(chosen=None):
     """Whose programs are tried: the one that was asked for, or that of GANTRY_BUILD, or build/."""
     return Path(chosen or os.environ.get("GANTRY_BUILD") or TREE / "build").absolute()
 
@@ -107,7 +107,7 @@ def check_name(name):
 
 
 def state_base():
-    """Folder that holds the state folders of all labs: GANTRY_LAB_DIR, else below /run, else below TMPDIR."""
+    """Directory that holds the state directories of all labs: GANTRY_LAB_DIR, else below /run, else below TMPDIR."""
     chosen = os.environ.get("GANTRY_LAB_DIR")
     if chosen:
         return Path(chosen).absolute()
@@ -131,12 +131,12 @@ def service_environment():
 def copy_programs(build, state):
     """Copies of a build's programs for a virtual machine: what was replaced under its feet it would see in pieces.
     Returns them as it sees them."""
-    folder = f"programs/{time.time_ns()}"
-    (state / folder).mkdir(parents=True)
+    directory = f"programs/{time.time_ns()}"
+    (state / directory).mkdir(parents=True)
     for program, place in PROGRAMS.items():
         if (build / place / program).exists():
-            shutil.copy2(build / place / program, state / folder / program)
-    return {program: f"{VM_STATE}/{folder}/{program}" for program in PROGRAMS}
+            shutil.copy2(build / place / program, state / directory / program)
+    return {program: f"{VM_STATE}/{directory}/{program}" for program in PROGRAMS}
 
 
 def write_json(path, value):

@@ -31,20 +31,20 @@ def free_ports(count):
 
 
 @contextlib.contextmanager
-def lock_server(folder):
-    """Serves from the folder. Yields the port."""
-    config = folder / "s3.json"
+def lock_server(directory):
+    """Serves from the directory. Yields the port."""
+    config = directory / "s3.json"
     keys = [{"accessKey": ACCESS_KEY, "secretKey": SECRET_KEY}]
     config.write_text(json.dumps({"identities": [{"name": "lab", "credentials": keys, "actions": ["Admin"]}]}))
     names = ("master", "volume", "filer", "s3")
     ports = dict(zip(names, free_ports(len(names)), strict=True))
     options = [f"-{name}.port={port}" for name, port in ports.items()]
-    command = [PROGRAM, "server", f"-dir={folder}", "-ip=127.0.0.1", "-s3", f"-s3.config={config}", *options]
-    with open(folder / "log", "w", encoding="utf-8") as log:
+    command = [PROGRAM, "server", f"-dir={directory}", "-ip=127.0.0.1", "-s3", f"-s3.config={config}", *options]
+    with open(directory / "log", "w", encoding="utf-8") as log:
         server = subprocess.Popen([*command, "-master.volumeSizeLimitMB=64"], stdout=log, stderr=log)
     try:
         for _ in range(600):
-            assert server.poll() is None, (folder / "log").read_text()
+            assert server.poll() is None, (directory / "log").read_text()
             with contextlib.suppress(urllib.error.HTTPError, OSError):
                 urllib.request.urlopen(f"http://127.0.0.1:{ports['s3']}/status")
                 break

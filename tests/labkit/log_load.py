@@ -21,22 +21,22 @@ class LogLoad:
         self.lab = lab
         self.hosts = hosts or lab.hosts
         self.program = lab.build / "tests" / "bench" / "log_load"
-        self.folder = lab.state / "load"
+        self.directory = lab.state / "load"
         self.process = None
-        self.folder.mkdir(exist_ok=True)
+        self.directory.mkdir(exist_ok=True)
         self.link()
 
     def link(self):
         """Points the links at the hosts as they are now; to be called again when one has been switched on."""
         for host in self.lab.status()["hosts"]:
             if host["pid"]:
-                fresh = self.folder / f"{host['name']}.new"
+                fresh = self.directory / f"{host['name']}.new"
                 fresh.unlink(missing_ok=True)
                 fresh.symlink_to(f"/proc/{host['pid']}/root/{CTL_SOCKET}")
-                fresh.rename(self.folder / host["name"])
+                fresh.rename(self.directory / host["name"])
 
     def start(self, *options):
-        sockets = [part for host in self.hosts for part in ("--socket", str(self.folder / host))]
+        sockets = [part for host in self.hosts for part in ("--socket", str(self.directory / host))]
         self.process = subprocess.Popen(
             [str(self.program), *sockets, *map(str, options)], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
         )

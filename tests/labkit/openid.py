@@ -30,7 +30,7 @@ login_url="login.html"
 api_prefix="api"
 log_mode="file"
 log_level="DEBUG"
-log_file="{folder}/log"
+log_file="{directory}/log"
 cookie_secure=1
 admin_scope="g_admin"
 profile_scope="g_profile"
@@ -39,10 +39,10 @@ client_module_path="{modules}/client"
 user_auth_scheme_module_path="{modules}/scheme"
 plugin_module_path="{modules}/plugin"
 use_secure_connection=true
-secure_connection_key_file="{folder}/tls.key"
-secure_connection_pem_file="{folder}/tls.crt"
+secure_connection_key_file="{directory}/tls.key"
+secure_connection_pem_file="{directory}/tls.crt"
 hash_algorithm="SHA512"
-database={{ type="sqlite3" path="{folder}/db" }}
+database={{ type="sqlite3" path="{directory}/db" }}
 """
 
 
@@ -58,9 +58,9 @@ def openssl(*arguments):
 class Provider:
     """The calling process has to be in a network of the lab."""
 
-    def __init__(self, lab, folder):
-        self.lab, self.folder, self.process, self.admin = lab, folder, None, None
-        self.ca = folder / "tls.crt"
+    def __init__(self, lab, directory):
+        self.lab, self.directory, self.process, self.admin = lab, directory, None, None
+        self.ca = directory / "tls.crt"
 
     def browser(self, user):
         """Returns an opener with a session of the user."""
@@ -79,14 +79,14 @@ class Provider:
             raise LabError(f"the OpenID provider refuses {path}: {error.code} {error.read()}") from None
 
     def start(self):
-        command = [str(SYSROOT / "usr/bin/glewlwyd"), "-c", str(self.folder / "conf")]
+        command = [str(SYSROOT / "usr/bin/glewlwyd"), "-c", str(self.directory / "conf")]
         self.process = self.lab.spawn_in_hub(command, stdout=subprocess.DEVNULL)
 
-        def answers():
+        def is_responding():
             with contextlib.suppress(OSError):
                 return self.browser("admin")
 
-        self.admin = wait_until("the OpenID provider answers", answers, 60)
+        self.admin = wait_until("the OpenID provider answers", is_responding, 60)
 
     def stop(self):
         if self.process:
@@ -95,12 +95,12 @@ class Provider:
 
     def create(self, redirect_uris):
         """Starts the provider with one client. ID tokens have the claims preferred_username and groups."""
-        folder = self.folder
+        directory = self.directory
         openssl("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=hub",
-                "-addext", f"subjectAltName=IP:{HUB_ADDRESS}", "-keyout", folder / "tls.key", "-out", self.ca)
-        openssl("genrsa", "-out", folder / "sign.key", 2048)
-        (folder / "conf").write_text(CONF.format(port=PORT, url=URL, folder=folder, modules=MODULES))
-        with contextlib.closing(sqlite3.connect(folder / "db")) as db:
+                "-addext", f"subjectAltName=IP:{HUB_ADDRESS}", "-keyout", directory / "tls.key", "-out", self.ca)
+        openssl("genrsa", "-out", directory / "sign.key", 2048)
+        (directory / "conf").write_text(CONF.format(port=PORT, url=URL, directory=directory, modules=MODULES))
+        with contextlib.closing(sqlite3.connect(directory / "db")) as db:
             db.execute("PRAGMA synchronous = OFF")
             db.executescript((SYSROOT / "usr/share/dbconfig-common/data/glewlwyd/install/sqlite3").read_text())
             formats = {name: {"multiple": name == "groups", "read": True, "write": True} for name in ("groups", "nick")}
@@ -110,8 +110,8 @@ class Provider:
         self.start()
         claims = {"preferred_username": "nick", "groups": "groups"}
         parameters = {
-            "iss": ISSUER, "jwt-type": "rsa", "jwt-key-size": "256", "key": (folder / "sign.key").read_text(),
-            "cert": openssl("rsa", "-in", folder / "sign.key", "-pubout"), "jwks-show": True,
+            "iss": ISSUER, "jwt-type": "rsa", "jwt-key-size": "256", "key": (directory / "sign.key").read_text(),
+            "cert": openssl("rsa", "-in", directory / "sign.key", "-pubout"), "jwks-show": True,
             "access-token-duration": 3600, "refresh-token-duration": 3600, "code-duration": 600,
             "auth-type-code-enabled": True, "pkce-allowed": True, "pkce-mandatory": True, "subject-type": "public",
             "claims": [{"name": name, "user-property": of, "mandatory": True} for name, of in claims.items()],
@@ -140,8 +140,8 @@ class Provider:
 
 @contextlib.contextmanager
 def provider_in(lab, redirect_uris):
-    with tempfile.TemporaryDirectory(dir=lab.state) as folder:
-        provider = Provider(lab, Path(folder))
+    with tempfile.TemporaryDirectory(dir=lab.state) as directory:
+        provider = Provider(lab, Path(directory))
         try:
             provider.create(redirect_uris)
             yield provider

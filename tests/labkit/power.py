@@ -45,10 +45,10 @@ class PowerController:
             writer.close()
 
     async def command(self, line):
-        words = line.split()
-        if len(words) != 2:
+        fields = line.split()
+        if len(fields) != 2:
             return "error usage: status|off|on|reboot NODE, delay SECONDS, fail on|off, lie on|off"
-        verb, argument = words
+        verb, argument = fields
         try:
             if verb in ("delay", "fail", "lie"):
                 reply = self.turn_knob(verb, argument)
@@ -58,7 +58,7 @@ class PowerController:
                 reply = f"error no command {verb!r}"
         except LabError as error:
             reply = f"error {error}"
-        self.log("power", command=" ".join(words), reply=reply)
+        self.log("power", command=" ".join(fields), reply=reply)
         return reply
 
     def find(self, node):

@@ -1,13 +1,13 @@
 #!/usr/bin/python3
 """A small S3 server for tests: OpenStack Swift with its S3 interface, all four servers in one process.
 
-    s3_server.py FOLDER [ADDRESS PORT]
+    s3_server.py DIRECTORY [ADDRESS PORT]
 
-Keeps everything in FOLDER and serves on 127.0.0.1 and a free port unless told otherwise. If FOLDER/tls.pem has a
+Keeps everything in DIRECTORY and serves on 127.0.0.1 and a free port unless told otherwise. If DIRECTORY/tls.pem has a
 certificate and its key, it serves with TLS, too, on another port. Prints "port N" or "port N tls M" when it answers,
 and ends with SIGTERM. After SIGUSR1 it refuses three requests because it is busy. Unlike the S3 servers that
 are made for tests, it checks signatures. Lists have pages of 20 objects. Since they are never late here, it does not
-say that it is a Swift, except while FOLDER/late exists. There are two buckets: "backups", and "full",
+say that it is a Swift, except while DIRECTORY/late exists. There are two buckets: "backups", and "full",
 which takes 1000 bytes. Needs Debian's python3-swift.
 """
 
@@ -33,17 +33,17 @@ BUSY_REQUESTS = 3
 
 STORAGE_CONF = """\
 [DEFAULT]
-swift_dir = {folder}
-devices = {folder}/devices
+swift_dir = {directory}
+devices = {directory}/devices
 mount_check = false
-log_address = {folder}/none
+log_address = {directory}/none
 [app:main]
 use = egg:swift#{kind}
 """
 PROXY_CONF = """\
 [DEFAULT]
-swift_dir = {folder}
-log_address = {folder}/none
+swift_dir = {directory}
+log_address = {directory}/none
 [pipeline:main]
 pipeline = catch_errors listing_formats bulk s3api tempauth container_quotas slo versioned_writes proxy-server
 [app:proxy-server]
@@ -100,13 +100,13 @@ def serve(socket, app):
     eventlet.spawn(eventlet.wsgi.server, socket, app, log_output=False)
 
 
-def load(folder, kind, text):
-    path = folder / f"{kind}.conf"
+def load(directory, kind, text):
+    path = directory / f"{kind}.conf"
     path.write_text(text)
     return loadapp(f"config:{path}")
 
 
-def start_storage(folder):
+def start_storage(directory):
     """The servers of objects, of the lists of a container's objects, and of accounts; on loopback only."""
     for kind in ("account", "container", "object"):
         socket = eventlet.listen(("127.0.0.1", 0))
@@ -115,40 +115,42 @@ def start_storage(folder):
         address |= {f"replication_{key}": value for key, value in address.items()}
         ring.add_dev({"id": 0, "region": 1, "zone": 1, "weight": 1, "device": "disk", **address})
         ring.rebalance()
-        ring.get_ring().save(str(folder / f"{kind}.ring.gz"))
-        serve(socket, load(folder, kind, STORAGE_CONF.format(folder=folder, kind=kind)))
+        ring.get_ring().save(str(directory / f"{kind}.ring.gz"))
+        serve(socket, load(directory, kind, STORAGE_CONF.format(directory=directory, kind=kind)))
 
 
 def make_bucket(proxy, name, headers):
     """With Swift's own interface, because quotas are not part of S3."""
     environment = {"swift.cache": NoCache(), "swift.authorize_override": True, "REQUEST_METHOD": "PUT"}
-    answer = Request.blank(f"/v1/AUTH_{ACCESS_KEY.split(':')[0]}/{name}", environment, headers).get_response(proxy)
-    if not answer.is_success:
-        sys.exit(f"s3_server.py: bucket {name}: {answer.status}")
+    reply = Request.blank(f"/v1/AUTH_{ACCESS_KEY.split(':')[0]}/{name}", environment, headers).get_response(proxy)
+    if not reply.is_success:
+        sys.exit(f"s3_server.py: bucket {name}: {reply.status}")
 
 
 def main():
-    folder = pathlib.Path(sys.argv[1]).absolute()
-    (folder / "devices" / "disk").mkdir(parents=True, exist_ok=True)
-    (folder / "swift.conf").write_text("[swift-hash]\nswift_hash_path_suffix = lab\n")
-    utils.set_swift_dir(str(folder))
+    directory = pathlib.Path(sys.argv[1]).absolute()
+    (directory / "devices" / "disk").mkdir(parents=True, exist_ok=True)
+    (directory / "swift.conf").write_text("[swift-hash]\nswift_hash_path_suffix = lab\n")
+    utils.set_swift_dir(str(directory))
     storage_policy.reload_storage_policies()
-    start_storage(folder)
+    start_storage(directory)
     user = ACCESS_KEY.replace(":", "_")
-    proxy = load(folder, "proxy", PROXY_CONF.format(folder=folder, user=user, secret=SECRET_KEY, region=REGION))
+    proxy = load(
+        directory, "proxy", PROXY_CONF.format(directory=directory, user=user, secret=SECRET_KEY, region=REGION)
+    )
     make_bucket(proxy, "backups", {})
     make_bucket(proxy, "full", {"X-Container-Meta-Quota-Bytes": str(FULL_BYTES)})
     address, port = sys.argv[2:] or ("127.0.0.1", 0)
-    door = FrontDoor(proxy, folder / "late")
+    door = FrontDoor(proxy, directory / "late")
     listener = eventlet.listen((address, int(port)))
     serve(listener, door)
     ready = ["port", listener.getsockname()[1]]
-    if (folder / "tls.pem").exists():
-        listener = eventlet.wrap_ssl(eventlet.listen((address, 0)), certfile=folder / "tls.pem", server_side=True)
+    if (directory / "tls.pem").exists():
+        listener = eventlet.wrap_ssl(eventlet.listen((address, 0)), certfile=directory / "tls.pem", server_side=True)
         serve(listener, door)
         ready += ["tls", listener.getsockname()[1]]
     # What it says about requests from now on is of no interest to the tests' output.
-    os.dup2(os.open(folder / "log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), sys.stderr.fileno())
+    os.dup2(os.open(directory / "log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), sys.stderr.fileno())
     print(*ready, flush=True)
     while True:
         eventlet.sleep(3600)

@@ -23,7 +23,7 @@ class San:
     """On the supervisor's side; `VmLab.san` asks for these."""
 
     def __init__(self, state):
-        self.folder = state / "san"
+        self.directory = state / "san"
         self.process = None
         self.luns = {}  # number -> parameters of tgtadm
         self.account = None
@@ -50,11 +50,11 @@ class San:
     async def start(self):
         if self.running():
             return
-        self.folder.mkdir(exist_ok=True)
+        self.directory.mkdir(exist_ok=True)
         os.makedirs("/run/tgtd", exist_ok=True)
         # tgtd makes its sockets below /var/run, which is /run; a stale one of a killed daemon is replaced.
         self.process = await spawn(
-            ["tgtd", "-f", "--iscsi", f"portal={SAN_PORTALS[0]}:3260"], self.folder / "tgtd.log"
+            ["tgtd", "-f", "--iscsi", f"portal={SAN_PORTALS[0]}:3260"], self.directory / "tgtd.log"
         )
         await self.wait_started()
         for address in SAN_PORTALS[1:]:  # of several in its command line it takes the first
@@ -72,7 +72,7 @@ class San:
             with contextlib.suppress(LabError):
                 return await tgtadm("system", "show")
             if not self.running() or time.monotonic() > deadline:
-                raise LabError(f"tgtd does not answer; see {self.folder / 'tgtd.log'}")
+                raise LabError(f"tgtd does not answer; see {self.directory / 'tgtd.log'}")
             await asyncio.sleep(0.05)
 
     async def stop(self, signum=signal.SIGTERM):
@@ -86,7 +86,7 @@ class San:
         if not 1 <= number <= LUNS_MAX or number in self.luns:
             raise LabError(f"LUN {number}: not from 1 to {LUNS_MAX}, or there is one; remove it first")
         disk = disk or f"disk-{secrets.token_hex(4)}"
-        with open(self.folder / disk, "ab") as image:
+        with open(self.directory / disk, "ab") as image:
             image.truncate(max(mib << 20, image.tell()))
         self.luns[number] = {"disk": disk, "serial": serial or hashlib.sha256(disk.encode()).hexdigest()[:16]}
         if self.running():
@@ -96,12 +96,12 @@ class San:
     async def show_lun(self, number):
         lun = self.luns[number]
         where = ["--tid", "1", "--lun", str(number)]
-        await tgtadm("logicalunit", "new", *where, "-b", str(self.folder / lun["disk"]))
+        await tgtadm("logicalunit", "new", *where, "-b", str(self.directory / lun["disk"]))
         identity = f"vendor_id=LAB,product_id=DISK,scsi_sn={lun['serial']},scsi_id={lun['serial']}"
         await tgtadm("logicalunit", "update", *where, "--params", f"{identity},thin_provisioning=1,lbppbe=0")
 
     async def remove_lun(self, number):
-        """Take it away, whoever uses it; its disk stays in the SAN's folder."""
+        """Take it away, whoever uses it; its disk stays in the SAN's directory."""
         if self.luns.pop(number, None) is None:
             raise LabError(f"no LUN {number}; there are: {', '.join(map(str, self.luns)) or 'none'}")
         if self.running():
@@ -130,10 +130,10 @@ class San:
         """A portal that is down says nothing to anybody, as with a pulled cable."""
         (self.down.discard if up else self.down.add)(SAN_PORTALS[number - 1])
         rules = [f"ip daddr {address} drop" for address in self.down]
-        answers = [f"ip saddr {address} drop" for address in self.down]
+        replies = [f"ip saddr {address} drop" for address in self.down]
         lines = ["add table ip san", "delete table ip san", "table ip san {"]
         lines += ["chain heard { type filter hook input priority 0;", *rules, "}"]
-        lines += ["chain said { type filter hook output priority 0;", *answers, "}", "}", ""]
+        lines += ["chain said { type filter hook output priority 0;", *replies, "}", "}", ""]
         await run(["nft", "-f", "-"], "\n".join(lines))
 
 

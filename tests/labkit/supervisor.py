@@ -1,7 +1,7 @@
 """The lab's supervisor: PID 1 of the lab's own pid namespace, inside the hub's net and mount namespace.
 
 Killing it takes everything with it. Started by `Lab.up` as `python3 -m labkit.supervisor CONFIG` with the state
-folder (locked), a report pipe and perhaps a pidfd of the parent to follow as inherited descriptors.
+directory (locked), a report pipe and perhaps a pidfd of the parent to follow as inherited descriptors.
 """
 
 import asyncio
@@ -186,7 +186,7 @@ def enter_namespaces(config):
 
 
 def mount_hub(config):
-    """Private /run and NFS state; the state folder keeps its path. Returns the outer /proc, for outer pids."""
+    """Private /run and NFS state; the state directory keeps its path. Returns the outer /proc, for outer pids."""
     state = Path(config["state"])
     nfs_state = state / "nfs" / "lib"
     (nfs_state / "ganesha").mkdir(parents=True, exist_ok=True)
@@ -207,15 +207,15 @@ def mount_hub(config):
     if state.is_relative_to("/run"):
         state.mkdir(parents=True)
         linux.bind(state_fd, state)
-    for folder in ("rpcbind", "ganesha", "lock", "dbus"):
-        os.makedirs(f"/run/{folder}", exist_ok=True)
+    for directory in ("rpcbind", "ganesha", "lock", "dbus"):
+        os.makedirs(f"/run/{directory}", exist_ok=True)
     os.close(state_fd)
     os.close(nfs_fd)
     return outer_proc, parent_fd
 
 
 def end_all(state, parent_fd):
-    """The parent to follow is gone: kill everything of the lab, remove its folder, and end."""
+    """The parent to follow is gone: kill everything of the lab, remove its directory, and end."""
     with contextlib.suppress(ProcessLookupError):
         os.kill(-1, signal.SIGKILL)
     with contextlib.suppress(ChildProcessError):

@@ -30,7 +30,7 @@ class Command(socketserver.StreamRequestHandler):
         request = json.loads(self.rfile.readline())
         with contextlib.suppress(OSError):  # whoever asked has gone
             if "init" in request:
-                self.ask_init(request["init"])
+                self.query_init(request["init"])
             else:
                 self.run(request)
 
@@ -38,7 +38,7 @@ class Command(socketserver.StreamRequestHandler):
         with self.sending:
             send_frame(self.connection, kind, data)
 
-    def ask_init(self, request):
+    def query_init(self, request):
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as control:
             control.connect(VM_INIT_SOCKET)
             control.sendall(json.dumps(request).encode() + b"\n")

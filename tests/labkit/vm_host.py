@@ -34,13 +34,13 @@ from .layout import (
 )
 
 FLAVOUR = "amd64"
-HARDWARE = "hardware.json"  # in the state folder of a host: further arguments of its QEMU
+HARDWARE = "hardware.json"  # in the state directory of a host: further arguments of its QEMU
 DISK_MIB = 4096  # sparse
 BRIDGES = ("br-lab", "br-guest", "br-control")
 MODULES = ["virtio_pci", "virtio_blk", "virtio_net", "9pnet_virtio", "9p", "overlay", "ext4", "crc32c_generic"]
 # x86-64-v2 with AES. With "max", Linux and libc choose AVX and "rep movsb", which are slow to emulate.
 CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+aes,+pclmulqdq"
-# tsc: Linux distrusts that of an AMD processor with room for two CPUs, and would read the emulated HPET instead.
+# tsc: Linux distrusts that of an AMD processor with capacity for two CPUs, and would read the emulated HPET instead.
 HOST_OPTIONS = f"{KERNEL_OPTIONS} panic=1 net.ifnames=0 tsc=reliable init_on_alloc=0 norandmaps"
 
 # Runs before the host has a root: busybox, as in every initramfs of Debian. The rest is vm_init.py.
@@ -58,7 +58,7 @@ exec /bin/busybox switch_root /root /usr/bin/python3 -sS -m labkit.vm_init
 """
 
 
-def make_boot_files(folder):
+def make_boot_files(directory):
     """The kernel and the initramfs of every host of a lab; LabError if this machine has not the kernel."""
     modules, image = newest_kernel(FLAVOUR, Path("/"))  # installed, because the hosts share this machine's root
     archive = Archive()
@@ -68,8 +68,8 @@ def make_boot_files(folder):
     archive.add("init", 0o100755, INIT.format(path=SYSTEM_PATH, tests=TESTS).encode())
     archive.add("bin/busybox", 0o100755, BUSYBOX.read_bytes())
     archive.add_modules(modules, MODULES)
-    (folder / "vm.initrd").write_bytes(gzip.compress(archive.finish(), 1, mtime=0))
-    write_kernel(image, folder / "vm.kernel")
+    (directory / "vm.initrd").write_bytes(gzip.compress(archive.finish(), 1, mtime=0))
+    write_kernel(image, directory / "vm.kernel")
 
 
 class VmNetwork(Network):
@@ -97,7 +97,7 @@ class VmNetwork(Network):
 
 
 def vm_links(name):
-    """The hub's ends of the host's cables, in the order of its cards."""
+    """The hub's ends of the host's cables, in the order of its NICs."""
     return (*link_names(name), f"control{name[-1]}")
 
 
@@ -153,7 +153,8 @@ class VmHost(Host):
     def qemu(self):
         # By default QEMU keeps up to 1 GiB of translated code.
         argv = ["qemu-system-x86_64", "-name", self.name, "-accel", "tcg,tb-size=512", "-M", "q35", "-cpu", CPU]
-        # With room for one CPU only, QEMU's emulator makes no barriers, and the guest's network then stops for ever.
+        # With capacity for one CPU only, QEMU's emulator makes no barriers, and the guest's network then stops for
+        # ever.
         argv += ["-smp", "1,maxcpus=2"]
         argv += ["-m", f"{self.memory_mib}M", "-nodefaults", "-no-user-config", "-display", "none"]
         argv += json.loads((self.state / HARDWARE).read_text())  # first: an IOMMU has to precede other devices

@@ -1,7 +1,7 @@
 """PID 1 of a host that is a virtual machine: sets up mounts, devices and the network, and starts the services like
 any lab host.
 
-Started by the initramfs of vm_host.py. Reads boot.json in the host's state folder, which it mounts.
+Started by the initramfs of vm_host.py. Reads boot.json in the host's state directory, which it mounts.
 """
 
 import json
@@ -76,11 +76,11 @@ def clean_disk(name):
     own."""
     if os.path.exists(FIRST_BOOT):
         return
-    for folder in DURABLE:
-        shutil.rmtree(folder, ignore_errors=True)
-        os.makedirs(folder)
-    for folder in ("/etc/iscsi/nodes", "/etc/iscsi/send_targets"):
-        shutil.rmtree(folder, ignore_errors=True)
+    for directory in DURABLE:
+        shutil.rmtree(directory, ignore_errors=True)
+        os.makedirs(directory)
+    for directory in ("/etc/iscsi/nodes", "/etc/iscsi/send_targets"):
+        shutil.rmtree(directory, ignore_errors=True)
     Path("/etc/iscsi/initiatorname.iscsi").write_text(f"InitiatorName={SAN_TARGET.rpartition(':')[0]}:{name}\n")
     Path("/etc/machine-id").write_text(os.urandom(16).hex() + "\n")
     with open(FIRST_BOOT, "w"):
@@ -133,8 +133,8 @@ def start_udev():
 
 def raise_network(config):
     lines = ["link set lo up"]
-    for card, address in (("eth0", config["address"]), ("eth2", control_address(config["name"]))):
-        lines += [f"addr add {address}/24 dev {card}", f"link set {card} up"]
+    for nic, address in (("eth0", config["address"]), ("eth2", control_address(config["name"]))):
+        lines += [f"addr add {address}/24 dev {nic}", f"link set {nic} up"]
     lines += ["link set eth1 up"]
     subprocess.run(["ip", "-batch", "-"], input="\n".join(lines) + "\n", text=True, check=True)
 
@@ -171,8 +171,8 @@ def main():
     if config["systemd"]:
         become_systemd(config)
     mount_kernel()
-    for folder in ("/run/lvm", "/run/lock/lvm", "/run/lock/iscsi"):  # by the packages' tmpfiles.d, on a real host
-        os.mkdir(folder)
+    for directory in ("/run/lvm", "/run/lock/lvm", "/run/lock/iscsi"):  # by the packages' tmpfiles.d, on a real host
+        os.mkdir(directory)
     link_programs(config["bin"])
     os.symlink("/dev/watchdog", WATCHDOG_FIFO)
     os.environ["PATH"] = HOST_PATH

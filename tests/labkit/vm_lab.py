@@ -45,7 +45,7 @@ class VmLab(Lab):
     def up(self):
         began = time.monotonic()
         super().up()
-        self.say(f"hub, store and power controller are up ({time.monotonic() - began:.1f} s)")
+        self.progress(f"hub, store and power controller are up ({time.monotonic() - began:.1f} s)")
         try:
             for host in self.hosts:
                 write_json(self.host_state(host) / HARDWARE, self.hardware(host))
@@ -65,7 +65,7 @@ class VmLab(Lab):
         began = time.monotonic()
         super().on(host)
         self.wait_booted(host)
-        self.say(f"{host} has booted ({time.monotonic() - began:.1f} s)")
+        self.progress(f"{host} has booted ({time.monotonic() - began:.1f} s)")
 
     def wait_booted(self, host):
         """Until it runs commands."""
@@ -89,10 +89,10 @@ class VmLab(Lab):
         return [*self._client(host), *map(str, argv)]
 
     def service(self, host, action, name=None):
-        return self._ask_init(host, {"action": action, "service": name})
+        return self._query_init(host, {"action": action, "service": name})
 
     def clock(self, host, seconds):
-        self._ask_init(host, {"action": "clock", "seconds": seconds})
+        self._query_init(host, {"action": "clock", "seconds": seconds})
 
     def programs(self, host, build):
         return copy_programs(build, self.host_state(host))
@@ -114,7 +114,7 @@ class VmLab(Lab):
         client = [PYTHON, "-ISE", str(TESTS / "labkit" / "vm_exec.py"), control_address(host), str(CONTROL_PORT)]
         return ["nsenter", "-t", str(supervisor), "-n", "--", *client, str(qemu)]
 
-    def _ask_init(self, host, request):
+    def _query_init(self, host, request):
         done = subprocess.run(
             [*self._client(host), "--init", json.dumps(request)],
             stdin=subprocess.DEVNULL,
@@ -139,11 +139,11 @@ class SystemdLab(VmLab):
     systemd = True
 
     def install_packages(self, host, files):
-        folder = self.host_state(host) / "packages"
-        shutil.rmtree(folder, ignore_errors=True)
-        folder.mkdir()
+        directory = self.host_state(host) / "packages"
+        shutil.rmtree(directory, ignore_errors=True)
+        directory.mkdir()
         for file in files:
-            shutil.copy(file, folder)
+            shutil.copy(file, directory)
         argv = ["dpkg", "--install", *(f"{VM_STATE}/packages/{Path(file).name}" for file in files)]
         return self.exec(host, argv, timeout=300)
 
@@ -172,7 +172,7 @@ def wait_logged_out(lab):
 
 
 @contextlib.contextmanager
-def vm_cluster(kept, name, build=None, say=lambda text: None):
+def vm_cluster(kept, name, build=None, progress=lambda text: None):
     """A Cluster of three such hosts with fence devices and an NFS pool. kept: the lab of this name, made if it is not
     up, and left up; None: one that ends with this, called `name` and a number."""
     lab = VmLab(kept, build=build) if kept else VmLab(f"{name}-{os.getpid()}", build=build, with_parent=os.getpid())
@@ -182,14 +182,14 @@ def vm_cluster(kept, name, build=None, say=lambda text: None):
         elif kept:
             for host in lab.hosts:
                 lab.install(host, lab.build)  # what was built since
-        cluster = Cluster(lab, say)
+        cluster = Cluster(lab, progress)
         if lab.exec(lab.hosts[0], ["test", "-e", "/etc/gantry/host.yaml"], check=False).returncode:
             cluster.create_all()
         yield cluster
 
 
 def is_vm_lab(state):
-    """Whether the lab that is up in this state folder has such hosts."""
+    """Whether the lab that is up in this state directory has such hosts."""
     try:
         return bool(json.loads((Path(state) / "lab.json").read_text())["vm_memory_mib"])
     except (OSError, ValueError, KeyError):

@@ -9,7 +9,7 @@ from collections import deque, namedtuple
 from pathlib import Path
 
 from .cluster import wait_until
-from .layout import build_folder
+from .layout import find_build_dir
 
 (
     CONTROL, DIRECTORY, READ, GET_PERMS, WATCH, UNWATCH, START, END, INTRODUCE, RELEASE, GET_DOMAIN_PATH, WRITE, MKDIR,
@@ -59,7 +59,7 @@ class Client:
         *fields, length = HEADER.unpack(head)
         return Message(*fields, self.file.read(length))
 
-    def answer(self):
+    def read_reply(self):
         while (message := self.receive()).type == WATCH_EVENT:
             self.pending.append(message)
         return message
@@ -67,29 +67,32 @@ class Client:
     def raw(self, kind, payload, tx=0):
         self.req_id += 1
         self.socket.sendall(pack(kind, payload, self.req_id, tx))
-        answer = self.answer()
-        assert answer.type in (kind, ERROR) and (answer.req_id, answer.tx_id) == (self.req_id, tx), answer
-        return answer.payload
+        read_reply = self.read_reply()
+        assert read_reply.type in (kind, ERROR) and (read_reply.req_id, read_reply.tx_id) == (
+            self.req_id,
+            tx,
+        ), read_reply
+        return read_reply.payload
 
-    def ask(self, kind, *texts, tx=0):
+    def query(self, kind, *texts, tx=0):
         """Strings of the answer are joined by blanks."""
         return self.raw(kind, strings(*texts), tx).rstrip(b"\0").replace(b"\0", b" ").decode()
 
     def read(self, path, tx=0):
-        return self.ask(READ, path, tx=tx)
+        return self.query(READ, path, tx=tx)
 
     def write(self, path, value="", tx=0):
         return self.raw(WRITE, strings(path) + str(value).encode(), tx)[:-1].decode()
 
     def start(self):
-        return int(self.ask(START, ""))
+        return int(self.query(START, ""))
 
     def commit(self, tx):
-        return self.ask(END, "T", tx=tx)
+        return self.query(END, "T", tx=tx)
 
     def watch(self, path, token="t"):
         """Sets a watch and takes its first event."""
-        assert self.ask(WATCH, path, token) == "OK"
+        assert self.query(WATCH, path, token) == "OK"
         first = self.receive()
         assert first == (WATCH_EVENT, 0, 0, strings(path, token)), first
 
@@ -101,18 +104,18 @@ class Client:
 
     def events(self):
         """The paths of all events that earlier changes have caused: they come before the answer to a request."""
-        self.ask(GET_DOMAIN_PATH, 0)
+        self.query(GET_DOMAIN_PATH, 0)
         return [self.event()[0] for _ in range(len(self.pending))]
 
 
 class Server:
-    """A process that serves FOLDER/socket."""
+    """A process that serves DIRECTORY/socket."""
 
-    def __init__(self, folder, argv=None, **environment):
-        self.folder = Path(folder)
-        self.folder.mkdir(exist_ok=True)
-        self.path = self.folder / "socket"
-        self.argv = argv or [build_folder() / "hypervisor/xenstore/gantry-xenstored"]
+    def __init__(self, directory, argv=None, **environment):
+        self.directory = Path(directory)
+        self.directory.mkdir(exist_ok=True)
+        self.path = self.directory / "socket"
+        self.argv = argv or [find_build_dir() / "hypervisor/xenstore/gantry-xenstored"]
         self.environment = {**os.environ, "XENSTORED_PATH": str(self.path), **environment}
         self.start()
 
@@ -161,6 +164,6 @@ def add_domain(host, domid, port_path):
     """Does what the agent does: a home that the domain may read, data/ as its own, and its port."""
     home = f"/local/domain/{domid}"
     for path, perms in ((home, ["n0", f"r{domid}"]), (f"{home}/data", [f"n{domid}"])):
-        assert (host.ask(MKDIR, path), host.ask(SET_PERMS, path, *perms)) == ("OK", "OK")
-    assert host.ask(INTRODUCE, domid, 0, 0) == "OK"
-    assert host.ask(CONTROL, "attach", domid, port_path) == "OK"
+        assert (host.query(MKDIR, path), host.query(SET_PERMS, path, *perms)) == ("OK", "OK")
+    assert host.query(INTRODUCE, domid, 0, 0) == "OK"
+    assert host.query(CONTROL, "attach", domid, port_path) == "OK"

@@ -69,9 +69,9 @@ enum mutant mutant_chosen = MUTANT_COUNT;
 /* ---- mutants ------------------------------------------------------------------- */
 
 static const struct {
-	const char *name, *words;
+	const char *name, *description;
 } mutants[] = {
-#define MUTANT_ROW(name, words) {#name, words},
+#define MUTANT_ROW(name, description) {#name, description},
 	MUTANT_LIST(MUTANT_ROW)
 #undef MUTANT_ROW
 };
@@ -79,7 +79,7 @@ static const struct {
 static void list_mutants(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(mutants); i++)
-		printf("%-26s %s\n", mutants[i].name, mutants[i].words);
+		printf("%-26s %s\n", mutants[i].name, mutants[i].description);
 }
 
 /* This program links the cores as they are shipped, without any planted bug; the one with them stands beside it. */
@@ -95,7 +95,7 @@ static int choose_mutant(const char *name, char **argv)
 	}
 #ifdef GANTRY_MUTANTS
 	mutant_chosen = (enum mutant)i;
-	printf("mutant %s: %s\n", mutants[i].name, mutants[i].words);
+	printf("mutant %s: %s\n", mutants[i].name, mutants[i].description);
 	return 0;
 #else
 	char self[PATH_MAX], other[PATH_MAX + 32];
@@ -114,7 +114,7 @@ static int choose_mutant(const char *name, char **argv)
 /* ---- one seed --------------------------------------------------------------------- */
 
 /* Small clusters have most of the rare cases, and cost least. */
-static void vary(struct sim_options *o)
+static void vary_options(struct sim_options *o)
 {
 	static const unsigned hosts[] = {1, 2, 2, 2, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7, 9};
 	static const unsigned minutes[] = {2, 2, 3, 3, 4, 4, 5, 9}; /* hosts sleep in long ones alone */
@@ -162,7 +162,7 @@ static void print_options(FILE *f, const struct sim_options *o)
 		o->backups ? " --backups" : "", o->replicas ? " --replicas" : "", o->disaster ? " --disaster" : "");
 }
 
-static void how_to_see(const struct sim_options *o)
+static void print_repro_command(const struct sim_options *o)
 {
 	if (o->scenario) {
 		printf("  see it: add --seed %lu --trace\n", o->seed);
@@ -177,7 +177,7 @@ static void on_abort(int sig)
 {
 	printf("seed %lu: VIOLATION: assertion: a core found itself in an impossible state (see the line above)\n",
 	       options_now->seed);
-	how_to_see(options_now);
+	print_repro_command(options_now);
 	if (tail_now)
 		tail_print(tail_now);
 	fflush(stdout);
@@ -185,7 +185,7 @@ static void on_abort(int sig)
 }
 
 /* The end of the story. */
-static void print_tail(const struct sim_options *o)
+static void print_trace_tail(const struct sim_options *o)
 {
 	struct sim_options again = *o;
 	struct sim_tail *tail = calloc(1, sizeof(*tail));
@@ -199,7 +199,7 @@ static void print_tail(const struct sim_options *o)
 	free(tail);
 }
 
-static void one_seed(const struct sim_options *o, struct totals *t)
+static void run_seed(const struct sim_options *o, struct totals *t)
 {
 	struct sim_result r;
 	uint64_t faults = 0, weights = 0;
@@ -222,9 +222,9 @@ static void one_seed(const struct sim_options *o, struct totals *t)
 	if (!r.violation[0])
 		return;
 	printf("seed %lu: VIOLATION: %s\n", o->seed, r.violation);
-	how_to_see(o);
+	print_repro_command(o);
 	if (!o->trace)
-		print_tail(o);
+		print_trace_tail(o);
 	fflush(stdout);
 	t->violations++;
 	json_array_append_new(t->list, json_pack("{s:I,s:s}", "seed", (json_int_t)o->seed, "what", r.violation));
@@ -283,7 +283,7 @@ static bool remove_faults(struct sim_options o, struct sim_scenario *sc, size_t 
 }
 
 /* Leaves out ever smaller runs of faults (Zeller's ddmin, without its first half). */
-static int shrink(const struct sim_options *o, const char *path)
+static int minimize_faults(const struct sim_options *o, const char *path)
 {
 	struct sim_scenario sc = {0};
 	char invariant[64];
@@ -332,7 +332,7 @@ static int write_json(const char *path, const struct totals *t, double per_s)
 }
 
 /* A kind that should have come several times over so many faults did not: nothing is proven. */
-static bool all_happened(const struct totals *t)
+static bool all_fault_kinds_occurred(const struct totals *t)
 {
 	bool ok = true;
 
@@ -362,7 +362,7 @@ static void print_totals(const struct totals *t, double per_s)
 	printf("\n%lu violations\n", t->violations);
 }
 
-static double seconds(void)
+static double now_seconds(void)
 {
 	struct timespec now;
 
@@ -373,7 +373,7 @@ static double seconds(void)
 static int run_seeds(struct sim_options *o, uint64_t from, uint64_t to, bool varies, bool until, const char *json)
 {
 	struct totals t = {.list = json_array()};
-	double began = seconds(), per_s;
+	double began = now_seconds(), per_s;
 	bool ok;
 
 	if (o->scenario)
@@ -386,12 +386,12 @@ static int run_seeds(struct sim_options *o, uint64_t from, uint64_t to, bool var
 	fflush(stdout);
 	for (o->seed = from; o->seed <= to && !(until && t.violations); o->seed++) {
 		if (varies)
-			vary(o);
-		one_seed(o, &t);
+			vary_options(o);
+		run_seed(o, &t);
 	}
-	per_s = (double)t.simulated_ms / 1000 / (seconds() - began);
+	per_s = (double)t.simulated_ms / 1000 / (now_seconds() - began);
 	print_totals(&t, per_s);
-	ok = !t.violations && all_happened(&t);
+	ok = !t.violations && all_fault_kinds_occurred(&t);
 	if (json && write_json(json, &t, per_s)) {
 		fprintf(stderr, "gantry-sim: %s cannot be written\n", json);
 		ok = false;
@@ -408,7 +408,7 @@ struct arguments {
 	bool varies, until, list;
 };
 
-static bool take_option(struct arguments *a, int option)
+static bool parse_option(struct arguments *a, int option)
 {
 	switch (option) {
 	case 's':
@@ -477,7 +477,7 @@ static bool take_option(struct arguments *a, int option)
 	}
 }
 
-static bool take_options(struct arguments *a, int argc, char **argv)
+static bool parse_options(struct arguments *a, int argc, char **argv)
 {
 	static const struct option options[] = {
 		{"seeds", 1, 0, 's'},	   {"seed", 1, 0, 'n'},		{"minutes", 1, 0, 'm'},
@@ -493,13 +493,13 @@ static bool take_options(struct arguments *a, int argc, char **argv)
 
 	optind = 0;
 	while ((c = getopt_long(argc, argv, "", options, NULL)) != -1)
-		if (!take_option(a, c))
+		if (!parse_option(a, c))
 			return false;
 	return optind == argc;
 }
 
 /* The command line is read again, because it overrides the file. */
-static int take_scenario(struct arguments *a, struct sim_scenario *sc, int argc, char **argv, struct err *err)
+static int load_scenario(struct arguments *a, struct sim_scenario *sc, int argc, char **argv, struct err *err)
 {
 	int rc = scenario_read(a->scenario, sc, err);
 
@@ -508,8 +508,8 @@ static int take_scenario(struct arguments *a, struct sim_scenario *sc, int argc,
 	a->o.scenario = sc;
 	a->o.minutes = a->o.post_copy = 0;
 	a->from = a->to = 1;
-	if (!sc->options.text || !take_options(a, (int)sc->options.n_words, sc->options.word) ||
-	    !take_options(a, argc, argv))
+	if (!sc->options.text || !parse_options(a, (int)sc->options.n_text, sc->options.name) ||
+	    !parse_options(a, argc, argv))
 		return err_set(err, EINVAL, "%s has no valid line 'options'; see gantry-sim --help", a->scenario);
 	if (a->varies || a->shrink_to)
 		return err_set(err, EINVAL, "--vary and --shrink do not work with a scenario");
@@ -532,7 +532,7 @@ int main(int argc, char **argv)
 	struct err err = {0};
 	int c;
 
-	if (!take_options(&a, argc, argv)) {
+	if (!parse_options(&a, argc, argv)) {
 		fputs(usage, stderr);
 		return 64;
 	}
@@ -540,7 +540,7 @@ int main(int argc, char **argv)
 		list_mutants();
 		return 0;
 	}
-	if (a.scenario && take_scenario(&a, &scenario, argc, argv, &err) < 0) {
+	if (a.scenario && load_scenario(&a, &scenario, argc, argv, &err) < 0) {
 		fprintf(stderr, "gantry-sim: %s\n", err.text);
 		return 64;
 	}
@@ -553,6 +553,7 @@ int main(int argc, char **argv)
 	mallopt(M_MMAP_THRESHOLD, 512 << 20);
 	a.o.seed = a.from;
 	if (a.varies)
-		vary(&a.o);
-	return a.shrink_to ? shrink(&a.o, a.shrink_to) : run_seeds(&a.o, a.from, a.to, a.varies, a.until, a.json);
+		vary_options(&a.o);
+	return a.shrink_to ? minimize_faults(&a.o, a.shrink_to)
+			   : run_seeds(&a.o, a.from, a.to, a.varies, a.until, a.json);
 }

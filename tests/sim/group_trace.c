@@ -26,7 +26,7 @@ static struct process processes[HOSTS + 1];
 
 /* ---- what stands where the simulator has its clusterds */
 
-bool host_clusterd_answers(const struct sim_host *h)
+bool host_clusterd_is_responsive(const struct sim_host *h)
 {
 	return h->powered && !h->frozen && processes[h->id].runs && !processes[h->id].hung;
 }
@@ -50,7 +50,7 @@ void host_on_message(struct sim *s, struct sim_host *h, uint32_t sender, const u
 	printf("%" PRIu32 " msg %" PRIu32 " %.*s\n", h->id, sender, (int)len, (const char *)data);
 }
 
-static void joins(struct sim *s, struct sim_host *h)
+static void join_group(struct sim *s, struct sim_host *h)
 {
 	struct process *p = &processes[h->id];
 
@@ -61,12 +61,13 @@ static void joins(struct sim *s, struct sim_host *h)
 }
 
 /* Nothing while it is frozen: it has no turn. */
-static void sends(struct sim *s, unsigned id, unsigned n)
+static void send_message(struct sim *s, unsigned id, unsigned n)
 {
 	struct process *p = &processes[id];
 	char message[MESSAGE_CHARS];
 
-	while (n-- && host_clusterd_answers(&s->host[id]) && s->host[id].port && group_is_connected(&s->host[id])) {
+	while (n-- && host_clusterd_is_responsive(&s->host[id]) && s->host[id].port &&
+	       group_is_connected(&s->host[id])) {
 		int len = snprintf(message, sizeof(message), "%u.%u %" PRIu64, id, p->life, ++p->seq);
 
 		printf("%u sent %s\n", id, message);
@@ -74,117 +75,118 @@ static void sends(struct sim *s, unsigned id, unsigned n)
 	}
 }
 
-static void all_send(struct sim *s, unsigned n)
+static void send_from_all_hosts(struct sim *s, unsigned n)
 {
 	for (unsigned i = 1; i <= HOSTS; i++)
-		sends(s, i, n);
+		send_message(s, i, n);
 }
 
-static void pass(struct sim *s, uint64_t us)
+static void advance_time(struct sim *s, uint64_t us)
 {
 	sim_run_until(s, s->now_us + us);
 }
 
 /* Everybody sends, a few at a time, for about so long. */
-static void traffic(struct sim *s, uint64_t us)
+static void generate_traffic(struct sim *s, uint64_t us)
 {
-	for (uint64_t end = s->now_us + us; s->now_us < end; pass(s, sim_random(sim_rng(s, RNG_USER, 0), 100 * MS))) {
+	for (uint64_t end = s->now_us + us; s->now_us < end;
+	     advance_time(s, sim_random(sim_rng(s, RNG_USER, 0), 100 * MS))) {
 		unsigned sender = 1 + (unsigned)sim_random(sim_rng(s, RNG_USER, 0), HOSTS);
 
-		sends(s, sender, 1 + (unsigned)sim_random(sim_rng(s, RNG_USER, 0), 20));
+		send_message(s, sender, 1 + (unsigned)sim_random(sim_rng(s, RNG_USER, 0), 20));
 	}
 }
 
 /* ---- scenarios: host 3 is the one that suffers */
 
-static void quiet(struct sim *s)
+static void scenario_no_faults(struct sim *s)
 {
-	traffic(s, 300 * MS);
+	generate_traffic(s, 300 * MS);
 }
 
-static void cut_for(struct sim *s, uint64_t us)
+static void partition_for(struct sim *s, uint64_t us)
 {
-	traffic(s, 50 * MS);
-	all_send(s, 100);
+	generate_traffic(s, 50 * MS);
+	send_from_all_hosts(s, 100);
 	for (unsigned i = 1; i < HOSTS; i++) {
-		group_cut(s, &s->host[i], &s->host[HOSTS], true);
-		group_cut(s, &s->host[HOSTS], &s->host[i], true);
+		group_cut_link(s, &s->host[i], &s->host[HOSTS], true);
+		group_cut_link(s, &s->host[HOSTS], &s->host[i], true);
 	}
 	group_changed(s, 0);
-	traffic(s, us);
-	group_heal_cables(s);
+	generate_traffic(s, us);
+	group_heal_links(s);
 	group_changed(s, 100 * MS + sim_random(sim_rng(s, RNG_USER, 0), SECOND));
-	traffic(s, 2 * SECOND);
+	generate_traffic(s, 2 * SECOND);
 }
 
-static void cut_and_merge(struct sim *s)
+static void scenario_partition_heal(struct sim *s)
 {
-	cut_for(s, 6 * SECOND);
+	partition_for(s, 6 * SECOND);
 }
 
 /* Over before it is noticed, or just when it is. */
-static void cut_briefly(struct sim *s)
+static void scenario_brief_partition(struct sim *s)
 {
-	cut_for(s, 200 * MS + sim_random(sim_rng(s, RNG_USER, 0), 2 * SECOND));
+	partition_for(s, 200 * MS + sim_random(sim_rng(s, RNG_USER, 0), 2 * SECOND));
 }
 
-static void freeze(struct sim *s, uint64_t us)
+static void freeze_host(struct sim *s, uint64_t us)
 {
 	struct sim_host *h = &s->host[HOSTS];
 
-	traffic(s, 50 * MS);
-	sends(s, HOSTS, 100);
-	pass(s, sim_random(sim_rng(s, RNG_USER, 0), 1 * MS));
+	generate_traffic(s, 50 * MS);
+	send_message(s, HOSTS, 100);
+	advance_time(s, sim_random(sim_rng(s, RNG_USER, 0), 1 * MS));
 	h->frozen = true;
 	group_changed(s, 0);
-	traffic(s, us);
+	generate_traffic(s, us);
 	h->frozen = false;
-	sim_thawed(s, h);
-	group_kick(s, h);
+	sim_resume_deferred_events(s, h);
+	group_schedule_delivery(s, h);
 	group_changed(s, 100 + sim_random(sim_rng(s, RNG_USER, 0), 200 * MS));
 	/* What was asked of it meanwhile. */
-	sends(s, HOSTS, 50);
-	traffic(s, 2 * SECOND);
+	send_message(s, HOSTS, 50);
+	generate_traffic(s, 2 * SECOND);
 }
 
-static void frozen_long(struct sim *s)
+static void scenario_long_freeze(struct sim *s)
 {
-	freeze(s, 6 * SECOND);
+	freeze_host(s, 6 * SECOND);
 }
 
-static void frozen_briefly(struct sim *s)
+static void scenario_brief_freeze(struct sim *s)
 {
-	freeze(s, 400 * MS);
+	freeze_host(s, 400 * MS);
 }
 
-static void process_hung(struct sim *s)
+static void scenario_process_hung(struct sim *s)
 {
 	struct sim_host *h = &s->host[HOSTS];
 
-	traffic(s, 50 * MS);
+	generate_traffic(s, 50 * MS);
 	processes[h->id].hung = true;
-	traffic(s, 1500 * MS);
+	generate_traffic(s, 1500 * MS);
 	processes[h->id].hung = false;
-	group_kick(s, h);
-	traffic(s, 100 * MS);
+	group_schedule_delivery(s, h);
+	generate_traffic(s, 100 * MS);
 }
 
-static void process_killed(struct sim *s)
+static void scenario_process_killed(struct sim *s)
 {
 	struct sim_host *h = &s->host[HOSTS];
 
-	traffic(s, 50 * MS);
-	all_send(s, 100);
-	pass(s, sim_random(sim_rng(s, RNG_USER, 0), 2 * MS));
+	generate_traffic(s, 50 * MS);
+	send_from_all_hosts(s, 100);
+	advance_time(s, sim_random(sim_rng(s, RNG_USER, 0), 2 * MS));
 	h->life[LIFE_CLUSTERD]++;
 	group_leave(s, h);
 	processes[h->id].runs = false;
-	traffic(s, 300 * MS);
-	joins(s, h);
-	traffic(s, 300 * MS);
+	generate_traffic(s, 300 * MS);
+	join_group(s, h);
+	generate_traffic(s, 300 * MS);
 }
 
-static void processes_come_and_go(struct sim *s)
+static void scenario_process_churn(struct sim *s)
 {
 	struct sim_host *h = &s->host[HOSTS];
 
@@ -192,47 +194,47 @@ static void processes_come_and_go(struct sim *s)
 		h->life[LIFE_CLUSTERD]++;
 		group_leave(s, h);
 		processes[h->id].runs = false;
-		traffic(s, 200 * MS);
-		joins(s, h);
-		traffic(s, 200 * MS);
+		generate_traffic(s, 200 * MS);
+		join_group(s, h);
+		generate_traffic(s, 200 * MS);
 	}
 }
 
-static void corosync_killed(struct sim *s)
+static void scenario_corosync_killed(struct sim *s)
 {
 	struct sim_host *h = &s->host[HOSTS];
 
-	traffic(s, 50 * MS);
-	all_send(s, 100);
-	pass(s, sim_random(sim_rng(s, RNG_USER, 0), 2 * MS));
-	group_corosync(s, h, false);
+	generate_traffic(s, 50 * MS);
+	send_from_all_hosts(s, 100);
+	advance_time(s, sim_random(sim_rng(s, RNG_USER, 0), 2 * MS));
+	group_set_corosync_running(s, h, false);
 	printf("%" PRIu32 " left\n", h->id);
 	group_changed(s, 0);
-	traffic(s, 1 * SECOND);
-	group_corosync(s, h, true);
-	joins(s, h);
+	generate_traffic(s, 1 * SECOND);
+	group_set_corosync_running(s, h, true);
+	join_group(s, h);
 	group_changed(s, 100 * MS + sim_random(sim_rng(s, RNG_USER, 0), 500 * MS));
-	traffic(s, 4 * SECOND);
+	generate_traffic(s, 4 * SECOND);
 }
 
 static const struct {
 	const char *name;
 	void (*play)(struct sim *s);
 } scenarios[] = {
-	{"quiet", quiet},
-	{"cut_and_merge", cut_and_merge},
-	{"cut_briefly", cut_briefly},
-	{"frozen_long", frozen_long},
-	{"frozen_briefly", frozen_briefly},
-	{"process_hung", process_hung},
-	{"process_killed", process_killed},
-	{"processes_come_and_go", processes_come_and_go},
-	{"corosync_killed", corosync_killed},
+	{"quiet", scenario_no_faults},
+	{"cut_and_merge", scenario_partition_heal},
+	{"cut_briefly", scenario_brief_partition},
+	{"frozen_long", scenario_long_freeze},
+	{"frozen_briefly", scenario_brief_freeze},
+	{"process_hung", scenario_process_hung},
+	{"process_killed", scenario_process_killed},
+	{"processes_come_and_go", scenario_process_churn},
+	{"corosync_killed", scenario_corosync_killed},
 };
 
 /* ---- a world of hosts that have nothing but a corosync */
 
-static void run(size_t which, uint64_t seed)
+static void run_scenario(size_t which, uint64_t seed)
 {
 	struct sim_result r = {0};
 	struct sim *s = mem_alloc(sizeof(*s));
@@ -248,20 +250,20 @@ static void run(size_t which, uint64_t seed)
 		s->host[i].id = i;
 		s->host[i].powered = true;
 		group_port_new(&s->host[i]);
-		group_corosync(s, &s->host[i], true);
+		group_set_corosync_running(s, &s->host[i], true);
 	}
 	group_changed(s, 0);
-	pass(s, 1 * SECOND);
+	advance_time(s, 1 * SECOND);
 	for (unsigned i = 1; i <= HOSTS; i++) {
-		joins(s, &s->host[i]);
-		pass(s, sim_random(sim_rng(s, RNG_USER, 0), 50 * MS));
+		join_group(s, &s->host[i]);
+		advance_time(s, sim_random(sim_rng(s, RNG_USER, 0), 50 * MS));
 	}
-	pass(s, 1 * SECOND);
+	advance_time(s, 1 * SECOND);
 	scenarios[which].play(s);
 	/* All is well again: what is sent now reaches all. */
-	pass(s, 10 * SECOND);
-	all_send(s, 50);
-	pass(s, 1 * SECOND);
+	advance_time(s, 10 * SECOND);
+	send_from_all_hosts(s, 50);
+	advance_time(s, 1 * SECOND);
 	for (unsigned i = 1; i <= HOSTS; i++)
 		s->host[i].life[LIFE_POWER]++;
 	sim_events_drop(s);
@@ -279,6 +281,6 @@ int main(int argc, char **argv)
 	}
 	for (uint64_t seed = 1; seed <= seeds; seed++)
 		for (size_t i = 0; i < ARRAY_SIZE(scenarios); i++)
-			run(i, seed);
+			run_scenario(i, seed);
 	return 0;
 }

@@ -1,13 +1,14 @@
-/* A pool in memory: folders and files behind struct pool_fs_ops, as the folder of a host or an NFS export would be. The
- * simulator runs the lease over it; test_pool_fs.c runs the suite of every kind of pool over it. Never full, never
- * away. Ownership: the files belong to who declared them; several pools, one a host, may look at the same files. */
+/* A pool in memory: directories and files behind struct pool_fs_ops, as the directory of a host or an NFS export would
+ * be. The simulator runs the lease over it; test_pool_fs.c runs the suite of every kind of pool over it. Never full,
+ * never away. Ownership: the files belong to who declared them; several pools, one a host, may look at the same files.
+ */
 #pragma once
 
 #include "storage/driver.h"
 
 struct mem_file {
 	char *path;
-	bool is_folder;
+	bool is_directory;
 	struct buf data;
 };
 

@@ -4,7 +4,7 @@ dep_mem_pool = declare_dependency(sources : files('mem_pool.c'), dependencies : 
 # The clock, the agents, QEMUs, pool and fence devices of the simulated hosts, and the checkers of domains: also
 # linked by a test of their own.
 sim_agent_sources = files('sim_clock.c', 'sim_agent.c', 'sim_domain.c', 'sim_qemu.c',
-  'sim_migrate.c', 'sim_channel.c', 'sim_memory.c', 'sim_store.c', 'mem_pool.c',
+  'sim_migrate.c', 'sim_channel.c', 'sim_post_copy.c', 'sim_store.c', 'mem_pool.c',
   'sim_backup.c', 'sim_clone.c', 'sim_replicas.c', 'sim_fence.c', 'sim_check_domains.c', 'sim_rules.c')
 # The lease's clock is the world's.
 sim_clock = '-Wl,--wrap=clock_gettime'

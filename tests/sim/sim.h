@@ -12,7 +12,7 @@
  *   sim_worker.c   workers, changes of roles, and their checkers
  *   sim_agent.c    a host's agent: goals in, reports out; agent/core decides
  *   sim_qemu.c     QEMU processes and their guests
- *   sim_migrate.c  the two sides of a migration, with sim_channel.c and sim_memory.c
+ *   sim_migrate.c  the two sides of a migration, with sim_channel.c and sim_post_copy.c
  *   sim_store.c    the shared pool and its leases (the shipped storage/lease.c over a pool in memory, mem_pool.c)
  *   sim_replicas.c   volumes that are on two hosts
  *   sim_fence.c    power controllers
@@ -67,7 +67,7 @@ struct sim_host {
 	uint64_t memory_bytes;
 	double drift; /* of its clocks: 1.0 is true */
 	int64_t wall_skew_ms;
-	uint32_t speaks;	   /* the feature level of its programs */
+	uint32_t max_level;	   /* the feature level of its programs */
 	bool put_back;		   /* it had a newer release before */
 	struct sim_member *member; /* sim_host.c: its clusterd and disk */
 	struct sim_agent *agent;
@@ -234,13 +234,13 @@ struct sim_rng *sim_rng(struct sim *s, enum sim_component component, unsigned in
 /* Returns a new stream, for one draw from the parent. */
 struct sim_rng sim_rng_split(struct sim_rng *parent);
 uint64_t sim_random(struct sim_rng *rng, uint64_t below);
-uint64_t sim_between(struct sim_rng *rng, uint64_t low, uint64_t high); /* both included */
+uint64_t sim_random_between(struct sim_rng *rng, uint64_t low, uint64_t high); /* both included */
 bool sim_chance(struct sim_rng *rng, double p);
 /* Only for --trace or a scenario is the text made; cheap otherwise. Everything that happens should be told once, in
  * words. */
 #define sim_is_traced(s) ((s)->o.trace || (s)->unread)
-#define sim_trace(s, ...) (sim_is_traced(s) ? sim_say(s, __VA_ARGS__) : (void)0)
-void sim_say(struct sim *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+#define sim_trace(s, ...) (sim_is_traced(s) ? sim_log(s, __VA_ARGS__) : (void)0)
+void sim_log(struct sim *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Goes into the hash of the run, by which two runs of a seed are compared. */
 void sim_hash(struct sim *s, uint64_t what);
 /* The first one ends the run. invariant: a name of docs/internals/simulation.md ("two-writers"). */
@@ -252,9 +252,9 @@ void sim_run(const struct sim_options *o, struct sim_result *r);
 void sim_run_until(struct sim *s, uint64_t us);
 /* Runs the next event. False: none is due until then, or there was a violation. */
 bool sim_run_event(struct sim *s, uint64_t until_us);
-void sim_thawed(struct sim *s, struct sim_host *h); /* its parked events go on */
-void sim_after(struct sim *s, uint64_t us, struct sim_host *h, enum sim_life life, sim_fn fn, uint64_t arg, void *p,
-	       void (*drop)(void *));
+void sim_resume_deferred_events(struct sim *s, struct sim_host *h); /* its parked events go on */
+void sim_schedule(struct sim *s, uint64_t us, struct sim_host *h, enum sim_life life, sim_fn fn, uint64_t arg, void *p,
+		  void (*drop)(void *));
 /* Drops all events there are, with their memory. */
 void sim_events_drop(struct sim *s);
 struct sim_host *sim_host_by_name(struct sim *s, const char *name);
@@ -276,7 +276,7 @@ void host_power_on(struct sim *s, struct sim_host *h);
 /* As its own agent asks for it: soon. */
 void host_reboot(struct sim *s, struct sim_host *h);
 /* The answer of a fence run that `by`'s clusterd asked for. rc 0: text is the confirmation. */
-void host_fence_answer(struct sim *s, struct sim_host *by, const char *target, int rc, const char *text, bool by_time);
+void host_fence_reply(struct sim *s, struct sim_host *by, const char *target, int rc, const char *text, bool by_time);
 /* Every second host has a watchdog, as its second fence device. */
 bool host_has_watchdog(const struct sim_host *h);
 bool host_has_power_control(const struct sim_host *h); /* one host of some clusters has its watchdog only */
@@ -313,8 +313,8 @@ bool qemu_fault_crash(struct sim *s, const struct sim_host *from, uint64_t which
 bool qemu_fault_hang(struct sim *s, const struct sim_host *from, uint64_t which, uint64_t for_us);
 void qemu_fault_starts_fail(struct sim *s, struct sim_host *h, uint64_t for_us);
 /* A guest of its own accord: shuts down (poweroff) or panics. */
-bool qemu_guest_ends(struct sim *s, const char *uuid, bool panic);
-void qemu_some_guest_ends(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m);
+bool qemu_stop_guest(struct sim *s, const char *uuid, bool panic);
+void qemu_stop_random_guest(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m);
 
 /* ---- sim_store.c ---------------------------------------------------------------------- */
 void store_new(struct sim *s);
@@ -327,10 +327,10 @@ bool replicas_has(const struct sim *s, unsigned domain);
 /* Adds the volume KIND<no>. */
 void replicas_add_disk(Gantry__DomainSpec *spec, const char *vdev, const char *pool, const char *kind, unsigned no);
 /* Makes one of the two commands that create the pool. */
-Gantry__Command *replicas_wish(unsigned no, Gantry__Command *c);
+Gantry__Command *replicas_pool_command(unsigned no, Gantry__Command *c);
 /* The newest state that anybody has; the last one. */
-void replicas_logged(struct sim *s, const Gantry__ClusterModel *m);
-void replicas_settled(struct sim *s, const Gantry__ClusterModel *m);
+void replicas_check_committed(struct sim *s, const Gantry__ClusterModel *m);
+void replicas_check_converged(struct sim *s, const Gantry__ClusterModel *m);
 
 /* ---- sim_migrate.c ---------------------------------------------------------------------- */
 /* A task that is between two stages somewhere, 0 if none; its two hosts. For FAULT_MIGRATION_DEATH. */
@@ -340,42 +340,42 @@ uint64_t migration_in_progress(struct sim *s, struct sim_host **ret_source, stru
 void fences_new(struct sim *s);
 void fences_free(struct sim *s);
 /* `by`'s clusterd runs the fence devices of target (asked: a person wants it), or asks them whether it is off already
- * (look): answered by host_fence_answer(), unless cancelled. */
+ * (look): answered by host_fence_reply(), unless cancelled. */
 /* The way back: its power controller switches it on. */
 void fence_switch_on(struct sim *s, struct sim_host *by, const char *target);
-void fence_run(struct sim *s, struct sim_host *by, const char *target, bool asked, bool look);
+void fence_run(struct sim *s, struct sim_host *by, const char *target, bool requested, bool check_only);
 void fence_cancel_all(struct sim *s, struct sim_host *by);
 enum fence_mood { FENCE_WORKS, FENCE_SLOW, FENCE_FAILS, FENCE_LIES };
-void fence_set_mood(struct sim *s, struct sim_host *target, enum fence_mood mood);
+void fence_set_fault_mode(struct sim *s, struct sim_host *target, enum fence_mood mood);
 
 /* ---- sim_group.c: corosync ------------------------------------------------------------------- */
 void group_port_new(struct sim_host *h);
 void group_new(struct sim *s);
 void group_free(struct sim *s);
 /* The corosync process of a host begins or ends; its clusterd joins or leaves the process group. */
-void group_corosync(struct sim *s, struct sim_host *h, bool up);
+void group_set_corosync_running(struct sim *s, struct sim_host *h, bool up);
 /* It is ended in an orderly way: the others are told, and wait for no token. False: they were not, as the ring missed a
  * token just then. */
-bool group_corosync_ends(struct sim *s, struct sim_host *h);
+bool group_stop_corosync(struct sim *s, struct sim_host *h);
 void group_join(struct sim *s, struct sim_host *h);
 void group_leave(struct sim *s, struct sim_host *h);
 void group_send(struct sim *s, struct sim_host *h, const uint8_t *data, size_t len);
-void group_kick(struct sim *s, struct sim_host *h); /* it goes on after a hang or a freeze */
-void group_tell_ring(struct sim *s, struct sim_host *h);
+void group_schedule_delivery(struct sim *s, struct sim_host *h); /* it goes on after a hang or a freeze */
+void group_report_ring(struct sim *s, struct sim_host *h);
 void group_changed(struct sim *s, uint64_t detect_us); /* something of it changed: looked at after so long; what is lost
 							  is noticed when the token is missed */
-void group_cut(struct sim *s, const struct sim_host *from, const struct sim_host *to, bool cut);
-void group_heal_cables(struct sim *s);
+void group_cut_link(struct sim *s, const struct sim_host *from, const struct sim_host *to, bool cut);
+void group_heal_links(struct sim *s);
 bool group_is_connected(const struct sim_host *h); /* its corosync runs and its clusterd is in the group */
 /* A quorum device's vote: for the ring of the lowest node id that it reaches, if the host was told of this ring. */
-bool group_device_votes(const struct sim *s, const struct sim_host *h);
+bool group_has_qdevice_vote(const struct sim *s, const struct sim_host *h);
 /* In the same ring now, as corosync sees it. */
 bool group_same_ring(const struct sim_host *a, const struct sim_host *b);
 
 /* ---- sim_link.c: connections between clusterds ---------------------------------------------- */
 void links_new(struct sim *s);
 void links_free(struct sim *s);
-void links_look(struct sim *s, struct sim_host *h); /* h connects to those that it misses; at each tick */
+void links_poll(struct sim *s, struct sim_host *h); /* h connects to those that it misses; at each tick */
 /* kernel_runs: only the process has ended. */
 void links_process_ended(struct sim *s, struct sim_host *h, bool kernel_runs);
 void link_send(struct sim *s, struct sim_host *from, uint32_t to, const uint8_t *data, size_t len);
@@ -393,11 +393,11 @@ void workers_begin(struct sim *s);
 Gantry__Host *sim_host_entry(const struct sim_host *h);
 void worker_begin(struct sim *s, struct sim_host *h);
 /* The host's disk gets the members of its model. */
-void worker_keep_members(struct sim *s, struct sim_host *h);
+void worker_save_members(struct sim *s, struct sim_host *h);
 void worker_change_role(struct sim *s, struct sim_host *h, bool worker);
 /* What the checkers have to know: a member has got a message of the worker, or has seen its connection closed. */
-void worker_heard(struct sim *s, const struct sim_host *worker);
-void worker_closed(struct sim *s, const struct sim_host *member, const struct sim_host *worker);
+void worker_record_contact(struct sim *s, const struct sim_host *worker);
+void worker_record_disconnect(struct sim *s, const struct sim_host *member, const struct sim_host *worker);
 /* The worker tells its agent that it has a quorum; gives it goals. */
 void check_lease(struct sim *s, const struct sim_host *h);
 void check_worker_goals(struct sim *s, const struct sim_host *h);
@@ -418,22 +418,22 @@ void disk_write(struct sim *s, struct sim_host *h, struct sim_disk *d, const str
 void disk_snapshot(struct sim *s, struct sim_host *h, struct sim_disk *d, uint64_t index, uint64_t epoch,
 		   const uint8_t *data, size_t len, const uint32_t *voters, size_t n_voters);
 /* The process or the power is gone: some of what was under way got there, in order, the rest did not. */
-void disk_cut(struct sim *s, const struct sim_host *h, struct sim_disk *d);
-void disk_lose(struct sim_disk *d); /* the file is corrupt: set aside, begun anew, marked as lost */
-void disk_set_mood(struct sim_disk *d, enum disk_mood mood);
+void disk_interrupt_writes(struct sim *s, const struct sim_host *h, struct sim_disk *d);
+void disk_lose_log(struct sim_disk *d); /* the file is corrupt: set aside, begun anew, marked as lost */
+void disk_set_fault_mode(struct sim_disk *d, enum disk_mood mood);
 /* Why no clusterd would begin with what is there, as it looks at it (check_state() of store_db.c); NULL: it would. */
-const char *disk_fault(const struct sim_disk *d);
+const char *disk_find_corruption(const struct sim_disk *d);
 /* What is there, as copies for clog_new(). False: nothing but an empty log. */
 bool disk_load(const struct sim_disk *d, struct clog_disk_state *ret, struct buf *ret_snapshot, bool *ret_forgetful);
-void disk_mark_forgetful(struct sim_disk *d);
-bool disk_is_forgetful(const struct sim_disk *d);
+void disk_mark_log_incomplete(struct sim_disk *d);
+bool disk_is_log_incomplete(const struct sim_disk *d);
 bool disk_is_ahead(const struct sim_disk *a, const struct sim_disk *b); /* the log of a ends later */
 
 /* ---- sim_host.c: the rest ------------------------------------------------------------------------ */
 void host_new(struct sim *s, struct sim_host *h);
 void host_free(struct sim *s, struct sim_host *h);
-struct node *host_node(const struct sim_host *h);     /* NULL: its clusterd does not run */
-bool host_clusterd_answers(const struct sim_host *h); /* runs, not hung, not frozen */
+struct node *host_node(const struct sim_host *h);	    /* NULL: its clusterd does not run */
+bool host_clusterd_is_responsive(const struct sim_host *h); /* runs, not hung, not frozen */
 struct sim_disk *host_disk(const struct sim_host *h);
 void host_clusterd_start(struct sim *s, struct sim_host *h);
 void host_clusterd_stop(struct sim *s, struct sim_host *h);
@@ -451,12 +451,12 @@ void host_on_message(struct sim *s, struct sim_host *h, uint32_t sender, const u
 		     const Gantry__ClogMessage *read);
 /* For the direct connections. */
 void host_on_link(struct sim *s, struct sim_host *h, uint32_t node_id, bool up);
-void host_on_direct(struct sim *s, struct sim_host *h, uint32_t sender, const uint8_t *data, size_t len,
-		    const Gantry__ClogMessage *read);
+void host_on_direct_message(struct sim *s, struct sim_host *h, uint32_t sender, const uint8_t *data, size_t len,
+			    const Gantry__ClogMessage *read);
 void host_on_worker_link(struct sim *s, struct sim_host *h, uint32_t node_id, bool up, bool closed);
 void host_on_worker_message(struct sim *s, struct sim_host *h, uint32_t sender, const uint8_t *data, size_t len);
 /* healthy_us is kept up here: called by whatever makes or ends a fault of the host. */
-void host_ailing(struct sim *s, struct sim_host *h);
+void host_mark_unhealthy(struct sim *s, struct sim_host *h);
 
 /* ---- sim_user.c ------------------------------------------------------------------------------------- */
 void users_new(struct sim *s);
@@ -464,32 +464,34 @@ void users_free(struct sim *s);
 /* Makes the cluster: hosts, fence devices, pool, volumes, domains. False: it did not come up in time. */
 bool users_set_up(struct sim *s);
 /* Host 1 makes the domains alone, and the others join with its snapshot: of many, this takes much less time. */
-static inline bool users_build_first(const struct sim *s)
+static inline bool users_create_before_join(const struct sim *s)
 {
 	return s->o.domains >= 200;
 }
 void users_begin(struct sim *s);
 /* ---- sim_rules.c: gives the command its body; NULL, and it is freed: none is wanted now. The model has domains. */
-Gantry__Command *sim_rule_wish(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m, Gantry__Command *c);
+Gantry__Command *sim_random_rule_command(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m,
+					 Gantry__Command *c);
 /* The same for templates and clones; no: a number that no other wish has. NULL: none now, and c is freed. */
-Gantry__Command *sim_clone_wish(struct sim_rng *rng, const Gantry__ClusterModel *m, unsigned no, Gantry__Command *c);
+Gantry__Command *sim_random_clone_command(struct sim_rng *rng, const Gantry__ClusterModel *m, unsigned no,
+					  Gantry__Command *c);
 /* A small domain without disks that may be undefined at any time. */
 Gantry__DomainSpec *sim_spare_spec(const char *name, unsigned no);
 /* ---- sim_backup.c: what the user of --backups, the last one, wants next, without its sender */
 #define USER_OF_BACKUPS 4
-Gantry__Command *sim_backup_wish(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m);
-Gantry__HaPolicy *sim_any_policy(struct sim_rng *rng, bool leased); /* the caller's */
+Gantry__Command *sim_random_backup_command(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m);
+Gantry__HaPolicy *sim_random_policy(struct sim_rng *rng, bool leased); /* the caller's */
 /* DESIGN's seventh invariant: the leader breaks no rule by what it places or moves. After each command. */
-void check_sleep(struct sim *s, const Gantry__ClusterModel *m, const char *host);
+void check_host_standby(struct sim *s, const Gantry__ClusterModel *m, const char *host);
 void check_rules(struct sim *s, const struct sim_host *h, const Gantry__ClusterModel *m, const Gantry__Command *cmd);
 /* Whether this host could take it now; NULL: any. */
-bool sim_has_room(const Gantry__ClusterModel *model, const Gantry__Domain *d, const char *host);
+bool sim_has_capacity(const Gantry__ClusterModel *model, const Gantry__Domain *d, const char *host);
 /* The only hosts that could take it have the one that it must not be with. */
-bool rule_keeps_waiting(const Gantry__ClusterModel *m, const Gantry__Domain *d);
+bool rule_blocks_start(const Gantry__ClusterModel *m, const Gantry__Domain *d);
 /* ---- sim_user.c */
 void users_host_gone(struct sim *s, struct sim_host *h); /* its clusterd died: what was asked there has no answer */
 /* What the operator of --drains wants next, without its sender; NULL: nothing. */
-Gantry__Command *maintenance_wish(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m);
+Gantry__Command *maintenance_random_command(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m);
 void users_stop(struct sim *s);	 /* no new wishes; what is under way is ended */
 void users_check(struct sim *s); /* every acknowledged command is in the log, once */
 
@@ -518,16 +520,16 @@ size_t faults_plan(const struct sim_options *o, struct sim_planned_fault **ret);
 void fault_inject(struct sim *s, const struct sim_planned_fault *f);
 
 /* ---- sim_upgrade.c ------------------------------------------------------------------------------------- */
-bool upgrade_is_run(const struct sim *s);
+bool upgrade_is_enabled(const struct sim *s);
 void upgrades_new(struct sim *s);
 void upgrades_end(struct sim *s); /* who has not got the present release yet gets it */
-void check_stepped_out(struct sim *s, const struct sim_host *h, const char *why);
+void check_node_stop_allowed(struct sim *s, const struct sim_host *h, const char *why);
 void check_level_settled(struct sim *s);
 
 /* ---- sim_disaster.c ------------------------------------------------------------------------------------ */
-void disaster_strikes(struct sim *s);
+void disaster_inject(struct sim *s);
 /* gone: a bit a host. False: no member would be left, or there was a disaster before. */
-bool disaster_strikes_hosts(struct sim *s, uint64_t gone);
+bool disaster_inject_on_hosts(struct sim *s, uint64_t gone);
 void disaster_free(struct sim *s);
 
 /* ---- sim_check.c: the log -------------------------------------------------------------------------------- */
@@ -537,7 +539,7 @@ void checks_free(struct sim *s);
 void check_applied(struct sim *s, struct sim_host *h, const struct node_action *a);
 void check_goals(struct sim *s, const struct sim_host *h);
 /* Returns for how long a command has been committed that the host lacks; 0: it has all. */
-uint64_t check_lag_us(const struct sim *s, const struct sim_host *h);
+uint64_t host_apply_lag_us(const struct sim *s, const struct sim_host *h);
 /* A client was told that it is done. */
 void check_acknowledged(struct sim *s, const char *client, uint64_t seq, uint64_t log_index);
 void check_member_began(struct sim *s, struct sim_host *h); /* a clusterd process: it applies from its snapshot on */
@@ -547,13 +549,13 @@ void checks_recovering(struct sim *s);
 /* Returns a number that grows with each step of the rolling maintenance; 0: none is running. */
 uint64_t check_roll_progress(const struct sim *s);
 /* Returns the number of hosts that are being drained, plus that of their domains. */
-size_t check_drains_left(const struct sim *s);
-void check_settled(struct sim *s);
+size_t count_drain_work_left(const struct sim *s);
+void check_converged(struct sim *s);
 
 /* ---- sim_check_domains.c ------------------------------------------------------------------------------ */
 /* A guest's vCPUs begin (or stop) to run; a QEMU opens its volume for writing. Called by sim_qemu.c. */
 void check_vcpus_run(struct sim *s, const struct sim_qemu *q);
-void check_writer(struct sim *s, const struct sim_qemu *q);
+void check_single_writer(struct sim *s, const struct sim_qemu *q);
 /* A QEMU process begins for a generation. */
 void check_started(struct sim *s, const struct sim_qemu *q);
 
@@ -566,7 +568,7 @@ void check_placed(struct sim *s, const struct sim_host *h, const Gantry__CmdDoma
 void check_committed(struct sim *s, uint64_t task_id, const char *uuid, uint64_t generation);
 void check_aborted(struct sim *s, uint64_t task_id, const char *uuid, uint64_t generation);
 /* A task whose COMMIT came in post-copy has ended. done: as it should. */
-void check_memory_over(struct sim *s, uint64_t task_id, bool done);
+void check_post_copy_ended(struct sim *s, uint64_t task_id, bool done);
 /* Faults are over and all is still: is everything as the model says? */
 void check_domains_settled(struct sim *s, const Gantry__ClusterModel *model);
 /* What the log said of migrations from this command on is forgotten (checks_recovering()). */

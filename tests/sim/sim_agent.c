@@ -9,14 +9,14 @@
 #define TICK_US (500 * MS)
 #define TICK_MIGRATING_US (250 * MS)
 #define REPORT_EVERY_US SECOND
-#define POOL_LOOK_US (10 * SECOND)
+#define POOL_POLL_US (10 * SECOND)
 #define REPORT_MIGRATING_US (250 * MS)
 #define PAST_AFTER_US (20 * SECOND)
 #define SIM_CPUS 100000 /* memory is what is scarce */
 
 /* ---- events of the process ---- */
 
-bool agent_parks(struct sim_agent *a, sim_fn fn, uint64_t arg, void *p, void (*drop)(void *))
+bool agent_defer_if_hung(struct sim_agent *a, sim_fn fn, uint64_t arg, void *p, void (*drop)(void *))
 {
 	if (!a->hung)
 		return false;
@@ -28,12 +28,12 @@ bool agent_parks(struct sim_agent *a, sim_fn fn, uint64_t arg, void *p, void (*d
 	return true;
 }
 
-void agent_after(struct sim *s, struct sim_agent *a, uint64_t us, sim_fn fn, uint64_t arg, void *p)
+void agent_schedule(struct sim *s, struct sim_agent *a, uint64_t us, sim_fn fn, uint64_t arg, void *p)
 {
-	sim_after(s, us, a->host, LIFE_AGENT, fn, arg, p, p ? free : NULL);
+	sim_schedule(s, us, a->host, LIFE_AGENT, fn, arg, p, p ? free : NULL);
 }
 
-static void parked_drop(struct sim_agent *a)
+static void drop_deferred_events(struct sim_agent *a)
 {
 	for (size_t i = 0; i < a->n_parked; i++)
 		if (a->parked[i].p)
@@ -45,7 +45,7 @@ static void parked_drop(struct sim_agent *a)
 
 /* ---- volumes ---- */
 
-static bool task_is(const struct sim_task *t, uint64_t task_id, bool deleting)
+static bool task_matches(const struct sim_task *t, uint64_t task_id, bool deleting)
 {
 	return t && t->task_id == task_id && t->deleting == deleting;
 }
@@ -54,9 +54,9 @@ static bool task_is(const struct sim_task *t, uint64_t task_id, bool deleting)
 static struct sim_task *task_find(const struct sim_agent *a, uint64_t task_id, bool deleting,
 				  const struct sim_task *before)
 {
-	struct sim_task *t = before && task_is(before->newer, task_id, deleting) ? before->newer : a->tasks;
+	struct sim_task *t = before && task_matches(before->newer, task_id, deleting) ? before->newer : a->tasks;
 
-	while (t && !task_is(t, task_id, deleting))
+	while (t && !task_matches(t, task_id, deleting))
 		t = t->next;
 	return t;
 }
@@ -71,10 +71,10 @@ static bool task_was_made(const struct sim_agent *a, uint64_t task_id)
 
 static void task_note_made(struct sim_agent *a, uint64_t task_id)
 {
-	const size_t room = sizeof(a->made) / sizeof(*a->made);
+	const size_t capacity = sizeof(a->made) / sizeof(*a->made);
 
-	if (a->n_made == room) {
-		memmove(a->made, a->made + 1, (room - 1) * sizeof(*a->made));
+	if (a->n_made == capacity) {
+		memmove(a->made, a->made + 1, (capacity - 1) * sizeof(*a->made));
 		a->n_made--;
 	}
 	a->made[a->n_made++] = task_id;
@@ -97,7 +97,7 @@ static void task_done(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 	else if (task_was_made(a, t->task_id))
 		t->rc = 0;
 	else
-		t->rc = store_make(s, h, t->pool, t->name, t->stands_on);
+		t->rc = store_create_volume(s, h, t->pool, t->name, t->stands_on);
 	if (t->rc == 0 && !t->deleting)
 		task_note_made(a, t->task_id);
 	t->done = true;
@@ -107,8 +107,8 @@ static void task_done(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 	agent_wake(s, a);
 }
 
-static struct sim_task *task_take_goal(struct sim *s, struct sim_agent *a, const Gantry__Volume *v,
-				       const struct sim_task *before)
+static struct sim_task *task_apply_goal(struct sim *s, struct sim_agent *a, const Gantry__Volume *v,
+					const struct sim_task *before)
 {
 	bool deleting = v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_DELETING;
 	struct sim_task *t = task_find(a, v->task_id, deleting, before);
@@ -126,14 +126,14 @@ static struct sim_task *task_take_goal(struct sim *s, struct sim_agent *a, const
 		if (t->next)
 			t->next->newer = t;
 		a->tasks = t;
-		agent_after(s, a, sim_between(sim_rng(s, RNG_AGENT, a->host->id), 50 * MS, 500 * MS), task_done, t->no,
-			    NULL);
+		agent_schedule(s, a, sim_random_between(sim_rng(s, RNG_AGENT, a->host->id), 50 * MS, 500 * MS),
+			       task_done, t->no, NULL);
 	}
 	t->goal_seen = a->goals_no;
 	return t;
 }
 
-static void tasks_forget(struct sim_agent *a, bool all)
+static void prune_tasks(struct sim_agent *a, bool all)
 {
 	for (struct sim_task **p = &a->tasks; *p;) {
 		struct sim_task *t = *p;
@@ -154,7 +154,7 @@ static void tasks_forget(struct sim_agent *a, bool all)
 static void report_domain(const struct sim *s, const struct sim_domain *d, Gantry__AgentReport *report)
 {
 	Gantry__DomainReport *r = PB_NEW(Gantry__DomainReport, gantry__domain_report__init);
-	struct domain_word word = domain_word(&(struct domain_facts){
+	struct domain_reported_state status = domain_reported_state(&(struct domain_facts){
 		.goal = &d->goal,
 		.actual = d->life.actual,
 		.generation = d->life.generation,
@@ -166,17 +166,17 @@ static void report_domain(const struct sim *s, const struct sim_domain *d, Gantr
 
 	pb_set_string(&r->uuid, d->shape.uuid);
 	r->generation = d->goal.generation;
-	r->state = word.state;
-	if (word.of == WORD_OF_END) {
+	r->state = status.state;
+	if (status.of == REPORTED_EXIT) {
 		pb_set_string(&r->reason, d->life.ended.reason);
 		r->guest_shutdown = d->life.ended.guest_shutdown;
-	} else if (word.of == WORD_OF_OLDER) {
+	} else if (status.of == REPORTED_WAITING) {
 		pb_set_string(&r->reason, "an older QEMU of the domain is being ended");
 	} else if (d->life.error) {
 		pb_set_string(&r->reason, d->life.error);
 	}
-	r->ready = word.state == STATE(RUNNING) && s->now_us >= d->ready_at;
-	if (word.of != WORD_OF_END && d->vm && !d->vm_dead && d->life.generation == d->goal.generation) {
+	r->ready = status.state == STATE(RUNNING) && s->now_us >= d->ready_at;
+	if (status.of != REPORTED_EXIT && d->vm && !d->vm_dead && d->life.generation == d->goal.generation) {
 		r->pid = (int32_t)d->vm;
 		pb_set_string(&r->accel, "tcg");
 	}
@@ -208,8 +208,8 @@ static Gantry__Host *report_host(const struct sim *s, const struct sim_agent *a)
 	h->cpus = SIM_CPUS;
 	pb_set_string(&h->watchdog, host_has_watchdog(a->host) ? "/dev/watchdog" : "");
 	pb_set_string(&h->accel, "tcg");
-	pb_set_string(&h->agent_version, level_release(a->host->speaks));
-	h->level = a->host->speaks;
+	pb_set_string(&h->agent_version, feature_level_first_release(a->host->max_level));
+	h->level = a->host->max_level;
 	h->agent_connected = true;
 	/* Without drains nobody asks for it, and those seeds keep their stories. */
 	if (s->o.drains) {
@@ -226,8 +226,8 @@ static void report_pools(struct sim *s, struct sim_agent *a, Gantry__AgentReport
 
 	if (!a->pool[0])
 		return;
-	if (!a->pool_looked_us || s->now_us - a->pool_looked_us >= POOL_LOOK_US) {
-		a->pool_looked_us = s->now_us;
+	if (!a->pool_checked_us || s->now_us - a->pool_checked_us >= POOL_POLL_US) {
+		a->pool_checked_us = s->now_us;
 		a->pool_lost = !net_reaches_store(s, a->host);
 	}
 	r = PB_NEW(Gantry__PoolReport, gantry__pool_report__init);
@@ -238,21 +238,21 @@ static void report_pools(struct sim *s, struct sim_agent *a, Gantry__AgentReport
 }
 
 /* The administrator's steps: they take their time, and fail now and then. */
-static void steps_end(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_maintenance_done(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
-	AGENT_EVENT(steps_end);
+	AGENT_EVENT(on_maintenance_done);
 	h->agent->maintained = arg;
 	h->agent->report_now = true;
 }
 
-static void take_maintenance(struct sim *s, struct sim_agent *a, const Gantry__MaintenanceGoal *goal)
+static void apply_maintenance_goal(struct sim *s, struct sim_agent *a, const Gantry__MaintenanceGoal *goal)
 {
 	if (!goal || a->maintaining == goal->id)
 		return;
 	a->maintaining = goal->id;
 	if (!*goal->reboot)
-		agent_after(s, a, sim_between(sim_rng(s, RNG_AGENT, a->host->id), 100 * MS, 8000 * MS), steps_end,
-			    goal->id, NULL);
+		agent_schedule(s, a, sim_random_between(sim_rng(s, RNG_AGENT, a->host->id), 100 * MS, 8000 * MS),
+			       on_maintenance_done, goal->id, NULL);
 	else if (strtoull(goal->reboot, NULL, 10) == a->host->powered_us)
 		host_reboot(s, a->host);
 }
@@ -289,7 +289,7 @@ static void report_send(struct sim *s, struct sim_agent *a)
 	for (const struct sim_task *t = a->tasks; t; t = t->next)
 		if (t->done)
 			report_task(t, report);
-	fills_report(s, a, report);
+	live_restore_report(s, a, report);
 	replicas_report(s, a->host, report);
 	report_maintenance(a, report);
 	a->report_now = false;
@@ -312,7 +312,7 @@ static void report_if_due(struct sim *s, struct sim_agent *a, bool tick)
 
 /* ---- the pass ---- */
 
-static void fence(struct sim *s, struct sim_agent *a)
+static void run_self_fence(struct sim *s, struct sim_agent *a)
 {
 	bool fenced = selffence_tick(&a->selffence, sim_clock_ms(s, a->host));
 
@@ -327,7 +327,7 @@ static void fence(struct sim *s, struct sim_agent *a)
 	agent_wake(s, a);
 }
 
-static void forget(struct sim_agent *a)
+static void prune_domains(struct sim_agent *a)
 {
 	for (struct sim_domain **p = &a->domains; *p;) {
 		struct sim_domain *d = *p;
@@ -340,28 +340,28 @@ static void forget(struct sim_agent *a)
 		*p = d->next;
 		if (a->domains_end == &d->next)
 			a->domains_end = p;
-		domain_ended_forget(d);
+		domain_clear_exit_record(d);
 		domain_free(d);
 	}
 }
 
-static void pass(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void reconcile_pass(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct sim_agent *a = h->agent;
 
-	AGENT_EVENT(pass);
+	AGENT_EVENT(reconcile_pass);
 	a->pass_soon = false;
-	fence(s, a);
+	run_self_fence(s, a);
 	migrations_update(s, a);
 	replicas_update(s, h);
 	for (struct sim_domain *d = a->domains; d; d = d->next) {
 		if (!d->dirty)
 			continue;
 		d->dirty = false;
-		domain_pass(s, d);
+		domain_reconcile(s, d);
 	}
 	report_if_due(s, a, false);
-	forget(a);
+	prune_domains(a);
 }
 
 void agent_wake(struct sim *s, struct sim_agent *a)
@@ -369,10 +369,10 @@ void agent_wake(struct sim *s, struct sim_agent *a)
 	if (a->pass_soon)
 		return;
 	a->pass_soon = true;
-	agent_after(s, a, 50, pass, 0, NULL);
+	agent_schedule(s, a, 50, reconcile_pass, 0, NULL);
 }
 
-static void past_drop(struct sim_agent *a)
+static void free_stale_goals(struct sim_agent *a)
 {
 	if (a->past)
 		gantry__agent_goals__free_unpacked(a->past, NULL);
@@ -381,7 +381,7 @@ static void past_drop(struct sim_agent *a)
 
 /* A clusterd that fell behind. The log keeps one from giving goals at all, so that the agent's own guard would never be
  * tried. */
-static void past_comes_back(struct sim *s, struct sim_agent *a)
+static void replay_stale_goals(struct sim *s, struct sim_agent *a)
 {
 	const Gantry__AgentGoals *g = a->past;
 
@@ -389,37 +389,37 @@ static void past_comes_back(struct sim *s, struct sim_agent *a)
 	    g->epoch > a->epoch || (g->epoch == a->epoch && g->index >= a->index))
 		return;
 	agent_take_goals(s, a->host, g);
-	past_drop(a);
+	free_stale_goals(a);
 }
 
-static void tick(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_tick(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct sim_agent *a = h->agent;
 
-	AGENT_EVENT(tick);
-	fence(s, a);
+	AGENT_EVENT(on_tick);
+	run_self_fence(s, a);
 	check_selffence(s, h);
 	if (!h->agent->fenced || h->agent->disarmed)
 		watchdog_feed(s, h, h->agent->selffence.ever_quorate);
-	past_comes_back(s, a);
+	replay_stale_goals(s, a);
 	replicas_update(s, h);
 	report_if_due(s, a, true);
-	agent_after(s, a, migrations_active(a) ? TICK_MIGRATING_US : TICK_US, tick, 0, NULL);
+	agent_schedule(s, a, migrations_active(a) ? TICK_MIGRATING_US : TICK_US, on_tick, 0, NULL);
 }
 
 /* ---- goals ---- */
 
-static void goals_recordd(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_goals_persisted(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct sim_agent *a = h->agent;
 
-	AGENT_EVENT(goals_recordd);
+	AGENT_EVENT(on_goals_persisted);
 	snprintf(a->disk_cluster, sizeof(a->disk_cluster), "%s", a->cluster);
 	a->disk_epoch = a->epoch;
 	a->disk_index = a->index;
 }
 
-static bool text_changes(char *to, size_t size, const char *from)
+static bool update_string(char *to, size_t size, const char *from)
 {
 	if (!strncmp(to, from, size - 1))
 		return false;
@@ -427,9 +427,9 @@ static bool text_changes(char *to, size_t size, const char *from)
 	return true;
 }
 
-static void take_domain(struct sim *s, struct sim_agent *a, const Gantry__DomainGoal *g)
+static void apply_domain_goal(struct sim *s, struct sim_agent *a, const Gantry__DomainGoal *g)
 {
-	uint64_t key = shape_key(g->spec->uuid);
+	uint64_t key = sim_uuid_key(g->spec->uuid);
 	struct sim_domain *d = domain_find(a, g->spec->uuid, key);
 	bool destroy = !strcmp(g->stop_how, "destroy"), changed;
 	/* The disks of a stopped domain are backed up without its QEMU. */
@@ -438,7 +438,7 @@ static void take_domain(struct sim *s, struct sim_agent *a, const Gantry__Domain
 	if (!d || !d->has_goal) {
 		struct sim_shape shape;
 
-		shape_of(s, g->spec, &shape);
+		sim_summarize_spec(s, g->spec, &shape);
 		d = domain_get(s, a, &shape);
 	}
 	changed = !d->has_goal || d->goal.generation != g->generation || d->goal.goal != goal || d->goal.ha != g->ha ||
@@ -447,8 +447,8 @@ static void take_domain(struct sim *s, struct sim_agent *a, const Gantry__Domain
 	d->policy = *g->policy;
 	d->policy.ready_address = (char *)"";
 	d->goal.policy = &d->policy;
-	changed |= text_changes(d->lease_from, sizeof(d->lease_from), g->lease_from);
-	changed |= text_changes(d->lease_confirmation, sizeof(d->lease_confirmation), g->lease_confirmation);
+	changed |= update_string(d->lease_from, sizeof(d->lease_from), g->lease_from);
+	changed |= update_string(d->lease_confirmation, sizeof(d->lease_confirmation), g->lease_confirmation);
 	d->has_goal = true;
 	d->life.goal = &d->goal;
 	d->goal_seen = a->goals_no;
@@ -460,7 +460,7 @@ static void take_domain(struct sim *s, struct sim_agent *a, const Gantry__Domain
 	d->goal.lease_from_generation = g->lease_from_generation;
 	d->goal.lease_confirmation = d->lease_confirmation;
 	d->dirty |= changed;
-	backup_take_goal(s, d, g->backup);
+	backup_apply_goal(s, d, g->backup);
 }
 
 static void goals_drop(void *p)
@@ -468,13 +468,13 @@ static void goals_drop(void *p)
 	gantry__agent_goals__free_unpacked(p, NULL);
 }
 
-static void take_later(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_deferred_goals(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	agent_take_goals(s, h, p);
 	goals_drop(p);
 }
 
-static void obey(struct sim *s, struct sim_agent *a, const Gantry__AgentGoals *goals)
+static void apply_goals(struct sim *s, struct sim_agent *a, const Gantry__AgentGoals *goals)
 {
 	bool first = !a->has_goals;
 	const struct sim_task *task = NULL;
@@ -489,24 +489,24 @@ static void obey(struct sim *s, struct sim_agent *a, const Gantry__AgentGoals *g
 		a->past_us = s->now_us;
 	}
 	if (strcmp(a->cluster, goals->cluster_uuid) || a->epoch != goals->epoch || a->index != goals->index)
-		agent_after(s, a, sim_between(sim_rng(s, RNG_AGENT, a->host->id), 2 * MS, 30 * MS), goals_recordd, 0,
-			    NULL);
+		agent_schedule(s, a, sim_random_between(sim_rng(s, RNG_AGENT, a->host->id), 2 * MS, 30 * MS),
+			       on_goals_persisted, 0, NULL);
 	snprintf(a->cluster, sizeof(a->cluster), "%s", goals->cluster_uuid);
 	a->epoch = goals->epoch;
 	a->index = goals->index;
 	a->has_goals = true;
 	a->goals_no++;
 	for (size_t i = 0; i < goals->n_domains; i++)
-		take_domain(s, a, goals->domains[i]);
+		apply_domain_goal(s, a, goals->domains[i]);
 	for (struct sim_migration *m = a->migrations; m; m = m->next)
 		m->listed = false;
 	for (size_t i = 0; i < goals->n_migrations; i++)
-		migration_take_goal(s, a, goals->migrations[i]);
+		migration_apply_goal(s, a, goals->migrations[i]);
 	for (size_t i = 0; i < goals->n_volumes; i++)
-		task = task_take_goal(s, a, goals->volumes[i]->volume, task);
-	take_maintenance(s, a, goals->maintenance);
-	fills_take_goal(a, goals);
-	tasks_forget(a, false);
+		task = task_apply_goal(s, a, goals->volumes[i]->volume, task);
+	apply_maintenance_goal(s, a, goals->maintenance);
+	live_restore_apply_goal(a, goals);
+	prune_tasks(a, false);
 	for (struct sim_domain *d = a->domains; d; d = d->next) {
 		if (d->has_goal && d->goal_seen != a->goals_no) {
 			d->has_goal = false;
@@ -527,20 +527,20 @@ void agent_take_goals(struct sim *s, struct sim_host *h, const Gantry__AgentGoal
 	if (!agent_is_running(h) || strcmp(goals->host, h->name) != 0)
 		return;
 	if (a->hung) {
-		agent_parks(a, take_later, 0, pb_clone(goals), goals_drop);
+		agent_defer_if_hung(a, on_deferred_goals, 0, pb_clone(goals), goals_drop);
 		return;
 	}
 	known = (struct goals_order){a->cluster[0] ? a->cluster : NULL, a->epoch, a->index};
-	if (goals_order_older(&known, goals)) {
+	if (goals_order_is_stale(&known, goals)) {
 		sim_trace(s, "%s: agent: goals of epoch %llu index %llu are refused: older than %llu/%llu", h->name,
 			  (unsigned long long)goals->epoch, (unsigned long long)goals->index,
 			  (unsigned long long)a->epoch, (unsigned long long)a->index);
 		return;
 	}
-	obey(s, a, goals);
+	apply_goals(s, a, goals);
 }
 
-static void quorum_later(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_deferred_quorum(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	agent_take_quorum(s, h, arg & 1, arg >> 1);
 }
@@ -552,12 +552,12 @@ void agent_take_quorum(struct sim *s, struct sim_host *h, bool quorate, uint64_t
 	struct goals_order known;
 
 	/* What was sent to an agent that hangs waits in its socket, and counts when it is read. */
-	if (!agent_is_running(h) || agent_parks(a, quorum_later, epoch << 1 | quorate, NULL, NULL))
+	if (!agent_is_running(h) || agent_defer_if_hung(a, on_deferred_quorum, epoch << 1 | quorate, NULL, NULL))
 		return;
 	quorum.quorate = quorate;
 	quorum.epoch = epoch;
 	known = (struct goals_order){a->cluster[0] ? a->cluster : NULL, a->epoch, a->index};
-	if (!goals_order_quorum_counts(&known, a->has_goals, &quorum))
+	if (!goals_order_is_quorum_current(&known, a->has_goals, &quorum))
 		return;
 	selffence_heartbeat(&a->selffence, quorate, sim_clock_ms(s, h));
 	if (quorate) {
@@ -568,7 +568,7 @@ void agent_take_quorum(struct sim *s, struct sim_host *h, bool quorate, uint64_t
 		agent_wake(s, a);
 }
 
-static void connected_later(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_deferred_connect(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	agent_connected(s, h, arg != 0);
 }
@@ -577,10 +577,11 @@ void agent_connected(struct sim *s, struct sim_host *h, bool connected)
 {
 	struct sim_agent *a = h->agent;
 
-	if (!agent_is_running(h) || agent_parks(a, connected_later, connected, NULL, NULL) || a->connected == connected)
+	if (!agent_is_running(h) || agent_defer_if_hung(a, on_deferred_connect, connected, NULL, NULL) ||
+	    a->connected == connected)
 		return;
 	a->connected = connected;
-	selffence_clusterd(&a->selffence, connected, sim_clock_ms(s, h));
+	selffence_set_clusterd_present(&a->selffence, connected, sim_clock_ms(s, h));
 	if (!connected)
 		return;
 	a->report_now = true;
@@ -614,16 +615,17 @@ void agent_start(struct sim *s, struct sim_host *h)
 		check_quorum_heard(s, h); /* none since the power came: nothing is noted, the countdown begins here */
 	selffence_init(&a->selffence, a->last_quorum_ms && a->last_quorum_ms < now ? a->last_quorum_ms : now);
 	if (host_has_watchdog(h))
-		selffence_be_strict(&a->selffence);
-	selffence_clusterd(&a->selffence, false, now);
+		selffence_set_strict(&a->selffence);
+	selffence_set_clusterd_present(&a->selffence, false, now);
 	sim_trace(s, "%s: agent begins", h->name);
 	domain_adopt_all(s, a);
-	agent_after(s, a, sim_between(sim_rng(s, RNG_AGENT, a->host->id), 1 * MS, 500 * MS), tick, 0, NULL);
+	agent_schedule(s, a, sim_random_between(sim_rng(s, RNG_AGENT, a->host->id), 1 * MS, 500 * MS), on_tick, 0,
+		       NULL);
 	agent_wake(s, a);
 }
 
 /* The process is gone, its memory with it. */
-static void process_ends(struct sim_host *h)
+static void free_process_state(struct sim_host *h)
 {
 	struct sim_agent *a = h->agent;
 
@@ -635,10 +637,10 @@ static void process_ends(struct sim_host *h)
 		domain_free(d);
 	}
 	migrations_free(a);
-	tasks_forget(a, true);
-	parked_drop(a);
+	prune_tasks(a, true);
+	drop_deferred_events(a);
 	a->running = a->hung = a->connected = a->has_goals = a->fenced = a->pass_soon = a->report_now = false;
-	a->goals_no = a->pool_looked_us = 0;
+	a->goals_no = a->pool_checked_us = 0;
 	a->disarmed = false;
 	a->maintaining = a->maintained = a->n_fills = 0;
 	a->pool[0] = '\0';
@@ -649,11 +651,11 @@ void agent_stop(struct sim *s, struct sim_host *h)
 	if (!agent_is_running(h))
 		return;
 	sim_trace(s, "%s: agent dies", h->name);
-	process_ends(h);
-	vm_feeder_gone(s, h);
+	free_process_state(h);
+	vm_abort_incoming(s, h);
 }
 
-static void notes_lost(struct sim_agent *a)
+static void clear_domain_records(struct sim_agent *a)
 {
 	while (a->ended) {
 		struct sim_ended *e = a->ended;
@@ -673,9 +675,9 @@ void agent_power_lost(struct sim *s, struct sim_host *h)
 {
 	if (!h->agent)
 		return;
-	process_ends(h);
+	free_process_state(h);
 	vm_all_lost(s, h);
-	notes_lost(h->agent);
+	clear_domain_records(h->agent);
 	h->agent->last_quorum_ms = 0;
 	h->lied_about = false; /* nothing is left of what was lied about */
 }
@@ -691,8 +693,8 @@ void agent_hang(struct sim *s, struct sim_host *h, bool hung)
 	if (hung)
 		return;
 	for (size_t i = 0; i < a->n_parked; i++)
-		sim_after(s, 10 + i, h, LIFE_AGENT, a->parked[i].fn, a->parked[i].arg, a->parked[i].p,
-			  a->parked[i].drop);
+		sim_schedule(s, 10 + i, h, LIFE_AGENT, a->parked[i].fn, a->parked[i].arg, a->parked[i].p,
+			     a->parked[i].drop);
 	a->n_parked = 0;
 }
 
@@ -700,10 +702,10 @@ void agent_free(struct sim *s, struct sim_host *h)
 {
 	if (!h->agent)
 		return;
-	process_ends(h);
+	free_process_state(h);
 	vm_all_lost(s, h);
-	notes_lost(h->agent);
-	past_drop(h->agent);
+	clear_domain_records(h->agent);
+	free_stale_goals(h->agent);
 	free(h->agent);
 	h->agent = NULL;
 }

@@ -4,7 +4,7 @@
  *   sim_domain.c   one domain: does what agent/core/domain_life.c asks for        (agent/domain)
  *   sim_migrate.c  one side of a migration                                       (agent/migration, migrate/)
  *   sim_channel.c  the connection between the two
- *   sim_memory.c   memory that is fetched after the guest has moved (post-copy)
+ *   sim_post_copy.c   memory that is fetched after the guest has moved (post-copy)
  *   sim_qemu.c     the processes and what they answer
  *   sim_backup.c   backups
  *   sim_store.c    the pool; leases over the shipped storage/lease.c             (storage_leases)
@@ -18,7 +18,7 @@
 #include <string.h>
 
 #include "agent/core/domain_life.h"
-#include "agent/core/domain_word.h"
+#include "agent/core/domain_reported_state.h"
 #include "agent/core/goals_order.h"
 #include "agent/core/migration_rule.h"
 #include "agent/core/reconcile.h"
@@ -51,8 +51,8 @@ struct sim_shape {
 	size_t n_volumes;
 	struct sim_replicated *replicated; /* a volume that is on two hosts, or NULL */
 };
-uint64_t shape_key(const char *uuid);
-void shape_of(struct sim *s, const Gantry__DomainSpec *spec, struct sim_shape *ret);
+uint64_t sim_uuid_key(const char *uuid);
+void sim_summarize_spec(struct sim *s, const Gantry__DomainSpec *spec, struct sim_shape *ret);
 
 /* ---- QEMU (sim_qemu.c) */
 /* Where the stream of an outgoing migration is: ACTIVE the guest runs on, PRESWITCH it is paused, DEVICE the images are
@@ -75,10 +75,10 @@ struct sim_vm {
 	bool dying;	    /* a signal or a quit is on its way */
 	enum vm_stream stream;
 	uint64_t stream_no;	  /* which migration of this process */
-	uint64_t answers_from_us; /* hung until then */
+	uint64_t replies_from_us; /* hung until then */
 };
 /* What an agent asks by QMP. The name says also what the agent wants to know it for: the answer comes to
- * domain_answered(). */
+ * domain_replied(). */
 enum vm_command {
 	VM_NONE,
 	VM_CONT,
@@ -106,19 +106,19 @@ enum vm_event {
 	EVENT_SENT,
 	EVENT_MIGRATION_FAILED
 };
-struct sim_vm *vm_of(const struct sim_qemu *q);
+struct sim_vm *vm_from_qemu(const struct sim_qemu *q);
 struct sim_vm *vm_find(const struct sim_host *h, uint64_t serial);
 /* The process is made; domain_vm_ready() when QMP answers, domain_vm_exited() when it has died. Returns its serial. */
 uint64_t vm_start(struct sim *s, struct sim_host *h, const struct sim_shape *shape, uint64_t generation, bool incoming,
 		  uint64_t task_id);
 void vm_kill(struct sim *s, struct sim_vm *vm);
 void vm_adopt(struct sim *s, struct sim_vm *vm);
-void vm_ask(struct sim *s, struct sim_host *h, uint64_t serial, enum vm_command command);
+void vm_send_command(struct sim *s, struct sim_host *h, uint64_t serial, enum vm_command command);
 /* The destination QEMU is complete, verified and noted. / COMMIT was carried out, the guest is to stay paused. */
-void vm_is_complete(struct sim *s, struct sim_vm *vm);
-void vm_is_activated(struct sim *s, struct sim_vm *vm);
+void vm_mark_complete(struct sim *s, struct sim_vm *vm);
+void vm_mark_activated(struct sim *s, struct sim_vm *vm);
 /* The agent that fed a destination QEMU has gone: what is not whole ends by itself. */
-void vm_feeder_gone(struct sim *s, struct sim_host *h);
+void vm_abort_incoming(struct sim *s, struct sim_host *h);
 void vm_all_lost(struct sim *s, struct sim_host *h);
 
 /* ---- what is asked of the pool (sim_store.c) */
@@ -133,7 +133,7 @@ struct sim_leases {
 					      to do */
 	bool held;
 };
-/* What is kept in the run folder, beside QEMU's sockets: survives the agent, not the power. */
+/* What is kept in the run directory, beside QEMU's sockets: survives the agent, not the power. */
 struct sim_note {
 	struct sim_note *next;
 	struct sim_shape shape;
@@ -168,9 +168,9 @@ struct sim_domain {
 	bool qmp_ready, vm_dead;
 	unsigned pending_qmp; /* of life.pending */
 	struct sim_leases *leases;
-	uint64_t ready_at, look_ms; /* 0 none */
-	uint64_t backup_task;	    /* of the goal; 0 none */
-	uint64_t backup_job;	    /* the task whose backup QEMU still works on; 0 none */
+	uint64_t ready_at, check_ms; /* 0 none */
+	uint64_t backup_task;	     /* of the goal; 0 none */
+	uint64_t backup_job;	     /* the task whose backup QEMU still works on; 0 none */
 	bool backup_ended;
 };
 struct sim_domain *domain_find(const struct sim_agent *a, const char *uuid, uint64_t key);
@@ -178,29 +178,29 @@ struct sim_domain *domain_by_no(const struct sim_agent *a, uint64_t no);
 struct sim_domain *domain_of_vm(const struct sim_agent *a, uint64_t vm);
 struct sim_domain *domain_get(struct sim *s, struct sim_agent *a, const struct sim_shape *shape);
 void domain_free(struct sim_domain *d);
-void domain_pass(struct sim *s, struct sim_domain *d);
+void domain_reconcile(struct sim *s, struct sim_domain *d);
 /* Something of it is otherwise: the pass looks at it, a report goes out. */
 void domain_changed(struct sim *s, struct sim_domain *d);
 /* Something has happened to it: what follows is done at once. */
-void domain_event(struct sim *s, struct sim_domain *d, struct life_event e);
-void domain_ended_forget(struct sim_domain *d);
+void domain_handle_event(struct sim *s, struct sim_domain *d, struct life_event e);
+void domain_clear_exit_record(struct sim_domain *d);
 void domain_adopt_all(struct sim *s, struct sim_agent *a);
 struct sim_vm *domain_vm(const struct sim_domain *d); /* NULL: none that lives */
-void domain_look_in(struct sim *s, struct sim_domain *d, uint64_t us);
+void domain_schedule_poll(struct sim *s, struct sim_domain *d, uint64_t us);
 /* From QEMU, on the agent. */
 void domain_vm_ready(struct sim *s, struct sim_domain *d);
 void domain_vm_exited(struct sim *s, struct sim_domain *d);
 void domain_vm_event(struct sim *s, struct sim_domain *d, enum vm_event event);
-void domain_answered(struct sim *s, struct sim_domain *d, enum vm_command command, int rc, bool running);
+void domain_replied(struct sim *s, struct sim_domain *d, enum vm_command command, int rc, bool running);
 
 /* ---- backups (sim_backup.c); task: of the goal, or NULL */
-void backup_take_goal(struct sim *s, struct sim_domain *d, const Gantry__Task *task);
+void backup_apply_goal(struct sim *s, struct sim_domain *d, const Gantry__Task *task);
 void backup_pass(struct sim *s, struct sim_domain *d, const Gantry__MigrationGoal *migration);
 void check_no_backup(struct sim *s, const struct sim_domain *d, enum job_kind begins);
 void backup_report(const struct sim *s, const struct sim_domain *d, Gantry__DomainReport *r);
 /* Volumes that are filled from backups while their domains run. */
-void fills_take_goal(struct sim_agent *a, const Gantry__AgentGoals *goals);
-void fills_report(struct sim *s, const struct sim_agent *a, Gantry__AgentReport *report);
+void live_restore_apply_goal(struct sim_agent *a, const Gantry__AgentGoals *goals);
+void live_restore_report(struct sim *s, const struct sim_agent *a, Gantry__AgentReport *report);
 
 /* ---- the agent (sim_agent.c) */
 struct sim_agent_event {
@@ -246,7 +246,7 @@ struct sim_agent {
 	uint64_t reported_us;
 	char pool[32]; /* of the goals; one is enough */
 	bool pool_lost, disarmed;
-	uint64_t pool_looked_us;
+	uint64_t pool_checked_us;
 	uint64_t maintaining, maintained; /* MaintenanceGoal.id: begun, ended */
 	struct {
 		char pool[32], name[64];
@@ -256,11 +256,11 @@ struct sim_agent {
 };
 void agent_wake(struct sim *s, struct sim_agent *a);
 /* An event of the agent's process. Handlers begin with AGENT_EVENT: an agent that hangs does it later. */
-void agent_after(struct sim *s, struct sim_agent *a, uint64_t us, sim_fn fn, uint64_t arg, void *p);
-bool agent_parks(struct sim_agent *a, sim_fn fn, uint64_t arg, void *p, void (*drop)(void *));
+void agent_schedule(struct sim *s, struct sim_agent *a, uint64_t us, sim_fn fn, uint64_t arg, void *p);
+bool agent_defer_if_hung(struct sim_agent *a, sim_fn fn, uint64_t arg, void *p, void (*drop)(void *));
 #define AGENT_EVENT(fn)                                                                                                \
 	do {                                                                                                           \
-		if (agent_parks(h->agent, fn, arg, p, free))                                                           \
+		if (agent_defer_if_hung(h->agent, fn, arg, p, free))                                                   \
 			return;                                                                                        \
 	} while (0)
 
@@ -278,7 +278,7 @@ enum side_state {
 	SIDE_SETTLING,
 	SIDE_SETTLED,
 	SIDE_SERVING,
-	SIDE_FETCHING, /* after a COMMIT in post-copy: source, destination (sim_memory.c) */
+	SIDE_FETCHING, /* after a COMMIT in post-copy: source, destination (sim_post_copy.c) */
 };
 struct sim_migration {
 	struct sim_migration *next;
@@ -299,13 +299,13 @@ struct sim_migration {
 	uint64_t moved_us, silent_us; /* since when nothing has moved; since when the peer is silent, 0: it is not */
 	/* the report */
 	Gantry__MigrationStage stage;
-	bool ready, failed, said_settled, running;
+	bool ready, failed, reported_settled, running;
 	bool post_copy, fetched, lost;
 	uint64_t silent_ms; /* the QEMU that was found has not spoken for so long, 0: it has */
 	char reason[SIM_TEXT], source_lost[SIM_TEXT]; /* the latter: of the goal */
 };
 struct sim_migration *migration_listed(const struct sim_agent *a, const struct sim_domain *d);
-void migration_take_goal(struct sim *s, struct sim_agent *a, const Gantry__MigrationGoal *goal);
+void migration_apply_goal(struct sim *s, struct sim_agent *a, const Gantry__MigrationGoal *goal);
 void migrations_update(struct sim *s, struct sim_agent *a);
 bool migrations_active(const struct sim_agent *a);
 void migrations_report(const struct sim_agent *a, Gantry__AgentReport *report);
@@ -313,7 +313,7 @@ void migrations_free(struct sim_agent *a);
 void migration_reserved(struct sim *s, struct sim_domain *d, int rc, const char *reason);
 void migration_activated(struct sim *s, struct sim_domain *d);
 void migration_vm_event(struct sim *s, struct sim_domain *d, enum vm_event event);
-void migration_vm_answered(struct sim *s, struct sim_domain *d, enum vm_command command, int rc);
+void migration_on_vm_reply(struct sim *s, struct sim_domain *d, enum vm_command command, int rc);
 void migration_vm_died(struct sim *s, struct sim_domain *d);
 void migration_drop_vm(struct sim_domain *d);
 /* ABORT: domain_settled() is called when the guest is free to run. False: it cannot be done. */
@@ -337,30 +337,30 @@ void channel_open(struct sim *s, struct sim_migration *m);
 void channel_post(struct sim *s, struct sim_migration *m, enum letter_what what);
 const struct sim_migration *channel_peer(const struct sim_migration *m); /* the side that this one is connected with */
 /* Do the bytes of this QEMU's stream reach the other QEMU? ret: the destination QEMU, NULL if there is none. */
-bool migration_stream_moves(struct sim *s, const struct sim_vm *source, struct sim_vm **ret_destination);
+bool migration_stream_is_flowing(struct sim *s, const struct sim_vm *source, struct sim_vm **ret_destination);
 
-/* ---- memory after the guest has moved (sim_memory.c) */
+/* ---- memory after the guest has moved (sim_post_copy.c) */
 /* The destination QEMU that a page of this source would reach now; NULL: none. */
-struct sim_vm *memory_way(struct sim *s, const struct sim_vm *source);
-bool memory_comes(struct sim *s, const struct sim_vm *destination);
+struct sim_vm *post_copy_destination(struct sim *s, const struct sim_vm *source);
+bool post_copy_is_receiving(struct sim *s, const struct sim_vm *destination);
 /* The source, as long as migration_rule_decision() says MIGRATION_SERVES. */
-void memory_serve(struct sim *s, struct sim_migration *m);
+void post_copy_serve(struct sim *s, struct sim_migration *m);
 /* The destination, whose agent has found the QEMU d: until it speaks. */
-void memory_unheard(struct sim *s, struct sim_migration *m, const struct sim_domain *d);
+void post_copy_watch_silent_vm(struct sim *s, struct sim_migration *m, const struct sim_domain *d);
 /* The destination: its guest goes on. / Whether its QEMU has all memory now. */
-void memory_fetch(struct sim *s, struct sim_migration *m);
-void memory_fetched(struct sim *s, struct sim_migration *m, bool all);
+void post_copy_fetch(struct sim *s, struct sim_migration *m);
+void post_copy_on_fetched(struct sim *s, struct sim_migration *m, bool all);
 
 /* ---- the pool (sim_store.c) */
 struct sim_volume *store_volume(struct sim *s, const char *pool, const char *name);
 const char *store_volume_name(const struct sim_volume *v);
 /* For the leases of the domain's own generation; next: the destination of a hand-over. */
-void store_ask(struct sim *s, struct sim_domain *d, enum store_what what, const char *next_host,
-	       uint64_t next_generation, store_done done);
+void store_request(struct sim *s, struct sim_domain *d, enum store_what what, const char *next_host,
+		   uint64_t next_generation, store_done done);
 /* Begins (again) the renewal of what the domain holds. */
 void store_renewal_begin(struct sim *s, struct sim_domain *d);
 /* Makes or deletes a volume; 0 or a negative errno. */
-int store_make(struct sim *s, struct sim_host *h, const char *pool, const char *name, const char *stands_on);
+int store_create_volume(struct sim *s, struct sim_host *h, const char *pool, const char *name, const char *stands_on);
 int store_delete(struct sim *s, struct sim_host *h, const char *pool, const char *name);
 /* Is the newest live record of the volume that of this host and generation, held? For the checkers. */
 bool store_is_held_by(struct sim_volume *v, const char *host, uint64_t generation);
@@ -385,5 +385,5 @@ void check_quorum_heard(struct sim *s, const struct sim_host *h);
 /* A source QEMU is ended because "it is another host's". */
 void check_source_given_up(struct sim *s, const struct sim_vm *vm);
 void check_destination_complete(struct sim *s, const struct sim_vm *vm);
-bool check_fence_asked(struct sim *s, const struct sim_host *target); /* true: it was healthy for long */
+bool check_fence_requested(struct sim *s, const struct sim_host *target); /* true: it was healthy for long */
 void check_fenced(struct sim *s, const struct sim_host *by, const struct sim_host *target, bool was_healthy);

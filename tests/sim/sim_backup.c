@@ -14,7 +14,7 @@
 /* ---- the user ---- */
 
 /* A new domain with one disk. The agents create volumes of backups as any others. */
-static void restore(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m, Gantry__Command *c)
+static void make_restore_command(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m, Gantry__Command *c)
 {
 	unsigned no = (unsigned)(s->now_us / 1000); /* only this user restores, one domain after the other */
 	Gantry__CmdBackupRestore *body = PB_NEW(Gantry__CmdBackupRestore, gantry__cmd_backup_restore__init);
@@ -45,7 +45,7 @@ static void restore(struct sim *s, struct sim_rng *rng, const Gantry__ClusterMod
 }
 
 /* Returns a stopped domain that was restored, if there are enough of them. */
-static const Gantry__Domain *one_too_many(const Gantry__ClusterModel *m)
+static const Gantry__Domain *find_surplus_domain(const Gantry__ClusterModel *m)
 {
 	const Gantry__Domain *stopped = NULL;
 	size_t n = 0;
@@ -61,7 +61,7 @@ static const Gantry__Domain *one_too_many(const Gantry__ClusterModel *m)
 	return n > RESTORED_MAX ? stopped : NULL;
 }
 
-Gantry__Command *sim_backup_wish(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m)
+Gantry__Command *sim_random_backup_command(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m)
 {
 	static const uint8_t key[32];
 	Gantry__Command *c = PB_NEW(Gantry__Command, gantry__command__init);
@@ -79,12 +79,12 @@ Gantry__Command *sim_backup_wish(struct sim *s, struct sim_rng *rng, const Gantr
 		c->body_case = GANTRY__COMMAND__BODY_REPOSITORY_REMOVE;
 		c->repository_remove = PB_NEW(Gantry__CmdRepositoryRemove, gantry__cmd_repository_remove__init);
 		pb_set_string(&c->repository_remove->name, REPOSITORY);
-	} else if (one_too_many(m)) {
+	} else if (find_surplus_domain(m)) {
 		c->body_case = GANTRY__COMMAND__BODY_DOMAIN_UNDEFINE;
 		c->domain_undefine = PB_NEW(Gantry__CmdDomainUndefine, gantry__cmd_domain_undefine__init);
-		pb_set_string(&c->domain_undefine->domain, one_too_many(m)->spec->name);
+		pb_set_string(&c->domain_undefine->domain, find_surplus_domain(m)->spec->name);
 	} else if (m->n_pools && sim_chance(rng, 0.2)) {
-		restore(s, rng, m, c);
+		make_restore_command(s, rng, m, c);
 	} else {
 		c->body_case = GANTRY__COMMAND__BODY_BACKUP_CREATE;
 		c->backup_create = PB_NEW(Gantry__CmdBackupCreate, gantry__cmd_backup_create__init);
@@ -95,7 +95,7 @@ Gantry__Command *sim_backup_wish(struct sim *s, struct sim_rng *rng, const Gantr
 
 /* ---- the agent ---- */
 
-void fills_take_goal(struct sim_agent *a, const Gantry__AgentGoals *goals)
+void live_restore_apply_goal(struct sim_agent *a, const Gantry__AgentGoals *goals)
 {
 	a->n_fills = goals->n_fills < ARRAY_SIZE(a->fills) ? goals->n_fills : ARRAY_SIZE(a->fills);
 	for (size_t i = 0; i < a->n_fills; i++) {
@@ -106,7 +106,7 @@ void fills_take_goal(struct sim_agent *a, const Gantry__AgentGoals *goals)
 }
 
 /* While its domain runs, which has the same name, the volume is complete some time. */
-void fills_report(struct sim *s, const struct sim_agent *a, Gantry__AgentReport *report)
+void live_restore_report(struct sim *s, const struct sim_agent *a, Gantry__AgentReport *report)
 {
 	for (size_t i = 0; i < a->n_fills; i++) {
 		for (const struct sim_domain *d = a->domains; d; d = d->next) {
@@ -129,9 +129,9 @@ void fills_report(struct sim *s, const struct sim_agent *a, Gantry__AgentReport 
 	}
 }
 
-static void backup_ends(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_backup_done(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
-	AGENT_EVENT(backup_ends);
+	AGENT_EVENT(on_backup_done);
 	for (struct sim_domain *d = h->agent->domains; d; d = d->next) {
 		if (d->backup_job != arg)
 			continue;
@@ -143,7 +143,7 @@ static void backup_ends(struct sim *s, struct sim_host *h, uint64_t arg, void *p
 	}
 }
 
-void backup_take_goal(struct sim *s, struct sim_domain *d, const Gantry__Task *task)
+void backup_apply_goal(struct sim *s, struct sim_domain *d, const Gantry__Task *task)
 {
 	uint64_t id = task ? task->id : 0;
 
@@ -155,13 +155,14 @@ void backup_take_goal(struct sim *s, struct sim_domain *d, const Gantry__Task *t
 	d->dirty = true;
 	/* A cancelled backup keeps the slot until QEMU has removed its filters. */
 	if (d->backup_job)
-		agent_after(s, d->agent, sim_between(sim_rng(s, RNG_BACKUP, d->agent->host->id), 10 * MS, 2 * SECOND),
-			    backup_ends, d->backup_job, NULL);
+		agent_schedule(s, d->agent,
+			       sim_random_between(sim_rng(s, RNG_BACKUP, d->agent->host->id), 10 * MS, 2 * SECOND),
+			       on_backup_done, d->backup_job, NULL);
 }
 
 static bool is_ready_for(const struct sim_domain *d, enum job_kind job)
 {
-	return domain_life_is_ready_for(&d->life, job, d->qmp_ready && domain_vm(d), false);
+	return domain_life_is_ready_for_job(&d->life, job, d->qmp_ready && domain_vm(d), false);
 }
 
 void backup_pass(struct sim *s, struct sim_domain *d, const Gantry__MigrationGoal *migration)
@@ -174,14 +175,15 @@ void backup_pass(struct sim *s, struct sim_domain *d, const Gantry__MigrationGoa
 			agent_wake(s, d->agent);
 	}
 	if (!d->backup_task || d->backup_ended || !is_ready_for(d, JOB_BACKUP) ||
-	    job_blocker(slot, (struct job_requests){d->life.goal, migration}, JOB_BACKUP) != JOB_NONE)
+	    job_find_blocker(slot, (struct job_requests){d->life.goal, migration}, JOB_BACKUP) != JOB_NONE)
 		return;
 	check_no_backup(s, d, JOB_BACKUP);
 	slot->active[JOB_BACKUP] = true;
 	d->backup_job = d->backup_task;
 	sim_trace(s, "%s: the backup of %s begins", d->agent->host->name, d->shape.name);
-	agent_after(s, d->agent, sim_between(sim_rng(s, RNG_BACKUP, d->agent->host->id), 1 * SECOND, 30 * SECOND),
-		    backup_ends, d->backup_job, NULL);
+	agent_schedule(s, d->agent,
+		       sim_random_between(sim_rng(s, RNG_BACKUP, d->agent->host->id), 1 * SECOND, 30 * SECOND),
+		       on_backup_done, d->backup_job, NULL);
 }
 
 void check_no_backup(struct sim *s, const struct sim_domain *d, enum job_kind begins)

@@ -14,7 +14,7 @@ struct sim_shot {
 	struct sim_shot *next;
 };
 
-static void shot_over(struct sim *s, struct sim_shot *shot)
+static void free_burst_request(struct sim *s, struct sim_shot *shot)
 {
 	struct sim_shot **at = &s->shots;
 
@@ -24,13 +24,13 @@ static void shot_over(struct sim *s, struct sim_shot *shot)
 	free(shot);
 }
 
-static void on_shot(void *data, const Gantry__CommandResult *result)
+static void on_burst_reply(void *data, const Gantry__CommandResult *result)
 {
 	struct sim_shot *shot = data;
 
 	if (result->status == GANTRY__STATUS__STATUS_OK)
 		check_acknowledged(shot->s, "burst", shot->seq, result->log_index);
-	shot_over(shot->s, shot);
+	free_burst_request(shot->s, shot);
 }
 
 void burst_send(struct sim *s, struct sim_rng *rng, struct sim_host *h, unsigned n)
@@ -40,7 +40,7 @@ void burst_send(struct sim *s, struct sim_rng *rng, struct sim_host *h, unsigned
 	note.subject = "cluster";
 	note.kind = "user-note";
 	note.text = "burst";
-	for (unsigned i = 0; i < n && host_clusterd_answers(h); i++) {
+	for (unsigned i = 0; i < n && host_clusterd_is_responsive(h); i++) {
 		struct node_event e = {
 			.type = NODE_EVENT_PROPOSE, .now_ms = sim_clock_ms(s, h), .wall_ms = sim_wall_ms(s, h)};
 		Gantry__Command c = GANTRY__COMMAND__INIT;
@@ -55,7 +55,7 @@ void burst_send(struct sim *s, struct sim_rng *rng, struct sim_host *h, unsigned
 		e.u.propose.command = &c;
 		/* Not patient: its fate is decided with this configuration. */
 		e.u.propose.patient = sim_chance(rng, 0.3);
-		e.u.propose.cb = on_shot;
+		e.u.propose.cb = on_burst_reply;
 		e.u.propose.data = shot;
 		node_step(host_node(h), &e);
 	}
@@ -66,6 +66,6 @@ void bursts_end(struct sim *s, const struct sim_host *h)
 	for (struct sim_shot *shot = s->shots, *next; shot; shot = next) {
 		next = shot->next;
 		if (!h || shot->at == h)
-			shot_over(s, shot);
+			free_burst_request(s, shot);
 	}
 }

@@ -7,7 +7,7 @@
 #define LETTER_TAKES_US 300
 #define LETTER_AGAIN_US (200 * MS)
 #define LETTER_GIVEN_UP_US (10 * SECOND)
-#define HELLO_LOOK_US (20 * MS)
+#define HELLO_POLL_US (20 * MS)
 #define WATCH_US (200 * MS)
 #define SILENT_US (10 * SECOND) /* a peer that acknowledges nothing for so long is lost */
 
@@ -49,16 +49,16 @@ struct sim_migration *migration_by_no(const struct sim_agent *a, uint64_t no)
 	return NULL;
 }
 
-static void arrives(struct sim *s, struct sim_host *h, uint64_t arg, void *p);
+static void on_message(struct sim *s, struct sim_host *h, uint64_t arg, void *p);
 
-static void on_its_way(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+static void transmit_message(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
 	struct letter *l = p;
 
 	if (net_reaches(s, l->from, l->to) && net_reaches(s, l->to, l->from)) {
 		/* Whoever sent it may be dead by now: it is on the wire. */
 		if (agent_is_running(l->to))
-			agent_after(s, l->to->agent, LETTER_TAKES_US, arrives, 0, l);
+			agent_schedule(s, l->to->agent, LETTER_TAKES_US, on_message, 0, l);
 		else
 			free(l);
 		return;
@@ -66,7 +66,7 @@ static void on_its_way(struct sim *s, struct sim_host *none, uint64_t arg, void 
 	if (s->now_us >= l->until_us)
 		free(l); /* the watch of the sender breaks the connection */
 	else
-		sim_after(s, LETTER_AGAIN_US, NULL, LIFE_POWER, on_its_way, 0, l, free);
+		sim_schedule(s, LETTER_AGAIN_US, NULL, LIFE_POWER, transmit_message, 0, l, free);
 }
 
 void channel_post(struct sim *s, struct sim_migration *m, enum letter_what what)
@@ -84,11 +84,11 @@ void channel_post(struct sim *s, struct sim_migration *m, enum letter_what what)
 			     m->task.id,
 			     s->now_us + LETTER_GIVEN_UP_US,
 			     ++m->letters_out};
-	sim_after(s, 0, NULL, LIFE_POWER, on_its_way, 0, l, free);
+	sim_schedule(s, 0, NULL, LIFE_POWER, transmit_message, 0, l, free);
 }
 
 /* A hello: taken over by the side that the goals have made, kept until they do. */
-static void hello_arrives(struct sim *s, struct sim_agent *a, struct letter *l)
+static void on_hello(struct sim *s, struct sim_agent *a, struct letter *l)
 {
 	struct sim_migration *m = migration_by_task(a, l->task_id);
 
@@ -99,20 +99,20 @@ static void hello_arrives(struct sim *s, struct sim_agent *a, struct letter *l)
 		channel_post(s, m, LETTER_WELCOME);
 		free(l);
 	} else if ((!m || !m->tried) && s->now_us < l->until_us) {
-		agent_after(s, a, HELLO_LOOK_US, arrives, 0, l);
+		agent_schedule(s, a, HELLO_POLL_US, on_message, 0, l);
 	} else {
 		free(l); /* refused: the source gives up by itself */
 	}
 }
 
-static void arrives(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_message(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct letter *l = p;
 	struct sim_migration *m;
 
-	AGENT_EVENT(arrives);
+	AGENT_EVENT(on_message);
 	if (l->what == LETTER_HELLO) {
-		hello_arrives(s, h->agent, l);
+		on_hello(s, h->agent, l);
 		return;
 	}
 	m = migration_by_no(h->agent, l->to_no);
@@ -122,7 +122,7 @@ static void arrives(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		free(l);
 	} else if (l->n != m->letters_in + 1) {
 		/* One before it is still on its way. */
-		agent_after(s, h->agent, HELLO_LOOK_US, arrives, 0, l);
+		agent_schedule(s, h->agent, HELLO_POLL_US, on_message, 0, l);
 	} else {
 		m->peer_no = l->from_no;
 		m->letters_in = l->n;
@@ -140,7 +140,7 @@ const struct sim_migration *channel_peer(const struct sim_migration *m)
 }
 
 /* "" while the connection stands. */
-static const char *lost(struct sim *s, struct sim_migration *m)
+static const char *connection_loss_reason(struct sim *s, struct sim_migration *m)
 {
 	struct sim_host *h = m->agent->host;
 	bool reached = net_reaches(s, h, m->peer) && net_reaches(s, m->peer, h) && !m->peer->frozen;
@@ -154,26 +154,26 @@ static const char *lost(struct sim *s, struct sim_migration *m)
 	return s->now_us - m->silent_us >= SILENT_US ? "the other host acknowledges nothing" : "";
 }
 
-static void on_watch(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_watch_timer(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct sim_migration *m;
 	const char *why;
 
-	AGENT_EVENT(on_watch);
+	AGENT_EVENT(on_watch_timer);
 	m = migration_by_no(h->agent, arg);
 	if (!m || !m->engine || m->state >= SIDE_COMPLETE)
 		return;
-	why = m->peer && !(m->incoming && m->state == SIDE_GREETING) ? lost(s, m) : "";
+	why = m->peer && !(m->incoming && m->state == SIDE_GREETING) ? connection_loss_reason(s, m) : "";
 	if (*why)
 		migration_fail(s, m, why);
 	else if (deadline_us[m->state][m->incoming] && s->now_us - m->moved_us >= deadline_us[m->state][m->incoming])
 		migration_fail(s, m, "no progress");
-	agent_after(s, h->agent, WATCH_US, on_watch, arg, NULL);
+	agent_schedule(s, h->agent, WATCH_US, on_watch_timer, arg, NULL);
 }
 
 void channel_open(struct sim *s, struct sim_migration *m)
 {
-	agent_after(s, m->agent, WATCH_US, on_watch, m->no, NULL);
+	agent_schedule(s, m->agent, WATCH_US, on_watch_timer, m->no, NULL);
 	if (!m->incoming)
 		channel_post(s, m, LETTER_HELLO);
 }

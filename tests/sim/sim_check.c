@@ -45,30 +45,30 @@ struct sim_checks {
 			     none is */
 };
 
-static uint64_t mix(uint64_t h, uint64_t v)
+static uint64_t hash_add(uint64_t h, uint64_t v)
 {
 	h = (h ^ v) * 0x9E3779B97F4A7C15ull;
 	return h ^ h >> 29;
 }
 
-static uint64_t mix_bytes(uint64_t h, const void *data, size_t len)
+static uint64_t hash_add_bytes(uint64_t h, const void *data, size_t len)
 {
 	const uint8_t *p = data;
-	uint64_t word;
+	uint64_t chunk;
 
-	for (; len >= sizeof(word); p += sizeof(word), len -= sizeof(word)) {
-		memcpy(&word, p, sizeof(word));
-		h = mix(h, word);
+	for (; len >= sizeof(chunk); p += sizeof(chunk), len -= sizeof(chunk)) {
+		memcpy(&chunk, p, sizeof(chunk));
+		h = hash_add(h, chunk);
 	}
-	for (word = len; len; len--)
-		word = word << 8 | *p++;
-	return mix(h, word);
+	for (chunk = len; len; len--)
+		chunk = chunk << 8 | *p++;
+	return hash_add(h, chunk);
 }
 
 /* Never 0. */
-static uint64_t request_of(const char *client, uint64_t seq)
+static uint64_t request_key(const char *client, uint64_t seq)
 {
-	return mix(mix_bytes(1, client, strlen(client)), seq) | 1;
+	return hash_add(hash_add_bytes(1, client, strlen(client)), seq) | 1;
 }
 
 void checks_new(struct sim *s)
@@ -92,7 +92,7 @@ void checks_recovering(struct sim *s)
 }
 
 /* What stood from here on is lost, as the person was told. A client may ask for it again. */
-static void forget_from(struct sim *s, const Gantry__ClusterModel *m, uint64_t index)
+static void truncate_history(struct sim *s, const Gantry__ClusterModel *m, uint64_t index)
 {
 	struct sim_checks *c = s->checks;
 
@@ -135,7 +135,7 @@ void check_member_began(struct sim *s, struct sim_host *h)
 
 /* ---- once ------------------------------------------------------------------------ */
 
-static struct done *done_slot(struct sim_checks *c, uint64_t request)
+static struct done *applied_table_slot(struct sim_checks *c, uint64_t request)
 {
 	size_t i = request >> 7 & (c->cap_done - 1);
 
@@ -144,7 +144,7 @@ static struct done *done_slot(struct sim_checks *c, uint64_t request)
 	return &c->done[i];
 }
 
-static void done_grow(struct sim_checks *c)
+static void applied_table_grow(struct sim_checks *c)
 {
 	struct done *old = c->done;
 	size_t cap = c->cap_done;
@@ -155,20 +155,20 @@ static void done_grow(struct sim_checks *c)
 	c->done = mem_alloc(c->cap_done * sizeof(*c->done));
 	for (size_t i = 0; i < cap; i++)
 		if (old[i].request)
-			*done_slot(c, old[i].request) = old[i];
+			*applied_table_slot(c, old[i].request) = old[i];
 	free(old);
 }
 
-static void check_once(struct sim *s, const Gantry__Command *cmd, uint64_t request, uint64_t index,
-		       const Gantry__CommandResult *result)
+static void check_applied_once(struct sim *s, const Gantry__Command *cmd, uint64_t request, uint64_t index,
+			       const Gantry__CommandResult *result)
 {
 	struct done *d;
 
 	/* A repeated request gives the first answer again. */
 	if (result->log_index != index)
 		return;
-	done_grow(s->checks);
-	d = done_slot(s->checks, request);
+	applied_table_grow(s->checks);
+	d = applied_table_slot(s->checks, request);
 	if (d->request && d->index != LOST)
 		sim_violation(s, "exactly-once", "request %lu of %s was carried out at %lu and again at %lu", cmd->seq,
 			      cmd->client, d->index, index);
@@ -179,8 +179,8 @@ static void check_once(struct sim *s, const Gantry__Command *cmd, uint64_t reque
 /* ---- what is told apart from the log's own words ---------------------------------------- */
 
 /* The fate of migrations out of the state after a command. */
-static void look_at_tasks(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Command *cmd,
-			  const Gantry__CommandResult *result)
+static void check_migration_outcomes(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Command *cmd,
+				     const Gantry__CommandResult *result)
 {
 	const struct model model = {.state = (Gantry__ClusterModel *)m};
 	struct sim_checks *c = s->checks;
@@ -215,7 +215,7 @@ static void look_at_tasks(struct sim *s, const Gantry__ClusterModel *m, const Ga
 			i++;
 			continue;
 		}
-		check_memory_over(s, c->memories[i], task && task->state == GANTRY__TASK_STATE__TASK_STATE_DONE);
+		check_post_copy_ended(s, c->memories[i], task && task->state == GANTRY__TASK_STATE__TASK_STATE_DONE);
 		c->memories[i] = c->memories[--c->n_memories];
 	}
 }
@@ -271,7 +271,7 @@ static bool is_left(const struct model *m)
 }
 
 /* Any host can make and delete the volumes of a shared pool. */
-static void look_at_volumes(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Command *cmd, bool of_now)
+static void check_volumes(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Command *cmd, bool of_now)
 {
 	struct sim_checks *c = s->checks;
 	const struct model model = {.state = (Gantry__ClusterModel *)m};
@@ -286,7 +286,7 @@ static void look_at_volumes(struct sim *s, const Gantry__ClusterModel *m, const 
 }
 
 /* A move that nobody asked for. By the clock of the leader, which is all that it has. */
-static void look_at_balance(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Command *cmd)
+static void check_balance(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Command *cmd)
 {
 	uint32_t rest_s = (uint32_t)SETTING(m, BALANCE_REST);
 
@@ -330,14 +330,14 @@ static void check_model(struct sim *s, const Gantry__ClusterModel *m, const Gant
 		break;
 	case GANTRY__COMMAND__BODY_HOST_MODE:
 		if (cmd->host_mode->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP)
-			check_sleep(s, m, cmd->host_mode->host);
+			check_host_standby(s, m, cmd->host_mode->host);
 		break;
 	case GANTRY__COMMAND__BODY_MIGRATE_START:
 		task = model_task(&model, result->task_id);
 		if (task)
 			check_cordon(s, &model, task->domain_name, task->destination);
 		if (cmd->migrate_start->balance)
-			look_at_balance(s, m, cmd);
+			check_balance(s, m, cmd);
 		if (task && task->drain)
 			check_drain(s, &model, task);
 		break;
@@ -369,7 +369,7 @@ static void check_state(struct sim *s, const struct model *m, const Gantry__Comm
 }
 
 /* A command that nobody has applied before. */
-static uint64_t look_at(struct sim *s, struct sim_host *h, const struct node_action *a)
+static uint64_t check_new_command(struct sim *s, struct sim_host *h, const struct node_action *a)
 {
 	const Gantry__CommandResult *result = a->u.applied.result;
 	Gantry__Command *cmd = gantry__command__unpack(NULL, a->u.applied.len, a->u.applied.command);
@@ -380,11 +380,11 @@ static uint64_t look_at(struct sim *s, struct sim_host *h, const struct node_act
 		return 0;
 	trace_command(s, cmd, result);
 	if (cmd->client[0]) {
-		request = request_of(cmd->client, cmd->seq);
-		check_once(s, cmd, request, a->u.applied.index, result);
+		request = request_key(cmd->client, cmd->seq);
+		check_applied_once(s, cmd, request, a->u.applied.index, result);
 	}
 	if (result->status == GANTRY__STATUS__STATUS_OK)
-		look_at_tasks(s, node_model(host_node(h))->state, cmd, result);
+		check_migration_outcomes(s, node_model(host_node(h))->state, cmd, result);
 	/* What was on its way when a quorum was lost is committed with the next epoch, however much later. */
 	node_log_status(host_node(h), &st);
 	check_model(s, node_model(host_node(h))->state, cmd, result, a->u.applied.epoch == st.epoch);
@@ -392,7 +392,7 @@ static uint64_t look_at(struct sim *s, struct sim_host *h, const struct node_act
 		check_workers(s, node_model(host_node(h))->state, cmd, a->u.applied.epoch == st.epoch);
 	check_rules(s, h, node_model(host_node(h))->state, result->status ? NULL : cmd);
 	check_state(s, node_model(host_node(h)), a->u.applied.index % (WHOLE_EVERY + s->o.domains / 2) ? cmd : NULL);
-	look_at_volumes(s, node_model(host_node(h))->state, cmd, a->u.applied.epoch == st.epoch);
+	check_volumes(s, node_model(host_node(h))->state, cmd, a->u.applied.epoch == st.epoch);
 	if (cmd->body_case == GANTRY__COMMAND__BODY_HOST_STATE &&
 	    cmd->host_state->state == GANTRY__HOST_STATE__HOST_STATE_DEAD && !result->status) {
 		s->r->failovers++;
@@ -415,20 +415,20 @@ void check_goals(struct sim *s, const struct sim_host *h)
 	uint64_t index = node_model(host_node(h))->state->applied_index,
 		 turns = s->o.hosts > 4 ? s->o.hosts * s->o.hosts / 4 : 4;
 
-	if (index % turns == h->id % turns && !node_goals_are_right(host_node(h)))
+	if (index % turns == h->id % turns && !node_goals_are_in_sync(host_node(h)))
 		sim_violation(s, "goals", "%s: the agent has other goals than the model gives as of command %lu",
 			      h->name, index);
-	if (index % (1 + s->o.domains / 4) == 0 && !node_manager_is_right(host_node(h)))
+	if (index % (1 + s->o.domains / 4) == 0 && !node_manager_cache_is_valid(host_node(h)))
 		sim_violation(s, "state", "%s: the manager has other hosts or domains than the model as of command %lu",
 			      h->name, index);
 	/* It may get a vote now. With the mark it could not use the vote after a power failure. */
-	if (!h->worker && node_is_current(host_node(h)) && disk_is_forgetful(host_disk(h)))
+	if (!h->worker && node_is_current(host_node(h)) && disk_is_log_incomplete(host_disk(h)))
 		sim_violation(s, "lost-log", "%s is synced, but its disk says that its log is lost", h->name);
 }
 
 /* ---- agreement ------------------------------------------------------------------------------ */
 
-static void installed(struct sim *s, struct sim_host *h, uint64_t index)
+static void on_snapshot_installed(struct sim *s, struct sim_host *h, uint64_t index)
 {
 	struct sim_checks *c = s->checks;
 
@@ -453,15 +453,15 @@ void check_applied(struct sim *s, struct sim_host *h, const struct node_action *
 	if (h->given_up)
 		return;
 	if (a->u.applied.installed) {
-		installed(s, h, index);
+		on_snapshot_installed(s, h, index);
 		return;
 	}
 	if (index != c->host[h->id].applied + 1)
 		sim_violation(s, "order", "%s applies %lu after %lu", h->name, index, c->host[h->id].applied);
-	chain = mix(chain, a->u.applied.epoch);
-	chain = mix_bytes(chain, a->u.applied.command, a->u.applied.len);
-	chain = mix(chain, (uint64_t)a->u.applied.result->status << 40 ^ a->u.applied.result->task_id ^
-				   a->u.applied.result->log_index << 8);
+	chain = hash_add(chain, a->u.applied.epoch);
+	chain = hash_add_bytes(chain, a->u.applied.command, a->u.applied.len);
+	chain = hash_add(chain, (uint64_t)a->u.applied.result->status << 40 ^ a->u.applied.result->task_id ^
+					a->u.applied.result->log_index << 8);
 	c->host[h->id].applied = index;
 	c->host[h->id].chain = chain;
 	if (index >= c->n_truth) {
@@ -470,12 +470,12 @@ void check_applied(struct sim *s, struct sim_host *h, const struct node_action *
 		c->n_truth = index + 4096;
 	}
 	if (c->recovering && index <= c->last && c->truth[index].chain != chain)
-		forget_from(s, node_model(host_node(h))->state, index);
+		truncate_history(s, node_model(host_node(h))->state, index);
 	if (index > c->last) {
 		s->log_end = c->last = index;
 		c->truth[index] = (struct truth){.chain = chain, .epoch = a->u.applied.epoch, .at_us = s->now_us};
-		c->truth[index].request = look_at(s, h, a);
-		replicas_logged(s, node_model(host_node(h))->state);
+		c->truth[index].request = check_new_command(s, h, a);
+		replicas_check_committed(s, node_model(host_node(h))->state);
 		s->r->commands++;
 		sim_hash(s, chain);
 	} else if (c->truth[index].chain != chain) {
@@ -484,10 +484,10 @@ void check_applied(struct sim *s, struct sim_host *h, const struct node_action *
 			      h->name, index);
 	}
 	/* By whoever was first: the others have the same state, or are found out. */
-	model_checked(node_model(host_node(h)));
+	model_mark_checked(node_model(host_node(h)));
 }
 
-uint64_t check_lag_us(const struct sim *s, const struct sim_host *h)
+uint64_t host_apply_lag_us(const struct sim *s, const struct sim_host *h)
 {
 	const struct sim_checks *c = s->checks;
 	uint64_t next = c->host[h->id].applied + 1;
@@ -500,7 +500,7 @@ void check_acknowledged(struct sim *s, const char *client, uint64_t seq, uint64_
 	struct sim_checks *c = s->checks;
 
 	s->r->acknowledged++;
-	if (log_index > c->last || c->truth[log_index].request != request_of(client, seq))
+	if (log_index > c->last || c->truth[log_index].request != request_key(client, seq))
 		sim_violation(s, "durability",
 			      "request %lu of %s was acknowledged as command %lu, which is another one", seq, client,
 			      log_index);
@@ -510,9 +510,9 @@ void check_acknowledged(struct sim *s, const char *client, uint64_t seq, uint64_
 
 /* ---- the end ------------------------------------------------------------------------------------ */
 
-/* A start that has lost its host goes on as a failover does, and may find no room: every host that is left is cordoned,
- * say. So does the backup of a stopped domain. Whether there is none, check_domains_settled() sees. */
-static bool waits_for_room(const Gantry__ClusterModel *m, const Gantry__Task *task)
+/* A start that has lost its host goes on as a failover does, and may find no capacity: every host that is left is
+ * cordoned, say. So does the backup of a stopped domain. Whether there is none, check_domains_settled() sees. */
+static bool waits_for_capacity(const Gantry__ClusterModel *m, const Gantry__Task *task)
 {
 	const Gantry__Domain *d = model_domain(&(struct model){.state = (Gantry__ClusterModel *)m}, task->domain_name);
 	bool needs_host =
@@ -527,7 +527,7 @@ static bool waits_for_clones(const Gantry__ClusterModel *m, const Gantry__Task *
 {
 	for (size_t i = 0; i < m->n_tasks; i++)
 		if (m->tasks[i]->part_of == task->id && m->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING &&
-		    waits_for_room(m, m->tasks[i]))
+		    waits_for_capacity(m, m->tasks[i]))
 			return true;
 	return false;
 }
@@ -567,7 +567,7 @@ uint64_t check_roll_progress(const struct sim *s)
 	return 0;
 }
 
-size_t check_drains_left(const struct sim *s)
+size_t count_drain_work_left(const struct sim *s)
 {
 	const struct model *m = current_model(s);
 	size_t left = 0;
@@ -614,13 +614,14 @@ static void check_hosts(struct sim *s, const Gantry__ClusterModel *m)
 	if (m->n_voters != voters)
 		sim_violation(s, "liveness", "%zu of %zu hosts vote long after the last fault", m->n_voters, voters);
 	for (size_t i = 0; i < m->n_tasks; i++)
-		if (m->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING && !waits_for_room(m, m->tasks[i]) &&
-		    !waits_for_clones(m, m->tasks[i]) && !waits_for_start(m, m->tasks[i]))
+		if (m->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING &&
+		    !waits_for_capacity(m, m->tasks[i]) && !waits_for_clones(m, m->tasks[i]) &&
+		    !waits_for_start(m, m->tasks[i]))
 			sim_violation(s, "liveness", "task %lu (kind %d, %s) hangs", m->tasks[i]->id, m->tasks[i]->kind,
 				      m->tasks[i]->domain_name);
 }
 
-void check_settled(struct sim *s)
+void check_converged(struct sim *s)
 {
 	struct sim_checks *c = s->checks;
 	const Gantry__ClusterModel *first = NULL;
@@ -632,7 +633,7 @@ void check_settled(struct sim *s)
 
 		if (h->given_up) {
 			/* One that lost its log remembers no cluster. */
-			if (host_node(h) && !node_is_stopped(host_node(h)) && !disk_is_forgetful(host_disk(h)))
+			if (host_node(h) && !node_is_stopped(host_node(h)) && !disk_is_log_incomplete(host_disk(h)))
 				sim_violation(s, "given-up", "%s was given up, and does not know it", h->name);
 			continue;
 		}
@@ -671,5 +672,5 @@ void check_settled(struct sim *s)
 	if (!s->r->violation[0])
 		check_domains_settled(s, first);
 	if (!s->r->violation[0])
-		replicas_settled(s, first);
+		replicas_check_converged(s, first);
 }

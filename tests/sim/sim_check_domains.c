@@ -14,7 +14,7 @@
  * here have no watchdog. What a pass may be late is far below what a confirmation by timeout leaves. */
 #define SELFFENCE_LATE_MS 2500
 #define SELFFENCE_US ((SELFFENCE_KILL_MS + SELFFENCE_KILL_TAKES_MS + SELFFENCE_LATE_MS) * MS)
-#define LOOKS_US (2 * SECOND)
+#define POLL_US (2 * SECOND)
 
 struct check_domain {
 	char uuid[37];
@@ -24,9 +24,9 @@ struct check_domain {
 	uint64_t leased;		     /* the newest that held a lease */
 };
 struct check_task {
-	uint64_t id, told_at;
+	uint64_t id, reported_at;
 	bool committed, ended, complete;
-}; /* told_at: the command that said its fate */
+}; /* reported_at: the command that said its fate */
 struct check_goals {
 	char cluster[64];
 	uint64_t epoch, index;
@@ -39,10 +39,10 @@ struct sim_domain_checks {
 	struct check_goals obeyed[SIM_HOSTS_MAX + 1];
 	uint64_t fenced_us[SIM_HOSTS_MAX + 1];
 	uint32_t fenced_by[SIM_HOSTS_MAX + 1];
-	uint64_t quorum_us[SIM_HOSTS_MAX + 1], looked_us[SIM_HOSTS_MAX + 1];
+	uint64_t quorum_us[SIM_HOSTS_MAX + 1], checked_us[SIM_HOSTS_MAX + 1];
 };
 
-static struct sim_domain_checks *checks(struct sim *s)
+static struct sim_domain_checks *get_checker(struct sim *s)
 {
 	if (!s->domain_checks)
 		s->domain_checks = mem_alloc(sizeof(*s->domain_checks));
@@ -51,10 +51,10 @@ static struct sim_domain_checks *checks(struct sim *s)
 
 void check_domains_forget(struct sim *s, uint64_t index)
 {
-	struct sim_domain_checks *c = checks(s);
+	struct sim_domain_checks *c = get_checker(s);
 
 	for (size_t i = 0; i < c->n_tasks; i++)
-		if (c->tasks[i].told_at >= index)
+		if (c->tasks[i].reported_at >= index)
 			c->tasks[i].committed = c->tasks[i].ended = false;
 	for (size_t i = 0; i < c->n_domains; i++)
 		c->domains[i].committed = 0;
@@ -62,7 +62,7 @@ void check_domains_forget(struct sim *s, uint64_t index)
 
 void check_domains_gone(struct sim *s, const struct sim_host *h)
 {
-	struct sim_domain_checks *c = checks(s);
+	struct sim_domain_checks *c = get_checker(s);
 
 	for (size_t i = 0; i < c->n_domains; i++)
 		c->domains[i].started[h->id] = 0;
@@ -78,10 +78,10 @@ void check_domains_free(struct sim *s)
 	s->domain_checks = NULL;
 }
 
-static struct check_domain *domain(struct sim *s, const char *uuid)
+static struct check_domain *get_domain_record(struct sim *s, const char *uuid)
 {
-	struct sim_domain_checks *c = checks(s);
-	uint64_t key = shape_key(uuid);
+	struct sim_domain_checks *c = get_checker(s);
+	uint64_t key = sim_uuid_key(uuid);
 	struct check_domain *d;
 
 	for (size_t i = 0; i < c->n_domains; i++)
@@ -94,9 +94,9 @@ static struct check_domain *domain(struct sim *s, const char *uuid)
 	return d;
 }
 
-static struct check_task *task(struct sim *s, uint64_t id)
+static struct check_task *get_task_record(struct sim *s, uint64_t id)
 {
-	struct sim_domain_checks *c = checks(s);
+	struct sim_domain_checks *c = get_checker(s);
 
 	/* The newest are asked for most. */
 	for (size_t i = c->n_tasks; i-- > 0;)
@@ -108,7 +108,8 @@ static struct check_task *task(struct sim *s, uint64_t id)
 }
 
 /* A fence device lied about one of them: nothing that follows is the platform's doing. */
-static bool excused(struct sim *s, const struct sim_host *x, const struct sim_host *y, const char *what)
+static bool is_excused_by_false_fence(struct sim *s, const struct sim_host *x, const struct sim_host *y,
+				      const char *what)
 {
 	if (!x->lied_about && !y->lied_about)
 		return false;
@@ -119,13 +120,13 @@ static bool excused(struct sim *s, const struct sim_host *x, const struct sim_ho
 /* The next QEMU of the domain that is not q, on any host that has power (frozen or not: it goes on at its thaw). */
 static struct sim_vm *other_vm(struct sim *s, const struct sim_qemu *q, unsigned *host, const struct sim_qemu **at)
 {
-	uint64_t key = vm_of(q)->shape.key;
+	uint64_t key = vm_from_qemu(q)->shape.key;
 
 	for (; *host <= s->o.hosts; (*host)++, *at = NULL) {
 		*at = *at ? (*at)->next : qemu_first(&s->host[*host]);
 		for (; *at; *at = (*at)->next)
-			if (*at != q && vm_of(*at)->shape.key == key && !strcmp((*at)->uuid, q->uuid))
-				return vm_of(*at);
+			if (*at != q && vm_from_qemu(*at)->shape.key == key && !strcmp((*at)->uuid, q->uuid))
+				return vm_from_qemu(*at);
 	}
 	return NULL;
 }
@@ -139,17 +140,18 @@ static struct sim_vm *other_vm(struct sim *s, const struct sim_qemu *q, unsigned
 
 void check_vcpus_run(struct sim *s, const struct sim_qemu *q)
 {
-	const struct check_domain *d = domain(s, q->uuid);
+	const struct check_domain *d = get_domain_record(s, q->uuid);
 	unsigned long long generation = q->generation;
 
 	FOR_OTHERS(other, q)
 	{
-		if (other->q.phase == QEMU_RUNNING && !excused(s, q->host, other->q.host, "two-hosts-run"))
+		if (other->q.phase == QEMU_RUNNING &&
+		    !is_excused_by_false_fence(s, q->host, other->q.host, "two-hosts-run"))
 			sim_violation(s, "two-hosts-run", "%s runs on %s (generation %llu) and on %s (generation %llu)",
 				      q->name, q->host->name, generation, other->q.host->name,
 				      (unsigned long long)other->q.generation);
 	}
-	if (q->task_id && !task(s, q->task_id)->committed)
+	if (q->task_id && !get_task_record(s, q->task_id)->committed)
 		sim_violation(s, "migration-lost", "%s runs on %s, the destination of task %llu, before COMMIT",
 			      q->name, q->host->name, (unsigned long long)q->task_id);
 	if (q->generation < d->committed && !q->host->lied_about)
@@ -160,11 +162,11 @@ void check_vcpus_run(struct sim *s, const struct sim_qemu *q)
 		check_started(s, q);
 }
 
-void check_writer(struct sim *s, const struct sim_qemu *q)
+void check_single_writer(struct sim *s, const struct sim_qemu *q)
 {
 	FOR_OTHERS(other, q)
 	{
-		if (other->open_rw && !excused(s, q->host, other->q.host, "two-writers"))
+		if (other->open_rw && !is_excused_by_false_fence(s, q->host, other->q.host, "two-writers"))
 			sim_violation(s, "two-writers",
 				      "%s opens the volumes of %s (generation %llu), which QEMU on %s (generation "
 				      "%llu) has open",
@@ -176,13 +178,13 @@ void check_writer(struct sim *s, const struct sim_qemu *q)
 /* A destination QEMU counts from the moment it runs: two migrations in a row may both prepare the same generation. */
 void check_started(struct sim *s, const struct sim_qemu *q)
 {
-	struct check_domain *d = domain(s, q->uuid);
+	struct check_domain *d = get_domain_record(s, q->uuid);
 
 	if (q->task_id && q->phase != QEMU_RUNNING)
 		return;
 	FOR_OTHERS(other, q)
 	{
-		if (other->open_rw && !excused(s, q->host, other->q.host, "unfenced-start"))
+		if (other->open_rw && !is_excused_by_false_fence(s, q->host, other->q.host, "unfenced-start"))
 			sim_violation(s, "unfenced-start",
 				      "%s is started on %s (generation %llu) while %s has power and a QEMU of it "
 				      "(generation %llu) that may write",
@@ -191,7 +193,7 @@ void check_started(struct sim *s, const struct sim_qemu *q)
 	}
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		if (i != q->host->id && d->started[i] >= q->generation &&
-		    !excused(s, q->host, &s->host[i], "stale-generation"))
+		    !is_excused_by_false_fence(s, q->host, &s->host[i], "stale-generation"))
 			sim_violation(s, "stale-generation",
 				      "%s is started on %s for generation %llu; %s had generation %llu", q->name,
 				      q->host->name, (unsigned long long)q->generation, s->host[i].name,
@@ -203,7 +205,7 @@ void check_started(struct sim *s, const struct sim_qemu *q)
 void check_lease_taken(struct sim *s, const struct sim_host *h, const char *volume, const char *uuid,
 		       uint64_t generation)
 {
-	struct check_domain *d = domain(s, uuid);
+	struct check_domain *d = get_domain_record(s, uuid);
 
 	/* Whatever a fence device said: the lease is a lock of its own. */
 	if (generation < d->leased)
@@ -214,8 +216,8 @@ void check_lease_taken(struct sim *s, const struct sim_host *h, const char *volu
 		d->leased = generation;
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		for (struct sim_qemu *q = i == h->id ? NULL : qemu_first(&s->host[i]); q; q = q->next)
-			if (vm_of(q)->open_rw && vm_of(q)->shape.key == d->key &&
-			    !excused(s, h, q->host, "unfenced-start"))
+			if (vm_from_qemu(q)->open_rw && vm_from_qemu(q)->shape.key == d->key &&
+			    !is_excused_by_false_fence(s, h, q->host, "unfenced-start"))
 				sim_violation(
 					s, "unfenced-start",
 					"%s takes the lease of %s (generation %llu) while QEMU on %s may write it",
@@ -225,7 +227,7 @@ void check_lease_taken(struct sim *s, const struct sim_host *h, const char *volu
 
 void check_goals_obeyed(struct sim *s, const struct sim_host *h, const Gantry__AgentGoals *goals)
 {
-	struct check_goals *g = &checks(s)->obeyed[h->id];
+	struct check_goals *g = &get_checker(s)->obeyed[h->id];
 
 	if (!strcmp(g->cluster, goals->cluster_uuid) &&
 	    (goals->epoch < g->epoch || (goals->epoch == g->epoch && goals->index < g->index)))
@@ -241,15 +243,15 @@ void check_goals_obeyed(struct sim *s, const struct sim_host *h, const Gantry__A
 
 void check_quorum_heard(struct sim *s, const struct sim_host *h)
 {
-	checks(s)->quorum_us[h->id] = s->now_us;
+	get_checker(s)->quorum_us[h->id] = s->now_us;
 }
 
 void check_selffence(struct sim *s, const struct sim_host *h)
 {
-	struct sim_domain_checks *c = checks(s);
-	bool gap = s->now_us - c->looked_us[h->id] > LOOKS_US;
+	struct sim_domain_checks *c = get_checker(s);
+	bool gap = s->now_us - c->checked_us[h->id] > POLL_US;
 
-	c->looked_us[h->id] = s->now_us;
+	c->checked_us[h->id] = s->now_us;
 	/* A new agent, one that hung, a host that was frozen: the time before is not counted, nor that without a
 	 * clusterd if nobody relies on time. */
 	if (gap || (!h->agent->connected && !host_has_watchdog(h)))
@@ -268,16 +270,16 @@ void check_selffence(struct sim *s, const struct sim_host *h)
 
 void check_destination_complete(struct sim *s, const struct sim_vm *vm)
 {
-	task(s, vm->q.task_id)->complete = true;
+	get_task_record(s, vm->q.task_id)->complete = true;
 }
 
 /* The destination QEMU of this task, if memory of it is still on the source. */
-static const struct sim_vm *destination_that_misses(struct sim *s, uint64_t task_id)
+static const struct sim_vm *find_incomplete_destination(struct sim *s, uint64_t task_id)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		for (struct sim_qemu *q = qemu_first(&s->host[i]); q; q = q->next)
-			if (q->task_id == task_id && vm_of(q)->missing && !vm_of(q)->dying)
-				return vm_of(q);
+			if (q->task_id == task_id && vm_from_qemu(q)->missing && !vm_from_qemu(q)->dying)
+				return vm_from_qemu(q);
 	return NULL;
 }
 
@@ -285,23 +287,23 @@ void check_source_given_up(struct sim *s, const struct sim_vm *vm)
 {
 	const struct sim_vm *destination;
 	const struct sim_domain *d = domain_of_vm(vm->q.host->agent, vm->q.serial);
-	const struct check_task *j = d ? task(s, d->life.run.task_id) : NULL;
+	const struct check_task *j = d ? get_task_record(s, d->life.run.task_id) : NULL;
 
 	if (j && !j->committed && !j->ended && !vm->q.host->lied_about)
 		sim_violation(s, "migration-lost", "%s ends its QEMU of %s, the source of task %llu, before COMMIT",
 			      vm->q.host->name, vm->q.name, (unsigned long long)d->life.run.task_id);
-	destination = j && !j->ended ? destination_that_misses(s, d->life.run.task_id) : NULL;
+	destination = j && !j->ended ? find_incomplete_destination(s, d->life.run.task_id) : NULL;
 	if (destination)
 		sim_violation(s, "migration-lost",
 			      "%s ends its QEMU of %s, which has memory that the guest on %s still needs",
 			      vm->q.host->name, vm->q.name, destination->q.host->name);
 }
 
-void check_memory_over(struct sim *s, uint64_t task_id, bool done)
+void check_post_copy_ended(struct sim *s, uint64_t task_id, bool done)
 {
-	const struct sim_vm *destination = destination_that_misses(s, task_id);
+	const struct sim_vm *destination = find_incomplete_destination(s, task_id);
 
-	task(s, task_id)->ended = true;
+	get_task_record(s, task_id)->ended = true;
 	if (done && destination)
 		sim_violation(s, "migration-lost", "task %llu is done although %s on %s misses memory",
 			      (unsigned long long)task_id, destination->q.name, destination->q.host->name);
@@ -309,14 +311,14 @@ void check_memory_over(struct sim *s, uint64_t task_id, bool done)
 
 void check_committed(struct sim *s, uint64_t task_id, const char *uuid, uint64_t generation)
 {
-	struct check_domain *d = domain(s, uuid);
-	struct check_task *j = task(s, task_id);
+	struct check_domain *d = get_domain_record(s, uuid);
+	struct check_task *j = get_task_record(s, task_id);
 
 	sim_hash(s, (uint64_t)5 << 56 ^ task_id);
 	sim_trace(s, "COMMIT of task %llu is applied: generation %llu", (unsigned long long)task_id,
 		  (unsigned long long)generation);
 	j->committed = true;
-	j->told_at = s->log_end;
+	j->reported_at = s->log_end;
 	s->r->migrations_done++;
 	if (generation > d->committed)
 		d->committed = generation;
@@ -328,8 +330,8 @@ void check_committed(struct sim *s, uint64_t task_id, const char *uuid, uint64_t
 			      (unsigned long long)task_id);
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		for (struct sim_qemu *q = qemu_first(&s->host[i]); q; q = q->next)
-			if (q->phase == QEMU_RUNNING && q->generation < generation && vm_of(q)->shape.key == d->key &&
-			    !q->host->lied_about)
+			if (q->phase == QEMU_RUNNING && q->generation < generation &&
+			    vm_from_qemu(q)->shape.key == d->key && !q->host->lied_about)
 				sim_violation(s, "migration-lost", "%s runs on %s while COMMIT of task %llu is applied",
 					      q->name, q->host->name, (unsigned long long)task_id);
 }
@@ -338,8 +340,8 @@ void check_aborted(struct sim *s, uint64_t task_id, const char *uuid, uint64_t g
 {
 	sim_hash(s, (uint64_t)6 << 56 ^ task_id);
 	sim_trace(s, "task %llu ends without a COMMIT", (unsigned long long)task_id);
-	task(s, task_id)->ended = true;
-	task(s, task_id)->told_at = s->log_end;
+	get_task_record(s, task_id)->ended = true;
+	get_task_record(s, task_id)->reported_at = s->log_end;
 	s->r->migrations_aborted++;
 }
 
@@ -360,21 +362,21 @@ void check_placed(struct sim *s, const struct sim_host *h, const Gantry__CmdDoma
 void check_declared_dead(struct sim *s, const struct sim_host *h, const char *confirmation)
 {
 	for (const struct sim_qemu *q = qemu_first((struct sim_host *)h); q; q = q->next)
-		if (q->phase == QEMU_RUNNING && !h->lied_about && !vm_of((struct sim_qemu *)q)->dying)
+		if (q->phase == QEMU_RUNNING && !h->lied_about && !vm_from_qemu((struct sim_qemu *)q)->dying)
 			sim_violation(s, "false-confirmation", "%s is declared dead (%s) while %s runs there", h->name,
 				      confirmation, q->name);
 }
 
-bool check_fence_asked(struct sim *s, const struct sim_host *t)
+bool check_fence_requested(struct sim *s, const struct sim_host *t)
 {
 	return t->powered && t->healthy_us && s->now_us - t->healthy_us > HEALTHY_US;
 }
 
 /* Off since by a fence of somebody who was not turned off himself after that: of two halves that fight for a device's
  * vote the one that lost it has decided nothing. */
-static bool off_by_fence(struct sim *s, unsigned i)
+static bool is_off_by_fence(struct sim *s, unsigned i)
 {
-	const struct sim_domain_checks *c = checks(s);
+	const struct sim_domain_checks *c = get_checker(s);
 	uint64_t since = c->fenced_us[i];
 
 	return since && s->now_us - since < STORM_US && !s->host[i].powered && since > s->host[i].powered_us &&
@@ -383,7 +385,7 @@ static bool off_by_fence(struct sim *s, unsigned i)
 
 void check_fenced(struct sim *s, const struct sim_host *by, const struct sim_host *t, bool was_healthy)
 {
-	struct sim_domain_checks *c = checks(s);
+	struct sim_domain_checks *c = get_checker(s);
 	unsigned n = 0, members = 0;
 
 	if (was_healthy)
@@ -396,7 +398,7 @@ void check_fenced(struct sim *s, const struct sim_host *by, const struct sim_hos
 	/* Any number of workers may fail one after the other, and so may members while they are being demoted. */
 	for (unsigned i = 1; i <= s->o.hosts && !s->o.roles; i++) {
 		members += !s->host[i].worker;
-		n += !s->host[i].worker && (i == t->id || off_by_fence(s, i));
+		n += !s->host[i].worker && (i == t->id || is_off_by_fence(s, i));
 	}
 	if (2 * n > members)
 		sim_violation(s, "fence-storm", "%u of %u hosts were turned off within %llu s, the last one %s by %s",
@@ -405,7 +407,7 @@ void check_fenced(struct sim *s, const struct sim_host *by, const struct sim_hos
 
 /* ---- the end of a run ---- */
 
-static const Gantry__Domain *model_find(const Gantry__ClusterModel *model, const char *uuid)
+static const Gantry__Domain *find_model_domain(const Gantry__ClusterModel *model, const char *uuid)
 {
 	for (size_t i = 0; i < model->n_domains; i++)
 		if (!strcmp(model->domains[i]->spec->uuid, uuid))
@@ -413,12 +415,12 @@ static const Gantry__Domain *model_find(const Gantry__ClusterModel *model, const
 	return NULL;
 }
 
-static bool wants(const Gantry__Domain *d)
+static bool should_run(const Gantry__Domain *d)
 {
 	return d->goal != GOAL(STOPPED);
 }
 
-static bool in_hand(const Gantry__ClusterModel *model, const Gantry__Domain *d)
+static bool has_running_task(const Gantry__ClusterModel *model, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < model->n_tasks; i++)
 		if (model->tasks[i]->id == d->task_id &&
@@ -427,18 +429,18 @@ static bool in_hand(const Gantry__ClusterModel *model, const Gantry__Domain *d)
 	return false;
 }
 
-static void settled_domain(struct sim *s, const Gantry__ClusterModel *model, const Gantry__Domain *d)
+static void check_domain_converged(struct sim *s, const Gantry__ClusterModel *model, const Gantry__Domain *d)
 {
 	const struct sim_host *owner = d->host[0] ? sim_host_by_name(s, d->host) : NULL;
 	enum qemu_phase phase = d->goal == GOAL(PAUSED) ? QEMU_PAUSED : QEMU_RUNNING;
 	const struct sim_vm *found = NULL;
 	unsigned n = 0;
 
-	if (!wants(d) && !owner)
+	if (!should_run(d) && !owner)
 		return;
 	if (!owner) {
-		if (sim_has_room(model, d, NULL) && !rule_keeps_waiting(model, d))
-			sim_violation(s, "liveness", "%s shall run and there is room, but nobody has it: %s",
+		if (sim_has_capacity(model, d, NULL) && !rule_blocks_start(model, d))
+			sim_violation(s, "liveness", "%s shall run and there is capacity, but nobody has it: %s",
 				      d->spec->name, d->reason);
 		return;
 	}
@@ -446,9 +448,9 @@ static void settled_domain(struct sim *s, const Gantry__ClusterModel *model, con
 		if (strcmp(q->uuid, d->spec->uuid) != 0)
 			continue;
 		n++;
-		found = vm_of(q);
+		found = vm_from_qemu(q);
 	}
-	if (!wants(d)) {
+	if (!should_run(d)) {
 		sim_violation(s, "liveness", "%s shall be stopped and is still on %s", d->spec->name, d->host);
 	} else if (n != 1 || found->q.phase != phase || found->q.generation != d->generation) {
 		sim_violation(
@@ -466,10 +468,10 @@ static void settled_domain(struct sim *s, const Gantry__ClusterModel *model, con
 	}
 }
 
-static void settled_vm(struct sim *s, const Gantry__ClusterModel *model, const struct sim_vm *vm)
+static void check_vm_converged(struct sim *s, const Gantry__ClusterModel *model, const struct sim_vm *vm)
 {
 	const struct sim_qemu *q = &vm->q;
-	const Gantry__Domain *d = model_find(model, q->uuid);
+	const Gantry__Domain *d = find_model_domain(model, q->uuid);
 	const char *what = q->phase == QEMU_INCOMING || q->phase == QEMU_COMPLETE ? "an incoming QEMU"
 			   : vm->stream != STREAM_NONE				  ? "a source of a migration"
 										  : NULL;
@@ -479,15 +481,15 @@ static void settled_vm(struct sim *s, const Gantry__ClusterModel *model, const s
 			      q->name, (unsigned long long)q->generation, q->host->name);
 	else if (vm->missing)
 		sim_violation(s, "migration-lost", "%s runs on %s and misses memory", q->name, q->host->name);
-	else if (what && !in_hand(model, d))
+	else if (what && !has_running_task(model, d))
 		sim_violation(s, "migration-lost", "%s of %s is left on %s", what, q->name, q->host->name);
 }
 
 void check_domains_settled(struct sim *s, const Gantry__ClusterModel *model)
 {
 	for (size_t i = 0; i < model->n_domains; i++)
-		settled_domain(s, model, model->domains[i]);
+		check_domain_converged(s, model, model->domains[i]);
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		for (struct sim_qemu *q = qemu_first(&s->host[i]); q; q = q->next)
-			settled_vm(s, model, vm_of(q));
+			check_vm_converged(s, model, vm_from_qemu(q));
 }

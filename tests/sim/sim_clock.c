@@ -19,7 +19,7 @@ struct sim_event {
 };
 
 /* SplitMix64 (Steele, Lea and Flood, 2014). */
-static uint64_t next(struct sim_rng *rng)
+static uint64_t splitmix64_next(struct sim_rng *rng)
 {
 	uint64_t z = rng->state += 0x9e3779b97f4a7c15u;
 
@@ -30,12 +30,12 @@ static uint64_t next(struct sim_rng *rng)
 
 struct sim_rng sim_rng_split(struct sim_rng *parent)
 {
-	return (struct sim_rng){next(parent)};
+	return (struct sim_rng){splitmix64_next(parent)};
 }
 
 struct sim_rng sim_rng_derive(uint64_t seed, enum sim_component component, unsigned instance)
 {
-	struct sim_rng rng = {next(&(struct sim_rng){seed}) ^ (uint64_t)component << 32 ^ instance};
+	struct sim_rng rng = {splitmix64_next(&(struct sim_rng){seed}) ^ (uint64_t)component << 32 ^ instance};
 
 	return sim_rng_split(&rng);
 }
@@ -51,12 +51,12 @@ struct sim_rng *sim_rng(struct sim *s, enum sim_component component, unsigned in
 
 uint64_t sim_random(struct sim_rng *rng, uint64_t below)
 {
-	uint64_t value = next(rng);
+	uint64_t value = splitmix64_next(rng);
 
 	return below ? value % below : 0;
 }
 
-uint64_t sim_between(struct sim_rng *rng, uint64_t low, uint64_t high)
+uint64_t sim_random_between(struct sim_rng *rng, uint64_t low, uint64_t high)
 {
 	return low + sim_random(rng, high - low + 1);
 }
@@ -66,7 +66,7 @@ bool sim_chance(struct sim_rng *rng, double p)
 	return (double)sim_random(rng, 1u << 30) < p * (1u << 30);
 }
 
-void sim_say(struct sim *s, const char *fmt, ...)
+void sim_log(struct sim *s, const char *fmt, ...)
 {
 	char line[sizeof(s->o.tail->lines[0])];
 	int len = snprintf(line, sizeof(line), "%12.3f s  ", (double)s->now_us / 1e6);
@@ -105,12 +105,12 @@ void sim_violation(struct sim *s, const char *invariant, const char *fmt, ...)
 
 /* ---- events -------------------------------------------------------------------- */
 
-static bool before(const struct sim_event *a, const struct sim_event *b)
+static bool is_event_earlier(const struct sim_event *a, const struct sim_event *b)
 {
 	return a->at_us != b->at_us ? a->at_us < b->at_us : a->seq < b->seq;
 }
 
-static void push(struct sim *s, const struct sim_event *e)
+static void push_event(struct sim *s, const struct sim_event *e)
 {
 	size_t i = s->n_heap++;
 
@@ -118,14 +118,14 @@ static void push(struct sim *s, const struct sim_event *e)
 		s->cap_heap = s->cap_heap ? 2 * s->cap_heap : 1024;
 		s->heap = mem_realloc(s->heap, s->cap_heap * sizeof(*s->heap));
 	}
-	while (i && before(e, &s->heap[(i - 1) / 2])) {
+	while (i && is_event_earlier(e, &s->heap[(i - 1) / 2])) {
 		s->heap[i] = s->heap[(i - 1) / 2];
 		i = (i - 1) / 2;
 	}
 	s->heap[i] = *e;
 }
 
-static struct sim_event pop(struct sim *s)
+static struct sim_event pop_event(struct sim *s)
 {
 	struct sim_event top = s->heap[0], last = s->heap[--s->n_heap];
 	size_t i = 0;
@@ -135,9 +135,9 @@ static struct sim_event pop(struct sim *s)
 
 		if (child >= s->n_heap)
 			break;
-		if (child + 1 < s->n_heap && before(&s->heap[child + 1], &s->heap[child]))
+		if (child + 1 < s->n_heap && is_event_earlier(&s->heap[child + 1], &s->heap[child]))
 			child++;
-		if (!before(&s->heap[child], &last))
+		if (!is_event_earlier(&s->heap[child], &last))
 			break;
 		s->heap[i] = s->heap[child];
 		i = child;
@@ -147,8 +147,8 @@ static struct sim_event pop(struct sim *s)
 	return top;
 }
 
-void sim_after(struct sim *s, uint64_t us, struct sim_host *h, enum sim_life life, sim_fn fn, uint64_t arg, void *p,
-	       void (*drop)(void *))
+void sim_schedule(struct sim *s, uint64_t us, struct sim_host *h, enum sim_life life, sim_fn fn, uint64_t arg, void *p,
+		  void (*drop)(void *))
 {
 	struct sim_event e = {.at_us = s->now_us + us,
 			      .seq = s->seq++,
@@ -160,15 +160,15 @@ void sim_after(struct sim *s, uint64_t us, struct sim_host *h, enum sim_life lif
 			      .drop = drop};
 
 	e.life_at = h ? h->life[life] : 0;
-	push(s, &e);
+	push_event(s, &e);
 }
 
-static bool is_void(const struct sim_event *e)
+static bool is_event_stale(const struct sim_event *e)
 {
 	return e->host && e->life_at != e->host->life[e->life];
 }
 
-static void park(struct sim *s, const struct sim_event *e)
+static void defer_event(struct sim *s, const struct sim_event *e)
 {
 	if (s->n_parked == s->cap_parked) {
 		s->cap_parked = s->cap_parked ? 2 * s->cap_parked : 64;
@@ -177,7 +177,7 @@ static void park(struct sim *s, const struct sim_event *e)
 	s->parked[s->n_parked++] = *e;
 }
 
-void sim_thawed(struct sim *s, struct sim_host *h)
+void sim_resume_deferred_events(struct sim *s, struct sim_host *h)
 {
 	size_t kept = 0;
 
@@ -189,7 +189,7 @@ void sim_thawed(struct sim *s, struct sim_host *h)
 			continue;
 		}
 		e.at_us = s->now_us;
-		push(s, &e);
+		push_event(s, &e);
 	}
 	s->n_parked = kept;
 }
@@ -200,13 +200,13 @@ bool sim_run_event(struct sim *s, uint64_t until_us)
 
 	if (!s->n_heap || s->heap[0].at_us > until_us || s->r->violation[0])
 		return false;
-	e = pop(s);
+	e = pop_event(s);
 	s->now_us = e.at_us;
-	if (is_void(&e)) {
+	if (is_event_stale(&e)) {
 		if (e.drop)
 			e.drop(e.p);
 	} else if (e.host && e.host->frozen) {
-		park(s, &e);
+		defer_event(s, &e);
 	} else {
 		e.fn(s, e.host, e.arg, e.p);
 	}
@@ -224,7 +224,7 @@ void sim_run_until(struct sim *s, uint64_t us)
 void sim_events_drop(struct sim *s)
 {
 	while (s->n_heap) {
-		struct sim_event e = pop(s);
+		struct sim_event e = pop_event(s);
 
 		if (e.drop)
 			e.drop(e.p);

@@ -57,14 +57,14 @@ static bool make_template(const Gantry__ClusterModel *m, unsigned no, Gantry__Co
 	return false;
 }
 
-static void undefine(const char *name, Gantry__Command *c)
+static void make_undefine_command(const char *name, Gantry__Command *c)
 {
 	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_UNDEFINE;
 	c->domain_undefine = PB_NEW(Gantry__CmdDomainUndefine, gantry__cmd_domain_undefine__init);
 	pb_set_string(&c->domain_undefine->domain, name);
 }
 
-static void clone(struct sim_rng *rng, unsigned no, Gantry__Command *c)
+static void make_clone_command(struct sim_rng *rng, unsigned no, Gantry__Command *c)
 {
 	char name[32];
 
@@ -79,7 +79,8 @@ static void clone(struct sim_rng *rng, unsigned no, Gantry__Command *c)
 	}
 }
 
-Gantry__Command *sim_clone_wish(struct sim_rng *rng, const Gantry__ClusterModel *m, unsigned no, Gantry__Command *c)
+Gantry__Command *sim_random_clone_command(struct sim_rng *rng, const Gantry__ClusterModel *m, unsigned no,
+					  Gantry__Command *c)
 {
 	const Gantry__Domain *template = NULL, *stopped = NULL;
 	size_t n = 0;
@@ -98,11 +99,11 @@ Gantry__Command *sim_clone_wish(struct sim_rng *rng, const Gantry__ClusterModel 
 	if (!template && make_template(m, no * AT_ONCE, c))
 		return c;
 	if (template && n < CLONES_MAX)
-		clone(rng, no, c);
+		make_clone_command(rng, no, c);
 	else if (stopped)
-		undefine(stopped->spec->name, c);
+		make_undefine_command(stopped->spec->name, c);
 	else if (template)
-		undefine(TEMPLATE, c); /* refused while it is in use */
+		make_undefine_command(TEMPLATE, c); /* refused while it is in use */
 	if (c->body_case)
 		return c;
 	gantry__command__free_unpacked(c, NULL);

@@ -55,7 +55,7 @@ static void op_free(struct op *op)
 	free(op);
 }
 
-static void entries_cut(struct sim_disk *d, size_t keep)
+static void entries_truncate(struct sim_disk *d, size_t keep)
 {
 	while (d->n_entries > keep)
 		gantry__log_entry__free_unpacked(d->entries[--d->n_entries], NULL);
@@ -70,7 +70,7 @@ static void entries_add(struct sim_disk *d, Gantry__LogEntry *e)
 	d->entries[d->n_entries++] = e;
 }
 
-static void take_snapshot(struct sim_disk *d, struct clog_disk_batch *b)
+static void store_snapshot_data(struct sim_disk *d, struct clog_disk_batch *b)
 {
 	buf_free(&d->snapshot);
 	buf_append(&d->snapshot, b->snapshot, b->snapshot_len);
@@ -88,7 +88,7 @@ static void apply_own_snapshot(struct sim_disk *d, struct clog_disk_batch *b)
 
 	if (d->snapshot_index >= b->snapshot_index)
 		return;
-	take_snapshot(d, b);
+	store_snapshot_data(d, b);
 	while (drop < d->n_entries && d->entries[drop]->index + SIM_DISK_KEPT <= b->snapshot_index)
 		gantry__log_entry__free_unpacked(d->entries[drop++], NULL);
 	memmove(d->entries, d->entries + drop, (d->n_entries - drop) * sizeof(*d->entries));
@@ -109,19 +109,19 @@ static void op_apply(struct sim_disk *d, struct op *op)
 	d->accepted = b->accepted_epoch;
 	d->commit = b->commit_index;
 	if (b->replace_all)
-		entries_cut(d, 0);
+		entries_truncate(d, 0);
 	while (b->truncate_from && keep && !b->replace_all && d->entries[keep - 1]->index >= b->truncate_from)
 		keep--;
 	if (!b->replace_all)
-		entries_cut(d, keep);
+		entries_truncate(d, keep);
 	if (b->snapshot)
-		take_snapshot(d, b);
+		store_snapshot_data(d, b);
 	for (size_t i = 0; i < b->n_entries; i++)
 		entries_add(d, b->entries[i]);
 	b->n_entries = 0;
 }
 
-static struct op *pop(struct sim_disk *d)
+static struct op *pop_op(struct sim_disk *d)
 {
 	struct op *op = d->head;
 
@@ -131,10 +131,10 @@ static struct op *pop(struct sim_disk *d)
 	return op;
 }
 
-static void start(struct sim *s, struct sim_host *h, struct sim_disk *d);
+static void start_write(struct sim *s, struct sim_host *h, struct sim_disk *d);
 
 /* The ops that were being written, out of the queue. */
-static struct op *take_running(struct sim_disk *d)
+static struct op *dequeue_running_ops(struct sim_disk *d)
 {
 	struct op *list = d->head, **end = &list;
 
@@ -149,10 +149,10 @@ static struct op *take_running(struct sim_disk *d)
 
 /* One transaction: all of it is there before any of it is answered. An answer may bring the next write, or the end of
  * this process. */
-static void finished(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_write_done(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct sim_disk *d = p;
-	struct op *list = take_running(d), *next;
+	struct op *list = dequeue_running_ops(d), *next;
 	uint64_t life = h->life[LIFE_CLUSTERD];
 	int rc;
 
@@ -168,10 +168,10 @@ static void finished(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		op_free(op);
 	}
 	if (h->life[LIFE_CLUSTERD] == life)
-		start(s, h, d);
+		start_write(s, h, d);
 }
 
-static void start(struct sim *s, struct sim_host *h, struct sim_disk *d)
+static void start_write(struct sim *s, struct sim_host *h, struct sim_disk *d)
 {
 	uint64_t takes = DISK_US + sim_random(sim_rng(s, RNG_DISK, h->id), DISK_SPREAD_US);
 
@@ -181,14 +181,14 @@ static void start(struct sim *s, struct sim_host *h, struct sim_disk *d)
 		takes = sim_random(sim_rng(s, RNG_DISK, h->id), DISK_SLOW_US);
 	for (struct op *op = d->head; op && d->running < LIMIT_STORE_MERGE; op = op->next)
 		d->running++;
-	sim_after(s, takes, h, LIFE_CLUSTERD, finished, 0, d, NULL);
+	sim_schedule(s, takes, h, LIFE_CLUSTERD, on_write_done, 0, d, NULL);
 }
 
-static void push(struct sim *s, struct sim_host *h, struct sim_disk *d, struct op *op)
+static void queue_op(struct sim *s, struct sim_host *h, struct sim_disk *d, struct op *op)
 {
 	*d->tail = op;
 	d->tail = &op->next;
-	start(s, h, d);
+	start_write(s, h, d);
 }
 
 void disk_write(struct sim *s, struct sim_host *h, struct sim_disk *d, const struct clog_disk_batch *b)
@@ -204,7 +204,7 @@ void disk_write(struct sim *s, struct sim_host *h, struct sim_disk *d, const str
 	op->b.snapshot = b->snapshot ? mem_dup(b->snapshot, b->snapshot_len) : NULL;
 	op->b.snapshot_voters =
 		b->n_snapshot_voters ? mem_dup(b->snapshot_voters, b->n_snapshot_voters * sizeof(uint32_t)) : NULL;
-	push(s, h, d, op);
+	queue_op(s, h, d, op);
 }
 
 void disk_snapshot(struct sim *s, struct sim_host *h, struct sim_disk *d, uint64_t index, uint64_t epoch,
@@ -219,10 +219,10 @@ void disk_snapshot(struct sim *s, struct sim_host *h, struct sim_disk *d, uint64
 	op->b.snapshot_len = len;
 	op->b.snapshot_voters = n_voters ? mem_dup(voters, n_voters * sizeof(uint32_t)) : NULL;
 	op->b.n_snapshot_voters = n_voters;
-	push(s, h, d, op);
+	queue_op(s, h, d, op);
 }
 
-void disk_cut(struct sim *s, const struct sim_host *h, struct sim_disk *d)
+void disk_interrupt_writes(struct sim *s, const struct sim_host *h, struct sim_disk *d)
 {
 	size_t n = 0, got;
 
@@ -233,7 +233,7 @@ void disk_cut(struct sim *s, const struct sim_host *h, struct sim_disk *d)
 		      ? d->running
 		      : 0;
 	for (size_t i = 0; i < n; i++) {
-		struct op *op = pop(d);
+		struct op *op = pop_op(d);
 
 		if (i < got)
 			op_apply(d, op);
@@ -243,9 +243,9 @@ void disk_cut(struct sim *s, const struct sim_host *h, struct sim_disk *d)
 	d->full_seen = false;
 }
 
-void disk_lose(struct sim_disk *d)
+void disk_lose_log(struct sim_disk *d)
 {
-	entries_cut(d, 0);
+	entries_truncate(d, 0);
 	buf_free(&d->snapshot);
 	free(d->voters);
 	d->voters = NULL;
@@ -254,7 +254,7 @@ void disk_lose(struct sim_disk *d)
 	d->forgetful = true;
 }
 
-void disk_set_mood(struct sim_disk *d, enum disk_mood mood)
+void disk_set_fault_mode(struct sim_disk *d, enum disk_mood mood)
 {
 	d->mood = mood;
 }
@@ -274,17 +274,17 @@ bool disk_is_ahead(const struct sim_disk *a, const struct sim_disk *b)
 	return last_epoch(a) != last_epoch(b) ? last_epoch(a) > last_epoch(b) : last_index(a) > last_index(b);
 }
 
-bool disk_is_forgetful(const struct sim_disk *d)
+bool disk_is_log_incomplete(const struct sim_disk *d)
 {
 	return d->forgetful;
 }
 
-void disk_mark_forgetful(struct sim_disk *d)
+void disk_mark_log_incomplete(struct sim_disk *d)
 {
 	d->forgetful = true;
 }
 
-const char *disk_fault(const struct sim_disk *d)
+const char *disk_find_corruption(const struct sim_disk *d)
 {
 	uint64_t first = d->n_entries ? d->entries[0]->index : d->snapshot_index + 1, last = first + d->n_entries - 1;
 
@@ -336,8 +336,8 @@ struct sim_disk *disk_new(disk_done_fn done)
 void disk_free(struct sim_disk *d)
 {
 	while (d->head)
-		op_free(pop(d));
-	entries_cut(d, 0);
+		op_free(pop_op(d));
+	entries_truncate(d, 0);
 	free(d->entries);
 	free(d->voters);
 	buf_free(&d->snapshot);

@@ -62,11 +62,11 @@ void domain_changed(struct sim *s, struct sim_domain *d)
 	agent_wake(s, d->agent);
 }
 
-static void on_look(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_poll_timer(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct sim_domain *d;
 
-	AGENT_EVENT(on_look);
+	AGENT_EVENT(on_poll_timer);
 	d = domain_by_no(h->agent, arg);
 	if (!d)
 		return;
@@ -75,9 +75,9 @@ static void on_look(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 }
 
 /* What the daemon sees at one of its ticks: that a time has come. */
-void domain_look_in(struct sim *s, struct sim_domain *d, uint64_t us)
+void domain_schedule_poll(struct sim *s, struct sim_domain *d, uint64_t us)
 {
-	agent_after(s, d->agent, us, on_look, d->no, NULL);
+	agent_schedule(s, d->agent, us, on_poll_timer, d->no, NULL);
 }
 
 struct sim_vm *domain_vm(const struct sim_domain *d)
@@ -85,22 +85,22 @@ struct sim_vm *domain_vm(const struct sim_domain *d)
 	return d->vm_dead ? NULL : vm_find(d->agent->host, d->vm);
 }
 
-static void ask(struct sim *s, struct sim_domain *d, enum vm_command command)
+static void send_vm_command(struct sim *s, struct sim_domain *d, enum vm_command command)
 {
 	d->pending_qmp++;
 	d->life.pending++;
-	vm_ask(s, d->agent->host, d->vm, command);
+	vm_send_command(s, d->agent->host, d->vm, command);
 }
 
-static void ask_store(struct sim *s, struct sim_domain *d, enum store_what what, store_done done)
+static void send_storage_request(struct sim *s, struct sim_domain *d, enum store_what what, store_done done)
 {
 	d->life.pending++;
-	store_ask(s, d, what, NULL, 0, done);
+	store_request(s, d, what, NULL, 0, done);
 }
 
 /* ---- what is on record ---- */
 
-static struct sim_note **note_of(struct sim_agent *a, const struct sim_shape *shape)
+static struct sim_note **find_record(struct sim_agent *a, const struct sim_shape *shape)
 {
 	struct sim_note **p = &a->notes;
 
@@ -109,9 +109,9 @@ static struct sim_note **note_of(struct sim_agent *a, const struct sim_shape *sh
 	return p;
 }
 
-static void record(struct sim_domain *d)
+static void write_record(struct sim_domain *d)
 {
-	struct sim_note **p = note_of(d->agent, &d->shape);
+	struct sim_note **p = find_record(d->agent, &d->shape);
 	const struct domain_life *l = &d->life;
 
 	if (!*p)
@@ -127,9 +127,9 @@ static void record(struct sim_domain *d)
 	(*p)->post_copy = l->run.post_copy;
 }
 
-static void note_remove(struct sim_domain *d)
+static void remove_record(struct sim_domain *d)
 {
-	struct sim_note **p = note_of(d->agent, &d->shape), *gone = *p;
+	struct sim_note **p = find_record(d->agent, &d->shape), *gone = *p;
 
 	if (!gone)
 		return;
@@ -137,7 +137,7 @@ static void note_remove(struct sim_domain *d)
 	free(gone);
 }
 
-static struct sim_ended **ended_of(struct sim_agent *a, const struct sim_shape *shape)
+static struct sim_ended **find_exit_record(struct sim_agent *a, const struct sim_shape *shape)
 {
 	struct sim_ended **p = &a->ended;
 
@@ -146,9 +146,9 @@ static struct sim_ended **ended_of(struct sim_agent *a, const struct sim_shape *
 	return p;
 }
 
-void domain_ended_forget(struct sim_domain *d)
+void domain_clear_exit_record(struct sim_domain *d)
 {
-	struct sim_ended **p = ended_of(d->agent, &d->shape), *gone = *p;
+	struct sim_ended **p = find_exit_record(d->agent, &d->shape), *gone = *p;
 
 	if (!gone)
 		return;
@@ -156,9 +156,9 @@ void domain_ended_forget(struct sim_domain *d)
 	free(gone);
 }
 
-static void record_end(struct sim_domain *d)
+static void record_exit(struct sim_domain *d)
 {
-	struct sim_ended **p = ended_of(d->agent, &d->shape);
+	struct sim_ended **p = find_exit_record(d->agent, &d->shape);
 	const struct life_ended *ended = &d->life.ended;
 
 	if (!*p)
@@ -180,145 +180,146 @@ static void leases_free(struct sim_domain *d)
 
 static void on_checked(struct sim *s, struct sim_domain *d, int rc, const char *text)
 {
-	domain_event(s, d, (struct life_event){.kind = LIFE_CHECKED, .rc = rc, .text = text});
+	domain_handle_event(s, d, (struct life_event){.kind = LIFE_CHECKED, .rc = rc, .text = text});
 }
 
 static void on_leased(struct sim *s, struct sim_domain *d, int rc, const char *text)
 {
 	if (rc == 0)
 		store_renewal_begin(s, d);
-	domain_event(s, d, (struct life_event){.kind = LIFE_LEASED, .rc = rc, .text = text});
+	domain_handle_event(s, d, (struct life_event){.kind = LIFE_LEASED, .rc = rc, .text = text});
 }
 
 static void on_released(struct sim *s, struct sim_domain *d, int rc, const char *text)
 {
 	leases_free(d);
-	domain_event(s, d, (struct life_event){.kind = LIFE_RELEASED});
+	domain_handle_event(s, d, (struct life_event){.kind = LIFE_RELEASED});
 }
 
-static void release(struct sim *s, struct sim_domain *d, bool drop)
+static void release_leases(struct sim *s, struct sim_domain *d, bool drop)
 {
 	if (!d->leases || drop) {
 		on_released(s, d, 0, "");
 		return;
 	}
 	d->leases->held = false;
-	ask_store(s, d, STORE_RELEASE, on_released);
+	send_storage_request(s, d, STORE_RELEASE, on_released);
 }
 
-static void launch(struct sim *s, struct sim_domain *d)
+static void launch_vm(struct sim *s, struct sim_domain *d)
 {
 	d->vm = vm_start(s, d->agent->host, &d->shape, d->life.generation, d->life.run.incoming, d->life.run.task_id);
 	d->life.stage = d->life.run.incoming ? RECORD_INCOMING : RECORD_STARTING;
-	record(d);
-	domain_event(s, d, (struct life_event){.kind = LIFE_LAUNCHED});
+	write_record(d);
+	domain_handle_event(s, d, (struct life_event){.kind = LIFE_LAUNCHED});
 }
 
 /* A guest that moved here was ready before. */
-static void arrived(struct sim *s, struct sim_domain *d)
+static void on_guest_arrived(struct sim *s, struct sim_domain *d)
 {
 	if (!d->life.run.incoming && d->policy.ready_by == GANTRY__READY_BY__READY_BY_TIME)
 		d->ready_at = s->now_us + d->policy.ready_s * SECOND;
 }
 
-static void activated(struct sim *s, struct sim_domain *d)
+static void on_activated(struct sim *s, struct sim_domain *d)
 {
 	if (domain_vm(d))
-		vm_is_activated(s, domain_vm(d));
+		vm_mark_activated(s, domain_vm(d));
 	migration_activated(s, d);
 }
 
-static void carry_out_vm(struct sim *s, struct sim_domain *d, enum life_action action)
+static void run_vm_action(struct sim *s, struct sim_domain *d, enum life_action action)
 {
 	static const enum vm_command commands[LIFE_ACTIONS] = {
-		[DO_CONT] = VM_CONT,	       [DO_STOP] = VM_STOP,	    [DO_STOP_AGAIN] = VM_RESTOP,
-		[DO_POWERDOWN] = VM_POWERDOWN, [DO_ASK_STATUS] = VM_STATUS, [DO_ASK_FOUND] = VM_FOUND,
+		[DO_CONT] = VM_CONT,	       [DO_STOP] = VM_STOP,	      [DO_STOP_AGAIN] = VM_RESTOP,
+		[DO_POWERDOWN] = VM_POWERDOWN, [DO_QUERY_STATUS] = VM_STATUS, [DO_QUERY_ADOPTED] = VM_FOUND,
 	};
 
 	if (action == DO_KILL && domain_vm(d))
 		vm_kill(s, domain_vm(d));
 	else if (action == DO_QUIT)
-		vm_ask(s, d->agent->host, d->vm, VM_QUIT);
+		vm_send_command(s, d->agent->host, d->vm, VM_QUIT);
 	else if (commands[action] && d->qmp_ready)
-		ask(s, d, commands[action]);
+		send_vm_command(s, d, commands[action]);
 }
 
-static void carry_out(struct sim *s, struct sim_domain *d, enum life_action action, const struct life_event *e)
+static void run_action(struct sim *s, struct sim_domain *d, enum life_action action, const struct life_event *e)
 {
 	switch (action) {
 	case DO_CHECK:
-		ask_store(s, d, STORE_CHECK, on_checked);
+		send_storage_request(s, d, STORE_CHECK, on_checked);
 		return;
 	case DO_TAKE_LEASES:
-		ask_store(s, d, STORE_ACQUIRE, on_leased);
+		send_storage_request(s, d, STORE_ACQUIRE, on_leased);
 		return;
 	case DO_TAKE_LEASES_BACK:
-		ask_store(s, d, STORE_TAKE_BACK, on_leased);
+		send_storage_request(s, d, STORE_TAKE_BACK, on_leased);
 		return;
 	case DO_RELEASE_LEASES:
 	case DO_DROP_LEASES:
-		release(s, d, action == DO_DROP_LEASES);
+		release_leases(s, d, action == DO_DROP_LEASES);
 		return;
 	case DO_LAUNCH:
-		launch(s, d);
+		launch_vm(s, d);
 		return;
 	case DO_ARRIVED:
-		arrived(s, d);
+		on_guest_arrived(s, d);
 		return;
 	case DO_RECORD:
-		record(d);
+		write_record(d);
 		return;
 	case DO_RECORD_END:
-		record_end(d);
+		record_exit(d);
 		return;
 	case DO_REMOVE:
-		note_remove(d);
+		remove_record(d);
 		d->backup_job = 0;
 		return;
-	case DO_TELL_RESERVED:
+	case DO_REPORT_RESERVED:
 		migration_reserved(s, d, e->rc, e->text);
 		return;
-	case DO_TELL_ACTIVATED:
-		activated(s, d);
+	case DO_REPORT_ACTIVATED:
+		on_activated(s, d);
 		return;
 	case DO_UNDO_MIGRATION:
 		migration_abort_source(s, d);
 		return;
 	case DO_TAKE_DISKS:
-		domain_event(s, d, (struct life_event){.kind = LIFE_DISKS_TAKEN});
+		domain_handle_event(s, d, (struct life_event){.kind = LIFE_DISKS_TAKEN});
 		return;
 	default:
-		carry_out_vm(s, d, action);
+		run_vm_action(s, d, action);
 	}
 }
 
-static void carry_out_all(struct sim *s, struct sim_domain *d, const struct life_todo *todo, const struct life_event *e)
+static void run_actions(struct sim *s, struct sim_domain *d, const struct life_todo *todo, const struct life_event *e)
 {
 	uint64_t now = s->now_us / MS, next;
 
 	for (unsigned i = 0; i < todo->n; i++)
-		carry_out(s, d, todo->list[i], e);
+		run_action(s, d, todo->list[i], e);
 	/* What the daemon sees at one of its ticks: that a time has come. */
-	next = domain_life_next_ms(&d->life, now);
-	if (next != UINT64_MAX && next != d->look_ms) {
-		d->look_ms = next;
-		domain_look_in(s, d, (next - now) * MS);
+	next = domain_life_next_deadline_ms(&d->life, now);
+	if (next != UINT64_MAX && next != d->check_ms) {
+		d->check_ms = next;
+		domain_schedule_poll(s, d, (next - now) * MS);
 	}
 }
 
-void domain_event(struct sim *s, struct sim_domain *d, struct life_event e)
+void domain_handle_event(struct sim *s, struct sim_domain *d, struct life_event e)
 {
 	enum domain_end end = d->life.run.end;
 	enum actual_state was = d->life.actual;
 	struct life_todo todo;
 
 	e.now_ms = s->now_us / MS;
-	e.answers = d->qmp_ready && domain_vm(d);
+	e.qmp_connected = d->qmp_ready && domain_vm(d);
 	todo = domain_life_step(&d->life, &e);
 	if (d->life.run.end != end && d->life.run.end_reason)
 		sim_trace(s, "%s: agent: %s (generation %llu, %s) ends: %s", d->agent->host->name, d->shape.name,
-			  (unsigned long long)d->life.generation, reconcile_state_word(was), d->life.run.end_reason);
-	carry_out_all(s, d, &todo, &e);
+			  (unsigned long long)d->life.generation, reconcile_state_to_string(was),
+			  d->life.run.end_reason);
+	run_actions(s, d, &todo, &e);
 	if (e.kind != LIFE_REAP || d->life.actual != was)
 		domain_changed(s, d);
 }
@@ -327,7 +328,7 @@ void domain_event(struct sim *s, struct sim_domain *d, struct life_event e)
 
 void domain_vm_ready(struct sim *s, struct sim_domain *d)
 {
-	domain_event(s, d, (struct life_event){.kind = LIFE_READY});
+	domain_handle_event(s, d, (struct life_event){.kind = LIFE_READY});
 }
 
 void domain_vm_exited(struct sim *s, struct sim_domain *d)
@@ -336,11 +337,11 @@ void domain_vm_exited(struct sim *s, struct sim_domain *d)
 	/* Their callbacks come with an error: nobody waits for them any more. */
 	d->life.pending -= d->pending_qmp;
 	d->pending_qmp = 0;
-	domain_event(s, d, (struct life_event){.kind = LIFE_EXITED, .text = "by itself"});
+	domain_handle_event(s, d, (struct life_event){.kind = LIFE_EXITED, .text = "by itself"});
 	migration_vm_died(s, d);
 }
 
-void domain_answered(struct sim *s, struct sim_domain *d, enum vm_command command, int rc, bool running)
+void domain_replied(struct sim *s, struct sim_domain *d, enum vm_command command, int rc, bool running)
 {
 	static const enum life_event_kind events[] = {
 		[VM_CONT] = LIFE_RUNS,	 [VM_STOP] = LIFE_STOPPED,   [VM_STATUS] = LIFE_STATUS,
@@ -350,15 +351,15 @@ void domain_answered(struct sim *s, struct sim_domain *d, enum vm_command comman
 	if (command == VM_QUIT)
 		return;
 	if (command >= VM_MIGRATE) {
-		migration_vm_answered(s, d, command, rc);
+		migration_on_vm_reply(s, d, command, rc);
 		return;
 	}
 	if (d->pending_qmp > 0) {
 		d->pending_qmp--;
 		d->life.pending--;
 	}
-	domain_event(s, d,
-		     (struct life_event){.kind = events[command], .rc = rc, .runs = running, .text = "QEMU refuses"});
+	domain_handle_event(
+		s, d, (struct life_event){.kind = events[command], .rc = rc, .runs = running, .text = "QEMU refuses"});
 }
 
 void domain_vm_event(struct sim *s, struct sim_domain *d, enum vm_event event)
@@ -366,16 +367,16 @@ void domain_vm_event(struct sim *s, struct sim_domain *d, enum vm_event event)
 	d->life.run.guest_shutdown |= event == EVENT_SHUTDOWN;
 	d->life.run.guest_panicked |= event == EVENT_PANIC;
 	if (event == EVENT_STOP)
-		domain_event(s, d, (struct life_event){.kind = LIFE_GUEST_STOPS});
+		domain_handle_event(s, d, (struct life_event){.kind = LIFE_GUEST_STOPS});
 	else if (event == EVENT_RESUME)
-		domain_event(s, d, (struct life_event){.kind = LIFE_GUEST_RESUMES});
+		domain_handle_event(s, d, (struct life_event){.kind = LIFE_GUEST_RESUMES});
 	migration_vm_event(s, d, event);
 	domain_changed(s, d);
 }
 
 /* ---- a new agent ---- */
 
-static void adopt(struct sim *s, struct sim_agent *a, const struct sim_note *n)
+static void adopt_domain(struct sim *s, struct sim_agent *a, const struct sim_note *n)
 {
 	struct sim_domain *d = domain_get(s, a, &n->shape);
 	struct domain_life *l = &d->life;
@@ -405,12 +406,12 @@ void domain_adopt_all(struct sim *s, struct sim_agent *a)
 		str_set(&ended->reason, e->reason);
 	}
 	for (const struct sim_note *n = a->notes; n; n = n->next)
-		adopt(s, a, n);
+		adopt_domain(s, a, n);
 }
 
 /* ---- the pass ---- */
 
-static void reap(struct sim *s, struct sim_domain *d)
+static void reap_domain(struct sim *s, struct sim_domain *d)
 {
 	if (d->vm_dead) {
 		migration_drop_vm(d);
@@ -418,10 +419,10 @@ static void reap(struct sim *s, struct sim_domain *d)
 		d->vm_dead = d->qmp_ready = false;
 	}
 	if (d->life.actual == ACTUAL_STOPPING)
-		domain_event(s, d, (struct life_event){.kind = LIFE_REAP});
+		domain_handle_event(s, d, (struct life_event){.kind = LIFE_REAP});
 }
 
-void domain_pass(struct sim *s, struct sim_domain *d)
+void domain_reconcile(struct sim *s, struct sim_domain *d)
 {
 	struct sim_agent *a = d->agent;
 	const struct sim_migration *m = migration_listed(a, d);
@@ -438,14 +439,14 @@ void domain_pass(struct sim *s, struct sim_domain *d)
 		.migration = m ? &m->goal : NULL,
 	};
 
-	reap(s, d);
+	reap_domain(s, d);
 	was = d->life.actual;
-	host.answers = d->qmp_ready && domain_vm(d);
-	todo = domain_life_pass(&d->life, &host);
+	host.qmp_connected = d->qmp_ready && domain_vm(d);
+	todo = domain_life_reconcile(&d->life, &host);
 	if (was != ACTUAL_STOPPING && d->life.actual == ACTUAL_STOPPING && d->life.run.end == END_GONE &&
 	    domain_vm(d) && (was == ACTUAL_OUTGOING || was == ACTUAL_OUTGOING_HELD || was == ACTUAL_SERVING))
 		check_source_given_up(s, domain_vm(d));
-	carry_out_all(s, d, &todo, &(struct life_event){0});
+	run_actions(s, d, &todo, &(struct life_event){0});
 	backup_pass(s, d, host.migration);
 	if (todo.n || d->life.actual != was)
 		domain_changed(s, d);

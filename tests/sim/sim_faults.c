@@ -89,7 +89,7 @@ const char *faults_profile_names(void)
 
 /* ---- the list ----------------------------------------------------------------------- */
 
-static enum sim_fault draw_kind(const struct sim_profile *profile, struct sim_rng *rng)
+static enum sim_fault random_fault_kind(const struct sim_profile *profile, struct sim_rng *rng)
 {
 	unsigned sum = 0, at;
 
@@ -105,7 +105,7 @@ static enum sim_fault draw_kind(const struct sim_profile *profile, struct sim_rn
 }
 
 /* Short ones are the rule; some last longer than any time-out of the cluster. */
-static uint64_t draw_length_ms(enum sim_fault kind, struct sim_rng *rng)
+static uint64_t random_duration_ms(enum sim_fault kind, struct sim_rng *rng)
 {
 	uint64_t ms = 10 + sim_random(rng, sim_chance(rng, 0.3) ? 50000 : 5000);
 
@@ -129,7 +129,7 @@ static uint64_t draw_length_ms(enum sim_fault kind, struct sim_rng *rng)
 	case FAULT_FENCE_LIES:
 		return 3 * ms;
 	case FAULT_QEMU_HANG:
-		return sim_between(rng, 2000, 60000);
+		return sim_random_between(rng, 2000, 60000);
 	default:
 		return ms;
 	}
@@ -152,10 +152,10 @@ size_t faults_plan(const struct sim_options *o, struct sim_planned_fault **ret)
 		if (at >= end)
 			return n;
 		f = (struct sim_planned_fault){.at_us = at};
-		f.kind = draw_kind(o->profile, &rng);
-		f.for_us = 1000 * draw_length_ms(f.kind, &rng);
-		f.host = (unsigned)sim_between(&rng, 1, o->hosts);
-		f.variant = (uint32_t)sim_between(&rng, 1, UINT32_MAX);
+		f.kind = random_fault_kind(o->profile, &rng);
+		f.for_us = 1000 * random_duration_ms(f.kind, &rng);
+		f.host = (unsigned)sim_random_between(&rng, 1, o->hosts);
+		f.variant = (uint32_t)sim_random_between(&rng, 1, UINT32_MAX);
 		if (n == cap) {
 			cap = cap ? 2 * cap : 256;
 			*ret = mem_realloc(*ret, cap * sizeof(**ret));
@@ -166,29 +166,29 @@ size_t faults_plan(const struct sim_options *o, struct sim_planned_fault **ret)
 
 /* ---- ends ------------------------------------------------------------------------------ */
 
-static void power_returns(struct sim *s, struct sim_host *none, uint64_t id, void *p)
+static void restore_power(struct sim *s, struct sim_host *none, uint64_t id, void *p)
 {
 	host_power_on(s, &s->host[id]);
 }
 
-static void thaws(struct sim *s, struct sim_host *none, uint64_t id, void *p)
+static void thaw_host(struct sim *s, struct sim_host *none, uint64_t id, void *p)
 {
 	if (s->host[id].frozen)
 		sim_trace(s, "fault ends: %s goes on", s->host[id].name);
 	host_thaw(s, &s->host[id]);
 }
 
-static void clusterd_returns(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void restart_clusterd(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	host_clusterd_start(s, h);
 }
 
-static void agent_returns(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void restart_agent(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	host_agent_start(s, h);
 }
 
-static void corosync_returns(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void restart_corosync(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct node_event e = {
 		.type = NODE_EVENT_CONNECTED, .now_ms = sim_clock_ms(s, h), .wall_ms = sim_wall_ms(s, h)};
@@ -196,7 +196,7 @@ static void corosync_returns(struct sim *s, struct sim_host *h, uint64_t arg, vo
 	if (h->worker)
 		return;
 	sim_trace(s, "fault ends: %s has a corosync again", h->name);
-	group_corosync(s, h, true);
+	group_set_corosync_running(s, h, true);
 	if (host_node(h) && !node_is_stopped(host_node(h))) {
 		node_step(host_node(h), &e);
 		group_join(s, h);
@@ -204,38 +204,38 @@ static void corosync_returns(struct sim *s, struct sim_host *h, uint64_t arg, vo
 	group_changed(s, 100000 + sim_random(sim_rng(s, RNG_RING, 0), 500000));
 }
 
-static void clusterd_wakes(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void resume_clusterd(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	host_clusterd_hang(s, h, false);
 }
 
-static void agent_wakes(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void resume_agent(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	agent_hang(s, h, false);
 }
 
-static void cables_heal(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+static void heal_network(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
 	if (--s->faults->cuts)
 		return;
 	sim_trace(s, "fault ends: all cables are whole");
-	group_heal_cables(s);
+	group_heal_links(s);
 	group_changed(s, 100000 + sim_random(sim_rng(s, RNG_RING, 0), 1000000));
 }
 
-static void disk_mends(struct sim *s, struct sim_host *none, uint64_t id, void *p)
+static void repair_disk(struct sim *s, struct sim_host *none, uint64_t id, void *p)
 {
-	disk_set_mood(host_disk(&s->host[id]), DISK_WORKS);
+	disk_set_fault_mode(host_disk(&s->host[id]), DISK_WORKS);
 }
 
-static void store_returns(struct sim *s, struct sim_host *none, uint64_t id, void *p)
+static void restore_storage(struct sim *s, struct sim_host *none, uint64_t id, void *p)
 {
 	s->host[id].store_cut = false;
 }
 
-static void fence_mends(struct sim *s, struct sim_host *none, uint64_t id, void *p)
+static void repair_fence_device(struct sim *s, struct sim_host *none, uint64_t id, void *p)
 {
-	fence_set_mood(s, &s->host[id], FENCE_WORKS);
+	fence_set_fault_mode(s, &s->host[id], FENCE_WORKS);
 }
 
 /* ---- faults ---------------------------------------------------------------------------------- */
@@ -243,10 +243,10 @@ static void fence_mends(struct sim *s, struct sim_host *none, uint64_t id, void 
 static void lose_power(struct sim *s, struct sim_host *h, uint64_t for_us)
 {
 	host_power_off(s, h, "fault");
-	sim_after(s, for_us, NULL, LIFE_POWER, power_returns, h->id, NULL, NULL);
+	sim_schedule(s, for_us, NULL, LIFE_POWER, restore_power, h->id, NULL, NULL);
 }
 
-static void power_goes(struct sim *s, struct sim_host *none, uint64_t id, void *p)
+static void on_power_loss(struct sim *s, struct sim_host *none, uint64_t id, void *p)
 {
 	lose_power(s, &s->host[id], 5000000);
 }
@@ -256,13 +256,13 @@ static void crash_clusterd(struct sim *s, struct sim_host *h, uint64_t for_us)
 	if (!host_node(h))
 		return;
 	host_clusterd_stop(s, h);
-	sim_after(s, for_us, h, LIFE_POWER, clusterd_returns, 0, NULL, NULL);
+	sim_schedule(s, for_us, h, LIFE_POWER, restart_clusterd, 0, NULL, NULL);
 }
 
 static void crash_agent(struct sim *s, struct sim_host *h, uint64_t for_us)
 {
 	host_agent_stop(s, h);
-	sim_after(s, for_us, h, LIFE_POWER, agent_returns, 0, NULL, NULL);
+	sim_schedule(s, for_us, h, LIFE_POWER, restart_agent, 0, NULL, NULL);
 }
 
 static void end_corosync(struct sim *s, struct sim_host *h, uint64_t for_us, bool orderly)
@@ -273,47 +273,47 @@ static void end_corosync(struct sim *s, struct sim_host *h, uint64_t for_us, boo
 	if (!h->powered || h->worker)
 		return;
 	if (orderly) {
-		if (group_corosync_ends(s, h))
+		if (group_stop_corosync(s, h))
 			h->restarting_until_us = s->now_us + for_us + RING_AGAIN_US;
 	} else {
-		host_ailing(s, h);
-		group_corosync(s, h, false);
+		host_mark_unhealthy(s, h);
+		group_set_corosync_running(s, h, false);
 	}
 	e.u.disconnected.ended = true;
 	e.u.disconnected.text = "corosync ended";
 	if (host_node(h))
 		node_step(host_node(h), &e);
 	group_changed(s, 0);
-	sim_after(s, for_us, h, LIFE_POWER, corosync_returns, 0, NULL, NULL);
+	sim_schedule(s, for_us, h, LIFE_POWER, restart_corosync, 0, NULL, NULL);
 }
 
 /* The plain form isolates the host. */
-static void cut_cables(struct sim *s, const struct sim_planned_fault *f, struct sim_rng *rng)
+static void partition_network(struct sim *s, const struct sim_planned_fault *f, struct sim_rng *rng)
 {
-	uint64_t parts = sim_between(rng, 2, 3), part[SIM_HOSTS_MAX + 1];
+	uint64_t parts = sim_random_between(rng, 2, 3), part[SIM_HOSTS_MAX + 1];
 
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		part[i] = f->variant ? sim_random(rng, parts) : i == f->host;
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		for (unsigned k = 1; k <= s->o.hosts; k++)
 			if (part[i] != part[k])
-				group_cut(s, &s->host[i], &s->host[k], true);
+				group_cut_link(s, &s->host[i], &s->host[k], true);
 	s->faults->cuts++;
-	sim_after(s, f->for_us, NULL, LIFE_POWER, cables_heal, 0, NULL, NULL);
+	sim_schedule(s, f->for_us, NULL, LIFE_POWER, heal_network, 0, NULL, NULL);
 	group_changed(s, 0);
 }
 
 /* In the plain form nobody hears the host. */
-static void cut_one_way(struct sim *s, struct sim_host *h, const struct sim_planned_fault *f, struct sim_rng *rng)
+static void partition_one_way(struct sim *s, struct sim_host *h, const struct sim_planned_fault *f, struct sim_rng *rng)
 {
 	bool all = !f->variant || sim_chance(rng, 0.5), out = !f->variant || sim_chance(rng, 0.5);
-	uint64_t other = sim_between(rng, 1, s->o.hosts);
+	uint64_t other = sim_random_between(rng, 1, s->o.hosts);
 
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		if (all || i == other)
-			group_cut(s, out ? h : &s->host[i], out ? &s->host[i] : h, i != h->id);
+			group_cut_link(s, out ? h : &s->host[i], out ? &s->host[i] : h, i != h->id);
 	s->faults->cuts++;
-	sim_after(s, f->for_us, NULL, LIFE_POWER, cables_heal, 0, NULL, NULL);
+	sim_schedule(s, f->for_us, NULL, LIFE_POWER, heal_network, 0, NULL, NULL);
 	group_changed(s, 0);
 }
 
@@ -326,7 +326,7 @@ static void rolling_restart(struct sim *s, struct sim_host *none, uint64_t id, v
 		crash_agent(s, h, 200000 + sim_random(sim_rng(s, RNG_FAULTS, h->id), 800000));
 	}
 	if (id < s->o.hosts && (!s->quiet || sim_is_scripted(s)))
-		sim_after(s, 3000000, NULL, LIFE_POWER, rolling_restart, id + 1, NULL, NULL);
+		sim_schedule(s, 3000000, NULL, LIFE_POWER, rolling_restart, id + 1, NULL, NULL);
 }
 
 /* What a majority of the voters' disks holds is guaranteed; so a majority keeps its own, by whoever's account of the
@@ -340,7 +340,7 @@ static bool disk_is_expendable(const struct sim *s, const struct sim_host *h)
 	if (h->worker || s->o.roles)
 		return false;
 	for (unsigned i = 1; i <= s->o.hosts; i++)
-		lost += &s->host[i] != h && disk_is_forgetful(host_disk(&s->host[i]));
+		lost += &s->host[i] != h && disk_is_log_incomplete(host_disk(&s->host[i]));
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		const struct node *node = host_node(&s->host[i]);
 
@@ -349,7 +349,7 @@ static bool disk_is_expendable(const struct sim *s, const struct sim_host *h)
 		if (voters && (voters < members || lost > (voters - 1) / 2))
 			return false;
 	}
-	return lost <= (members - 1) / 2 && !disk_is_forgetful(host_disk(h));
+	return lost <= (members - 1) / 2 && !disk_is_log_incomplete(host_disk(h));
 }
 
 static void lose_disk(struct sim *s, struct sim_host *h, uint64_t for_us)
@@ -358,11 +358,11 @@ static void lose_disk(struct sim *s, struct sim_host *h, uint64_t for_us)
 		return;
 	sim_trace(s, "%s: its database is corrupt, and set aside", h->name);
 	host_clusterd_stop(s, h);
-	disk_lose(host_disk(h));
-	sim_after(s, for_us, h, LIFE_POWER, clusterd_returns, 0, NULL, NULL);
+	disk_lose_log(host_disk(h));
+	sim_schedule(s, for_us, h, LIFE_POWER, restart_clusterd, 0, NULL, NULL);
 }
 
-static void someone_in_a_migration_dies(struct sim *s, const struct sim_planned_fault *f, struct sim_rng *rng)
+static void crash_migration_peer(struct sim *s, const struct sim_planned_fault *f, struct sim_rng *rng)
 {
 	struct sim_host *source = NULL, *destination = NULL, *h;
 
@@ -374,12 +374,12 @@ static void someone_in_a_migration_dies(struct sim *s, const struct sim_planned_
 		/* Who sleeps through a move of the guest and its way back must not take the old copy for the new one.
 		 */
 		agent_hang(s, source, true);
-		sim_after(s, f->for_us + 5000000, source, LIFE_AGENT, agent_wakes, 0, NULL, NULL);
+		sim_schedule(s, f->for_us + 5000000, source, LIFE_AGENT, resume_agent, 0, NULL, NULL);
 		break;
 	case 6:
 		agent_hang(s, source, true);
-		sim_after(s, f->for_us + 5000000, source, LIFE_AGENT, agent_wakes, 0, NULL, NULL);
-		sim_after(s, sim_random(rng, 3000000), NULL, LIFE_POWER, power_goes, destination->id, NULL, NULL);
+		sim_schedule(s, f->for_us + 5000000, source, LIFE_AGENT, resume_agent, 0, NULL, NULL);
+		sim_schedule(s, sim_random(rng, 3000000), NULL, LIFE_POWER, on_power_loss, destination->id, NULL, NULL);
 		break;
 	case 0:
 		lose_power(s, h, f->for_us + 2000000);
@@ -395,15 +395,15 @@ static void someone_in_a_migration_dies(struct sim *s, const struct sim_planned_
 		crash_agent(s, destination, f->for_us / 8);
 		break;
 	default:
-		group_cut(s, source, destination, true);
-		group_cut(s, destination, source, true);
+		group_cut_link(s, source, destination, true);
+		group_cut_link(s, destination, source, true);
 		s->faults->cuts++;
-		sim_after(s, f->for_us, NULL, LIFE_POWER, cables_heal, 0, NULL, NULL);
+		sim_schedule(s, f->for_us, NULL, LIFE_POWER, heal_network, 0, NULL, NULL);
 		group_changed(s, 0);
 	}
 }
 
-static void fault_of_host(struct sim *s, struct sim_host *h, const struct sim_planned_fault *f)
+static void inject_host_fault(struct sim *s, struct sim_host *h, const struct sim_planned_fault *f)
 {
 	switch (f->kind) {
 	case FAULT_POWER_LOSS:
@@ -411,7 +411,7 @@ static void fault_of_host(struct sim *s, struct sim_host *h, const struct sim_pl
 		break;
 	case FAULT_FROZEN_HOST:
 		host_freeze(s, h);
-		sim_after(s, f->for_us, NULL, LIFE_POWER, thaws, h->id, NULL, NULL);
+		sim_schedule(s, f->for_us, NULL, LIFE_POWER, thaw_host, h->id, NULL, NULL);
 		break;
 	case FAULT_COROSYNC_CRASH:
 		end_corosync(s, h, f->for_us, false);
@@ -424,7 +424,7 @@ static void fault_of_host(struct sim *s, struct sim_host *h, const struct sim_pl
 		break;
 	case FAULT_CLUSTERD_HUNG:
 		host_clusterd_hang(s, h, true);
-		sim_after(s, f->for_us, h, LIFE_CLUSTERD, clusterd_wakes, 0, NULL, NULL);
+		sim_schedule(s, f->for_us, h, LIFE_CLUSTERD, resume_clusterd, 0, NULL, NULL);
 		break;
 	case FAULT_AGENT_CRASH:
 		crash_agent(s, h, f->for_us);
@@ -433,12 +433,12 @@ static void fault_of_host(struct sim *s, struct sim_host *h, const struct sim_pl
 		if (!agent_is_running(h))
 			break;
 		agent_hang(s, h, true);
-		sim_after(s, f->for_us, h, LIFE_AGENT, agent_wakes, 0, NULL, NULL);
+		sim_schedule(s, f->for_us, h, LIFE_AGENT, resume_agent, 0, NULL, NULL);
 		break;
 	case FAULT_SLOW_DISK:
 	case FAULT_FULL_DISK:
-		disk_set_mood(host_disk(h), f->kind == FAULT_SLOW_DISK ? DISK_SLOW : DISK_FULL);
-		sim_after(s, f->for_us, NULL, LIFE_POWER, disk_mends, h->id, NULL, NULL);
+		disk_set_fault_mode(host_disk(h), f->kind == FAULT_SLOW_DISK ? DISK_SLOW : DISK_FULL);
+		sim_schedule(s, f->for_us, NULL, LIFE_POWER, repair_disk, h->id, NULL, NULL);
 		break;
 	case FAULT_LOST_DISK:
 		lose_disk(s, h, f->for_us);
@@ -451,14 +451,14 @@ static void fault_of_host(struct sim *s, struct sim_host *h, const struct sim_pl
 		break;
 	case FAULT_STORE_CUT:
 		h->store_cut = true;
-		sim_after(s, f->for_us, NULL, LIFE_POWER, store_returns, h->id, NULL, NULL);
+		sim_schedule(s, f->for_us, NULL, LIFE_POWER, restore_storage, h->id, NULL, NULL);
 		break;
 	default:
 		break;
 	}
 }
 
-static void fault_of_fence(struct sim *s, struct sim_host *h, const struct sim_planned_fault *f)
+static void inject_fence_fault(struct sim *s, struct sim_host *h, const struct sim_planned_fault *f)
 {
 	enum fence_mood mood = f->kind == FAULT_FENCE_SLOW    ? FENCE_SLOW
 			       : f->kind == FAULT_FENCE_FAILS ? FENCE_FAILS
@@ -470,11 +470,11 @@ static void fault_of_fence(struct sim *s, struct sim_host *h, const struct sim_p
 	 * (docs/internals/simulation.md). */
 	if (mood == FENCE_LIES && (members == 2 || members == 4 || s->o.roles))
 		return;
-	fence_set_mood(s, h, mood);
-	sim_after(s, f->for_us, NULL, LIFE_POWER, fence_mends, h->id, NULL, NULL);
+	fence_set_fault_mode(s, h, mood);
+	sim_schedule(s, f->for_us, NULL, LIFE_POWER, repair_fence_device, h->id, NULL, NULL);
 }
 
-static void strike(struct sim *s, struct sim_host *none, uint64_t arg, void *p);
+static void execute_fault(struct sim *s, struct sim_host *none, uint64_t arg, void *p);
 
 void fault_inject(struct sim *s, const struct sim_planned_fault *f)
 {
@@ -485,15 +485,15 @@ void fault_inject(struct sim *s, const struct sim_planned_fault *f)
 		for (int i = 0; i < 2; i++) {
 			struct sim_rng burst = sim_rng_split(&rng);
 
-			burst_send(s, &burst, &s->host[sim_between(&rng, 1, s->o.hosts)], 6);
+			burst_send(s, &burst, &s->host[sim_random_between(&rng, 1, s->o.hosts)], 6);
 		}
-		sim_after(s, sim_random(&rng, 4000), NULL, LIFE_POWER, strike, 0, (void *)f, NULL);
+		sim_schedule(s, sim_random(&rng, 4000), NULL, LIFE_POWER, execute_fault, 0, (void *)f, NULL);
 	} else {
-		strike(s, NULL, 0, (void *)f);
+		execute_fault(s, NULL, 0, (void *)f);
 	}
 }
 
-static void strike(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+static void execute_fault(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
 	const struct sim_planned_fault *f = p;
 	struct sim_host *h = &s->host[f->host];
@@ -508,10 +508,10 @@ static void strike(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 		break;
 	case FAULT_PARTITION:
 	case FAULT_FLAP:
-		cut_cables(s, f, &rng);
+		partition_network(s, f, &rng);
 		break;
 	case FAULT_ONE_WAY:
-		cut_one_way(s, h, f, &rng);
+		partition_one_way(s, h, f, &rng);
 		break;
 	case FAULT_ROLLING_RESTART:
 		rolling_restart(s, NULL, 1, NULL);
@@ -519,7 +519,7 @@ static void strike(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 	case FAULT_FENCE_SLOW:
 	case FAULT_FENCE_FAILS:
 	case FAULT_FENCE_LIES:
-		fault_of_fence(s, h, f);
+		inject_fence_fault(s, h, f);
 		break;
 	case FAULT_QEMU_CRASH:
 		qemu_fault_crash(s, h, f->variant / 2);
@@ -528,15 +528,15 @@ static void strike(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 		qemu_fault_hang(s, h, f->variant / 2, f->for_us);
 		break;
 	case FAULT_MIGRATION_DEATH:
-		someone_in_a_migration_dies(s, f, &rng);
+		crash_migration_peer(s, f, &rng);
 		break;
 	default:
-		fault_of_host(s, h, f);
+		inject_host_fault(s, h, f);
 		break;
 	}
 }
 
-static void fault_is_due(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+static void on_fault_due(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
 	fault_inject(s, p);
 }
@@ -549,7 +549,7 @@ void faults_new(struct sim *s)
 	struct sim_planned_fault *list = sc ? sc->faults : f->list;
 
 	for (size_t i = 0; i < n; i++)
-		sim_after(s, list[i].at_us, NULL, LIFE_POWER, fault_is_due, 0, &list[i], NULL);
+		sim_schedule(s, list[i].at_us, NULL, LIFE_POWER, on_fault_due, 0, &list[i], NULL);
 }
 
 void faults_free(struct sim *s)
@@ -562,12 +562,12 @@ void faults_free(struct sim *s)
 
 void faults_heal_all(struct sim *s)
 {
-	group_heal_cables(s);
+	group_heal_links(s);
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		struct sim_host *h = &s->host[i];
 
-		disk_set_mood(host_disk(h), DISK_WORKS);
-		fence_set_mood(s, h, FENCE_WORKS);
+		disk_set_fault_mode(host_disk(h), DISK_WORKS);
+		fence_set_fault_mode(s, h, FENCE_WORKS);
 		qemu_fault_starts_fail(s, h, 0);
 		h->store_cut = false;
 		host_thaw(s, h);

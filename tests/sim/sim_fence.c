@@ -6,14 +6,14 @@
 
 #include "tests/sim/sim_agent_internal.h"
 
-#define WATCHDOG_LOOK_US (500 * MS)
+#define WATCHDOG_POLL_US (500 * MS)
 
 struct fence {
 	uint64_t no;
 	struct sim_host *by, *target;
 	enum fence_mood mood; /* as it was when the run began */
-	bool answers;	      /* nobody has cancelled it */
-	bool was_healthy, by_time, asked, look, on;
+	bool will_reply;      /* nobody has cancelled it */
+	bool was_healthy, by_time, requested, check_only, on;
 	uint64_t life; /* of the clusterd that asked */
 	struct fence *next;
 };
@@ -25,7 +25,7 @@ struct sim_fences {
 	struct fence *runs;
 };
 
-static struct sim_rng *rng(struct sim *s, const struct sim_host *h)
+static struct sim_rng *fence_rng(struct sim *s, const struct sim_host *h)
 {
 	return sim_rng(s, RNG_FENCE, h->id);
 }
@@ -44,7 +44,7 @@ void fences_free(struct sim *s)
 	s->fences = NULL;
 }
 
-void fence_set_mood(struct sim *s, struct sim_host *target, enum fence_mood mood)
+void fence_set_fault_mode(struct sim *s, struct sim_host *target, enum fence_mood mood)
 {
 	s->fences->mood[target->id] = mood;
 }
@@ -57,29 +57,30 @@ static struct fence *fence_find(struct sim *s, uint64_t no)
 	return NULL;
 }
 
-struct answer {
+struct reply {
 	int rc;
 	char target[16], text[96];
 	bool by_time;
 };
 
-static void on_answer(struct sim *s, struct sim_host *by, uint64_t arg, void *p)
+static void on_reply(struct sim *s, struct sim_host *by, uint64_t arg, void *p)
 {
-	struct answer *a = p;
+	struct reply *a = p;
 
-	host_fence_answer(s, by, a->target, a->rc, a->text, a->by_time);
+	host_fence_reply(s, by, a->target, a->rc, a->text, a->by_time);
 	free(a);
 }
 
-static void answer_later(struct sim *s, struct sim_host *by, const char *target, int rc, const char *text, bool by_time)
+static void schedule_reply(struct sim *s, struct sim_host *by, const char *target, int rc, const char *text,
+			   bool by_time)
 {
-	struct answer *a = mem_alloc(sizeof(*a));
+	struct reply *a = mem_alloc(sizeof(*a));
 
 	a->rc = rc;
 	a->by_time = by_time;
 	snprintf(a->target, sizeof(a->target), "%s", target);
 	snprintf(a->text, sizeof(a->text), "%s", text);
-	sim_after(s, 1 * MS, by, LIFE_CLUSTERD, on_answer, 0, a, free);
+	sim_schedule(s, 1 * MS, by, LIFE_CLUSTERD, on_reply, 0, a, free);
 }
 
 static void fence_end(struct sim *s, struct fence *f, int rc, const char *text)
@@ -90,14 +91,14 @@ static void fence_end(struct sim *s, struct fence *f, int rc, const char *text)
 		p = &(*p)->next;
 	*p = f->next;
 	sim_trace(s, "fence of %s by %s: %s%s", f->target->name, f->by->name, text,
-		  f->answers ? "" : " (nobody waits for it)");
-	if (f->answers && f->by->powered && f->by->life[LIFE_CLUSTERD] == f->life)
-		answer_later(s, f->by, f->target->name, rc, text, f->by_time);
+		  f->will_reply ? "" : " (nobody waits for it)");
+	if (f->will_reply && f->by->powered && f->by->life[LIFE_CLUSTERD] == f->life)
+		schedule_reply(s, f->by, f->target->name, rc, text, f->by_time);
 	free(f);
 }
 
 /* A person, the controller's own policy, or the second half of a reboot. */
-static void power_returns(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+static void restore_power(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
 	struct sim_host *h = &s->host[arg];
 
@@ -108,30 +109,30 @@ static void power_returns(struct sim *s, struct sim_host *none, uint64_t arg, vo
 		host_power_on(s, h);
 }
 
-static void return_later(struct sim *s, const struct sim_host *h)
+static void schedule_power_on(struct sim *s, const struct sim_host *h)
 {
 	s->fences->off_by_us[h->id] = true;
-	sim_after(s, sim_between(rng(s, h), 5 * SECOND, 60 * SECOND), NULL, LIFE_POWER, power_returns, h->id, NULL,
-		  NULL);
+	sim_schedule(s, sim_random_between(fence_rng(s, h), 5 * SECOND, 60 * SECOND), NULL, LIFE_POWER, restore_power,
+		     h->id, NULL, NULL);
 }
 
-static void turn_off(struct sim *s, struct fence *f)
+static void power_off_target(struct sim *s, struct fence *f)
 {
 	struct sim_host *t = f->target;
 
 	/* What was taken back and carried out all the same, late, was nobody's decision; what a person wanted is his.
 	 */
-	if (f->answers && !f->asked)
+	if (f->will_reply && !f->requested)
 		check_fenced(s, f->by, t, f->was_healthy);
 	s->r->fences++;
 	sim_hash(s, (uint64_t)7 << 56 ^ t->id);
 	host_power_off(s, t, "fenced");
 	/* One that sleeps is woken by the leader, as a rule. */
-	if (!t->sleeps || (!sim_is_scripted(s) && sim_chance(rng(s, t), 0.2)))
-		return_later(s, t);
+	if (!t->sleeps || (!sim_is_scripted(s) && sim_chance(fence_rng(s, t), 0.2)))
+		schedule_power_on(s, t);
 }
 
-static void on_watchdog_waited(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+static void on_watchdog_timeout(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
 	struct fence *f = fence_find(s, arg);
 
@@ -139,13 +140,13 @@ static void on_watchdog_waited(struct sim *s, struct sim_host *none, uint64_t ar
 		fence_end(s, f, 0, "its watchdog was waited for");
 }
 
-static void turn_on(struct sim *s, struct fence *f)
+static void power_on_target(struct sim *s, struct fence *f)
 {
 	struct sim_host *t = f->target;
 
 	if (f->mood == FENCE_FAILS || !host_has_power_control(t)) {
 		/* In the end somebody has to go there. */
-		return_later(s, t);
+		schedule_power_on(s, t);
 		fence_end(s, f, -EIO, "the power controller does not answer");
 		return;
 	}
@@ -155,7 +156,7 @@ static void turn_on(struct sim *s, struct fence *f)
 	fence_end(s, f, 0, "fence_sim: on confirmed");
 }
 
-static void on_controller(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+static void on_bmc_command(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
 	struct fence *f = fence_find(s, arg);
 	char confirmation[96];
@@ -163,14 +164,15 @@ static void on_controller(struct sim *s, struct sim_host *none, uint64_t arg, vo
 	if (!f)
 		return;
 	if (f->on) {
-		turn_on(s, f);
+		power_on_target(s, f);
 		return;
 	}
 	/* The second level: its own watchdog, and time. */
 	if ((f->mood == FENCE_FAILS || !host_has_power_control(f->target)) && host_has_watchdog(f->target) &&
-	    !f->look) {
+	    !f->check_only) {
 		f->by_time = true;
-		sim_after(s, DEADLINE_WATCHDOG_FENCE_MS * MS, NULL, LIFE_POWER, on_watchdog_waited, arg, NULL, NULL);
+		sim_schedule(s, DEADLINE_WATCHDOG_FENCE_MS * MS, NULL, LIFE_POWER, on_watchdog_timeout, arg, NULL,
+			     NULL);
 		return;
 	}
 	if (f->mood == FENCE_FAILS || !host_has_power_control(f->target)) {
@@ -180,14 +182,14 @@ static void on_controller(struct sim *s, struct sim_host *none, uint64_t arg, vo
 	snprintf(confirmation, sizeof(confirmation), "fence_sim: %s off confirmed", f->target->name);
 	if (!f->target->powered) {
 		snprintf(confirmation, sizeof(confirmation), "fence_sim: %s already off", f->target->name);
-	} else if (f->look) {
+	} else if (f->check_only) {
 		fence_end(s, f, -EHOSTUNREACH, "it is on");
 		return;
 	} else if (f->mood == FENCE_LIES) {
 		f->target->lied_about = true;
 		sim_trace(s, "fence of %s: its controller LIES: it stays on", f->target->name);
 	} else {
-		turn_off(s, f);
+		power_off_target(s, f);
 	}
 	fence_end(s, f, 0, confirmation);
 }
@@ -202,31 +204,31 @@ static void on_sent(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 		return;
 	if (host_has_power_control(f->target) && !net_reaches_store(s, f->by)) {
 		f->mood = FENCE_FAILS;
-		takes = sim_between(rng(s, f->target), 2 * SECOND, 10 * SECOND);
+		takes = sim_random_between(fence_rng(s, f->target), 2 * SECOND, 10 * SECOND);
 	} else if (f->mood == FENCE_SLOW) {
-		takes = sim_between(rng(s, f->target), 300 * MS, 40 * SECOND);
+		takes = sim_random_between(fence_rng(s, f->target), 300 * MS, 40 * SECOND);
 	} else if (f->mood == FENCE_FAILS) {
-		takes = sim_between(rng(s, f->target), 500 * MS, 10 * SECOND);
+		takes = sim_random_between(fence_rng(s, f->target), 500 * MS, 10 * SECOND);
 	} else {
-		takes = sim_between(rng(s, f->target), 50 * MS, 300 * MS);
+		takes = sim_random_between(fence_rng(s, f->target), 50 * MS, 300 * MS);
 	}
-	sim_after(s, takes, NULL, LIFE_POWER, on_controller, arg, NULL, NULL);
+	sim_schedule(s, takes, NULL, LIFE_POWER, on_bmc_command, arg, NULL, NULL);
 }
 
-static struct fence *run_new(struct sim *s, struct sim_host *by, struct sim_host *t)
+static struct fence *fence_run_new(struct sim *s, struct sim_host *by, struct sim_host *t)
 {
 	struct fence *f;
 
 	/* One at a time for a host (clusterd/daemon/jobs/fence_runner.c). */
 	for (f = s->fences->runs; f; f = f->next)
-		if (f->by == by && f->target == t && f->answers && f->life == by->life[LIFE_CLUSTERD])
+		if (f->by == by && f->target == t && f->will_reply && f->life == by->life[LIFE_CLUSTERD])
 			return NULL;
 	f = mem_alloc(sizeof(*f));
 	f->no = ++s->seq;
 	f->by = by;
 	f->target = t;
 	f->mood = s->fences->mood[t->id];
-	f->answers = true;
+	f->will_reply = true;
 	f->life = by->life[LIFE_CLUSTERD];
 	f->next = s->fences->runs;
 	s->fences->runs = f;
@@ -235,39 +237,40 @@ static struct fence *run_new(struct sim *s, struct sim_host *by, struct sim_host
 
 void fence_switch_on(struct sim *s, struct sim_host *by, const char *target)
 {
-	struct fence *f = run_new(s, by, sim_host_by_name(s, target));
+	struct fence *f = fence_run_new(s, by, sim_host_by_name(s, target));
 
 	if (!f)
 		return;
 	f->on = true;
 	sim_trace(s, "%s switches %s on", by->name, target);
-	sim_after(s, 1 * MS, NULL, LIFE_POWER, on_sent, f->no, NULL, NULL);
+	sim_schedule(s, 1 * MS, NULL, LIFE_POWER, on_sent, f->no, NULL, NULL);
 }
 
-void fence_run(struct sim *s, struct sim_host *by, const char *target, bool asked, bool look)
+void fence_run(struct sim *s, struct sim_host *by, const char *target, bool requested, bool check_only)
 {
 	struct sim_host *t = sim_host_by_name(s, target);
 	struct fence *f;
 
 	if (!t) {
-		answer_later(s, by, target, -ENOENT, "no such host", false);
+		schedule_reply(s, by, target, -ENOENT, "no such host", false);
 		return;
 	}
-	f = run_new(s, by, t);
+	f = fence_run_new(s, by, t);
 	if (!f)
 		return;
-	f->asked = asked;
-	f->look = look;
-	f->was_healthy = check_fence_asked(s, t);
-	sim_trace(s, look ? "whether %s is off is asked by %s" : "fence of %s is asked for by %s", t->name, by->name);
-	sim_after(s, 1 * MS, NULL, LIFE_POWER, on_sent, f->no, NULL, NULL);
+	f->requested = requested;
+	f->check_only = check_only;
+	f->was_healthy = check_fence_requested(s, t);
+	sim_trace(s, check_only ? "whether %s is off is asked by %s" : "fence of %s is asked for by %s", t->name,
+		  by->name);
+	sim_schedule(s, 1 * MS, NULL, LIFE_POWER, on_sent, f->no, NULL, NULL);
 }
 
 void fence_cancel_all(struct sim *s, struct sim_host *by)
 {
 	for (struct fence *f = s->fences->runs; f; f = f->next)
 		if (f->by == by)
-			f->answers = false;
+			f->will_reply = false;
 }
 
 /* ---- the hosts' own watchdogs ---- */
@@ -293,7 +296,7 @@ void watchdog_feed(struct sim *s, const struct sim_host *h, bool quorate_once)
 }
 
 /* Outside of the host: it goes on while that is frozen. */
-static void watchdogs_look(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+static void poll_watchdogs(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		struct sim_host *h = &s->host[i];
@@ -306,14 +309,14 @@ static void watchdogs_look(struct sim *s, struct sim_host *none, uint64_t arg, v
 		sim_trace(s, "%s: its watchdog fires", h->name);
 		host_power_off(s, h, "reset by its watchdog");
 		s->fences->off_by_us[i] = true;
-		sim_after(s, sim_between(rng(s, h), 3 * SECOND, 20 * SECOND), NULL, LIFE_POWER, power_returns, i, NULL,
-			  NULL);
+		sim_schedule(s, sim_random_between(fence_rng(s, h), 3 * SECOND, 20 * SECOND), NULL, LIFE_POWER,
+			     restore_power, i, NULL, NULL);
 	}
-	sim_after(s, WATCHDOG_LOOK_US, NULL, LIFE_POWER, watchdogs_look, 0, NULL, NULL);
+	sim_schedule(s, WATCHDOG_POLL_US, NULL, LIFE_POWER, poll_watchdogs, 0, NULL, NULL);
 }
 
 void fences_new(struct sim *s)
 {
 	s->fences = mem_alloc(sizeof(*s->fences));
-	sim_after(s, WATCHDOG_LOOK_US, NULL, LIFE_POWER, watchdogs_look, 0, NULL, NULL);
+	sim_schedule(s, WATCHDOG_POLL_US, NULL, LIFE_POWER, poll_watchdogs, 0, NULL, NULL);
 }

@@ -45,10 +45,10 @@ struct items {
 };
 
 struct sim_port {
-	bool up, joined;	  /* corosync runs; clusterd is in the group */
-	bool said_goodbye;	  /* it was ended in an orderly way */
-	struct config *config;	  /* the newest that this corosync is in */
-	uint64_t ring, told_ring; /* which ring: equal for all of one; the one that clusterd knows */
+	bool up, joined;	      /* corosync runs; clusterd is in the group */
+	bool left_cleanly;	      /* it was ended in an orderly way */
+	struct config *config;	      /* the newest that this corosync is in */
+	uint64_t ring, reported_ring; /* which ring: equal for all of one; the one that clusterd knows */
 	uint64_t story; /* equal for those of a configuration who have delivered the same in it; 0: nothing that others
 			   did not */
 	struct items in, out;
@@ -129,36 +129,36 @@ static void set_config(struct sim_port *p, struct config *c)
 
 /* ---- cables -------------------------------------------------------------------------- */
 
-static bool runs(const struct sim_host *h)
+static bool is_host_running(const struct sim_host *h)
 {
 	return h->powered && !h->frozen;
 }
 
 bool net_reaches(const struct sim *s, const struct sim_host *from, const struct sim_host *to)
 {
-	return runs(from) && runs(to) && !s->group->cut[from->id][to->id];
+	return is_host_running(from) && is_host_running(to) && !s->group->cut[from->id][to->id];
 }
 
 bool net_reaches_store(const struct sim *s, const struct sim_host *h)
 {
-	return runs(h) && !h->store_cut;
+	return is_host_running(h) && !h->store_cut;
 }
 
 /* knet's link: both directions are needed. */
-static bool linked(const struct sim *s, const struct sim_host *a, const struct sim_host *b)
+static bool are_hosts_linked(const struct sim *s, const struct sim_host *a, const struct sim_host *b)
 {
 	/* Those left do not name the others in their corosync.conf any more. */
 	if (a->given_up != b->given_up || (a != b && (a->out_of_ring || b->out_of_ring)))
 		return false;
-	return a == b ? runs(a) : net_reaches(s, a, b) && net_reaches(s, b, a);
+	return a == b ? is_host_running(a) : net_reaches(s, a, b) && net_reaches(s, b, a);
 }
 
-void group_cut(struct sim *s, const struct sim_host *from, const struct sim_host *to, bool cut)
+void group_cut_link(struct sim *s, const struct sim_host *from, const struct sim_host *to, bool cut)
 {
 	s->group->cut[from->id][to->id] = cut;
 }
 
-void group_heal_cables(struct sim *s)
+void group_heal_links(struct sim *s)
 {
 	memset(s->group->cut, 0, sizeof(s->group->cut));
 }
@@ -173,11 +173,11 @@ bool group_same_ring(const struct sim_host *a, const struct sim_host *b)
 	return a->port->up && b->port->up && a->port->ring == b->port->ring;
 }
 
-bool group_device_votes(const struct sim *s, const struct sim_host *h)
+bool group_has_qdevice_vote(const struct sim *s, const struct sim_host *h)
 {
 	/* What votequorum says is about a ring; clusterd takes it only for the one that it knows. And it counts every
 	 * host that is in corosync.conf: the device and fewer than half of them are no quorum. */
-	if (!h->port->up || h->port->told_ring != h->port->ring || 2 * s->group->ring_size[h->id] < s->o.hosts)
+	if (!h->port->up || h->port->reported_ring != h->port->ring || 2 * s->group->ring_size[h->id] < s->o.hosts)
 		return false;
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		if (s->host[i].powered && !s->host[i].frozen && group_is_connected(&s->host[i]))
@@ -187,12 +187,12 @@ bool group_device_votes(const struct sim *s, const struct sim_host *h)
 
 /* ---- delivery ---------------------------------------------------------------------------- */
 
-static void process(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void process_inbox(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct sim_port *port = h->port;
 
 	port->in_busy = false;
-	for (unsigned i = 0; i < BATCH && port->in.n && host_clusterd_answers(h); i++) {
+	for (unsigned i = 0; i < BATCH && port->in.n && host_clusterd_is_responsive(h); i++) {
 		struct item item = items_pop(&port->in);
 
 		if (item.view)
@@ -202,60 +202,60 @@ static void process(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		msg_unref(item.msg);
 		config_unref(item.view);
 	}
-	group_kick(s, h);
+	group_schedule_delivery(s, h);
 }
 
-static void push_in(struct sim *s, struct sim_host *h, struct item item)
+static void push_to_inbox(struct sim *s, struct sim_host *h, struct item item)
 {
 	if (item.msg)
 		item.msg->refs++;
 	if (item.view)
 		item.view->refs++;
 	items_push(&h->port->in, item);
-	group_kick(s, h);
+	group_schedule_delivery(s, h);
 }
 
 /* Does the configuration of this host still match the cables? */
-static bool intact(const struct sim *s, const struct sim_host *h)
+static bool is_config_intact(const struct sim *s, const struct sim_host *h)
 {
 	const struct config *c = h->port->config;
 
 	for (size_t i = 0; i < c->n; i++) {
 		const struct sim_host *to = &s->host[c->members[i]];
 
-		if (!linked(s, h, to) || to->port->config != c || to->port->story != h->port->story)
+		if (!are_hosts_linked(s, h, to) || to->port->config != c || to->port->story != h->port->story)
 			return false;
 	}
 	return true;
 }
 
 /* What h sends in its configuration gets there; to a frozen host too, which finds it when it thaws. */
-static bool hears(const struct sim *s, const struct sim_host *h, const struct sim_host *to)
+static bool can_receive(const struct sim *s, const struct sim_host *h, const struct sim_host *to)
 {
 	if (to->port->config != h->port->config || to->port->story != h->port->story || !to->powered)
 		return false;
 	return !s->group->cut[h->id][to->id] && !s->group->cut[to->id][h->id];
 }
 
-static bool all_hear(const struct sim *s, const struct sim_host *h)
+static bool can_all_receive(const struct sim *s, const struct sim_host *h)
 {
 	const struct config *c = h->port->config;
 
 	for (size_t i = 0; i < c->n; i++)
-		if (!hears(s, h, &s->host[c->members[i]]))
+		if (!can_receive(s, h, &s->host[c->members[i]]))
 			return false;
 	return true;
 }
 
 /* A part delivers what the rest of its configuration does not: from here on they have nothing more in common. */
-static void part_from_rest(struct sim *s, struct sim_host *h)
+static void split_config(struct sim *s, struct sim_host *h)
 {
 	struct config *c = h->port->config;
 	struct sim_host *heard[SIM_HOSTS_MAX];
 	size_t n = 0;
 
 	for (size_t i = 0; i < c->n; i++)
-		if (hears(s, h, &s->host[c->members[i]]))
+		if (can_receive(s, h, &s->host[c->members[i]]))
 			heard[n++] = &s->host[c->members[i]];
 	s->group->next_story++;
 	while (n)
@@ -263,47 +263,47 @@ static void part_from_rest(struct sim *s, struct sim_host *h)
 	c->broken = true;
 }
 
-static void order(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void order_messages(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct sim_port *port = h->port;
 	bool whole;
 
 	port->out_busy = false;
-	if (!port->out.n || !port->up || !port->config || !runs(h))
+	if (!port->out.n || !port->up || !port->config || !is_host_running(h))
 		return;
-	whole = intact(s, h);
+	whole = is_config_intact(s, h);
 	/* The cable is cut and nobody knows: the token is lost, or the last turn still delivers to those it reaches. */
 	if (!whole && sim_chance(sim_rng(s, RNG_COROSYNC, h->id), 0.7))
 		return;
-	if (!all_hear(s, h))
-		part_from_rest(s, h);
+	if (!can_all_receive(s, h))
+		split_config(s, h);
 	for (unsigned i = 0; i < BATCH && port->out.n; i++) {
 		struct item item = items_pop(&port->out);
 
 		for (size_t k = 0; k < port->config->n; k++) {
 			struct sim_host *to = &s->host[port->config->members[k]];
 
-			if (hears(s, h, to))
-				push_in(s, to, item);
+			if (can_receive(s, h, to))
+				push_to_inbox(s, to, item);
 		}
 		msg_unref(item.msg);
 	}
-	group_kick(s, h);
+	group_schedule_delivery(s, h);
 }
 
-void group_kick(struct sim *s, struct sim_host *h)
+void group_schedule_delivery(struct sim *s, struct sim_host *h)
 {
 	struct sim_port *port = h->port;
 
-	if (port->in.n && !port->in_busy && host_clusterd_answers(h)) {
+	if (port->in.n && !port->in_busy && host_clusterd_is_responsive(h)) {
 		port->in_busy = true;
-		sim_after(s, 20 + sim_random(sim_rng(s, RNG_COROSYNC, h->id), 150), h, LIFE_CLUSTERD, process, 0, NULL,
-			  NULL);
+		sim_schedule(s, 20 + sim_random(sim_rng(s, RNG_COROSYNC, h->id), 150), h, LIFE_CLUSTERD, process_inbox,
+			     0, NULL, NULL);
 	}
 	if (port->out.n && !port->out_busy && port->up && port->config) {
 		port->out_busy = true;
-		sim_after(s, 60 + sim_random(sim_rng(s, RNG_COROSYNC, h->id), 250), h, LIFE_POWER, order, 0, NULL,
-			  NULL);
+		sim_schedule(s, 60 + sim_random(sim_rng(s, RNG_COROSYNC, h->id), 250), h, LIFE_POWER, order_messages, 0,
+			     NULL, NULL);
 	}
 }
 
@@ -318,18 +318,18 @@ void group_send(struct sim *s, struct sim_host *h, const uint8_t *data, size_t l
 		.refs = 1, .sender = h->id, .len = len, .read = gantry__clog_message__unpack(NULL, len, data)};
 	memcpy(m->data, data, len);
 	items_push(&h->port->out, (struct item){.msg = m});
-	group_kick(s, h);
+	group_schedule_delivery(s, h);
 }
 
 /* ---- membership ------------------------------------------------------------------------------ */
 
 static bool in_ring(const struct sim_host *h)
 {
-	return runs(h) && h->port->up;
+	return is_host_running(h) && h->port->up;
 }
 
 /* Islands of hosts that all reach each other; where the links are no islands, one of the ways to part them. */
-static unsigned part(struct sim *s, unsigned *island, bool *ret_unstable)
+static unsigned compute_partitions(struct sim *s, unsigned *island, bool *ret_unstable)
 {
 	unsigned order[SIM_HOSTS_MAX], n = 0, islands = 0;
 
@@ -349,7 +349,7 @@ static unsigned part(struct sim *s, unsigned *island, bool *ret_unstable)
 			bool fits = true, touches = false;
 
 			for (unsigned k = 0; k < i; k++) {
-				bool link = linked(s, h, &s->host[order[k]]);
+				bool link = are_hosts_linked(s, h, &s->host[order[k]]);
 
 				if (island[order[k]] == c)
 					fits = fits && link;
@@ -366,38 +366,38 @@ static unsigned part(struct sim *s, unsigned *island, bool *ret_unstable)
 	return islands;
 }
 
-static void say_ring(struct sim *s, struct sim_host *h)
+static void deliver_ring(struct sim *s, struct sim_host *h)
 {
 	const struct sim_group *g = s->group;
 
 	host_on_ring(s, h, g->rings[h->id], g->ring_size[h->id], g->ended[h->id], g->n_ended[h->id]);
 }
 
-void group_tell_ring(struct sim *s, struct sim_host *h)
+void group_report_ring(struct sim *s, struct sim_host *h)
 {
 	if (s->group->ring_size[h->id])
-		say_ring(s, h);
+		deliver_ring(s, h);
 }
 
-static void tell_ring(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_ring_due(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
-	h->port->told_ring = h->port->ring;
-	say_ring(s, h);
+	h->port->reported_ring = h->port->ring;
+	deliver_ring(s, h);
 }
 
 /* Before the new ring is noted: who of the old one has said goodbye; and of those before it that clusterd has not been
  * told of. */
-static void note_ended(struct sim *s, const struct sim_host *h)
+static void record_clean_exits(struct sim *s, const struct sim_host *h)
 {
 	struct sim_group *g = s->group;
 	uint32_t *ended = g->ended[h->id];
-	unsigned n = 0, unreported = h->port->told_ring == h->port->ring ? 0 : g->n_ended[h->id];
+	unsigned n = 0, unreported = h->port->reported_ring == h->port->ring ? 0 : g->n_ended[h->id];
 
 	for (unsigned i = 0; i < unreported; i++)
-		if (s->host[ended[i]].port->said_goodbye)
+		if (s->host[ended[i]].port->left_cleanly)
 			ended[n++] = ended[i];
 	for (unsigned i = 0; i < g->ring_size[h->id]; i++)
-		if (s->host[g->rings[h->id][i]].port->said_goodbye)
+		if (s->host[g->rings[h->id][i]].port->left_cleanly)
 			ended[n++] = g->rings[h->id][i];
 	g->n_ended[h->id] = n;
 }
@@ -417,23 +417,23 @@ static bool new_ring(struct sim *s, const unsigned *island, unsigned which)
 		struct sim_host *h = &s->host[ids[i]];
 		bool same = s->group->ring_size[h->id] == n && !memcmp(s->group->rings[h->id], ids, n * sizeof(*ids));
 
-		note_ended(s, h);
+		record_clean_exits(s, h);
 		h->port->ring = ring;
 		s->group->ring_size[h->id] = n;
 		memcpy(s->group->rings[h->id], ids, n * sizeof(*ids));
 		/* Another file descriptor: before or after the group's view. */
 		changed = changed || !same;
 		if (same)
-			h->port->told_ring = ring;
+			h->port->reported_ring = ring;
 		else
-			sim_after(s, sim_random(sim_rng(s, RNG_RING, 0), 6000), h, LIFE_CLUSTERD, tell_ring, 0, NULL,
-				  NULL);
+			sim_schedule(s, sim_random(sim_rng(s, RNG_RING, 0), 6000), h, LIFE_CLUSTERD, on_ring_due, 0,
+				     NULL, NULL);
 	}
 	return changed;
 }
 
 /* The others of its configuration have had another one since. */
-static bool slept(const struct sim *s, const struct sim_host *h, const uint32_t *members, size_t n)
+static bool missed_config_change(const struct sim *s, const struct sim_host *h, const uint32_t *members, size_t n)
 {
 	const struct config *c = h->port->config;
 
@@ -446,23 +446,23 @@ static bool slept(const struct sim *s, const struct sim_host *h, const uint32_t 
 }
 
 /* One who slept through it sees itself alone first; another one may, when the ring is another. */
-static void say_alone(struct sim *s, struct sim_host *h)
+static void deliver_singleton_view(struct sim *s, struct sim_host *h)
 {
 	struct config *alone = mem_alloc(sizeof(*alone));
 
 	*alone = (struct config){.refs = 1, .id = ++s->group->next_config, .members = {h->id}, .n = 1};
-	push_in(s, h, (struct item){.view = alone});
+	push_to_inbox(s, h, (struct item){.view = alone});
 	config_unref(alone);
 }
 
 /* Those of one configuration who delivered different things in it do not leave it together: each part is by itself
  * first. */
-static void say_parts(struct sim *s, const uint32_t *members, size_t n)
+static void deliver_partition_views(struct sim *s, const uint32_t *members, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		const struct sim_port *port = s->host[members[i]].port;
 		struct config *part = mem_alloc(sizeof(*part));
-		bool alike = true, said = false;
+		bool alike = true, delivered = false;
 
 		*part = (struct config){.refs = 1};
 		for (size_t k = 0; k < n && port->config; k++) {
@@ -470,15 +470,15 @@ static void say_parts(struct sim *s, const uint32_t *members, size_t n)
 
 			if (other->config == port->config && other->story == port->story) {
 				part->members[part->n++] = members[k];
-				said = said || k < i;
+				delivered = delivered || k < i;
 			} else {
 				alike = alike && other->config != port->config;
 			}
 		}
-		if (!alike && !said) {
+		if (!alike && !delivered) {
 			part->id = ++s->group->next_config;
 			for (size_t k = 0; k < part->n; k++)
-				push_in(s, &s->host[part->members[k]], (struct item){.view = part});
+				push_to_inbox(s, &s->host[part->members[k]], (struct item){.view = part});
 		}
 		config_unref(part);
 	}
@@ -495,38 +495,38 @@ static void new_config(struct sim *s, const uint32_t *members, size_t n, bool ne
 	if (same) {
 		/* The cables are whole again before the ring was given up: what the token left behind goes on. */
 		for (size_t i = 0; i < n; i++)
-			group_kick(s, &s->host[members[i]]);
+			group_schedule_delivery(s, &s->host[members[i]]);
 		free(c);
 		return;
 	}
 	*c = (struct config){.refs = 1, .id = ++s->group->next_config, .n = n};
 	memcpy(c->members, members, n * sizeof(*members));
-	say_parts(s, members, n);
+	deliver_partition_views(s, members, n);
 	for (size_t i = 0; i < n; i++)
-		alone[i] = slept(s, &s->host[members[i]], members, n) ? 0.5 : new_ring ? 0.1 : 0;
+		alone[i] = missed_config_change(s, &s->host[members[i]], members, n) ? 0.5 : new_ring ? 0.1 : 0;
 	for (size_t i = 0; i < n; i++) {
 		struct sim_host *h = &s->host[members[i]];
 
 		if (h->port->config && n > 1 && sim_chance(sim_rng(s, RNG_RING, 0), alone[i]))
-			say_alone(s, h);
+			deliver_singleton_view(s, h);
 		set_config(h->port, c);
-		push_in(s, h, (struct item){.view = c});
+		push_to_inbox(s, h, (struct item){.view = c});
 	}
 	if (sim_is_traced(s)) {
 		struct buf text = {0};
 
 		for (size_t i = 0; i < n; i++)
 			buf_printf(&text, " %u", members[i]);
-		sim_say(s, "corosync: configuration %lu is%s", c->id, buf_str(&text));
+		sim_log(s, "corosync: configuration %lu is%s", c->id, buf_str(&text));
 		buf_free(&text);
 	}
 	for (size_t i = 0; i < n; i++)
-		group_kick(s, &s->host[members[i]]);
+		group_schedule_delivery(s, &s->host[members[i]]);
 	config_unref(c);
 }
 
 /* The token is lost before corosync knows why: until then no configuration changes. 0: nothing is waited for. */
-static uint64_t not_noticed_until(struct sim *s)
+static uint64_t token_timeout_deadline(struct sim *s)
 {
 	uint64_t until = 0;
 
@@ -535,8 +535,8 @@ static uint64_t not_noticed_until(struct sim *s)
 			struct sim_host *a = &s->host[i], *b = &s->host[k];
 			uint64_t *notice = &s->group->notice[i][k];
 
-			if (linked(s, a, b) && (a->port->up || a->port->said_goodbye) &&
-			    (b->port->up || b->port->said_goodbye))
+			if (are_hosts_linked(s, a, b) && (a->port->up || a->port->left_cleanly) &&
+			    (b->port->up || b->port->left_cleanly))
 				*notice = 0;
 			else if (!*notice)
 				*notice = s->now_us + TOKEN_US + sim_random(sim_rng(s, RNG_RING, 0), NOTICE_US);
@@ -550,16 +550,16 @@ static uint64_t not_noticed_until(struct sim *s)
 static void reconfigure(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
 	unsigned island[SIM_HOSTS_MAX + 1] = {0}, islands;
-	uint64_t until = not_noticed_until(s);
+	uint64_t until = token_timeout_deadline(s);
 	bool unstable = false;
 
 	if (until) {
 		if (until != s->group->waits_until)
-			sim_after(s, until - s->now_us, NULL, LIFE_POWER, reconfigure, 0, NULL, NULL);
+			sim_schedule(s, until - s->now_us, NULL, LIFE_POWER, reconfigure, 0, NULL, NULL);
 		s->group->waits_until = until;
 		return;
 	}
-	islands = part(s, island, &unstable);
+	islands = compute_partitions(s, island, &unstable);
 	for (unsigned c = 1; c <= islands; c++) {
 		uint32_t members[SIM_HOSTS_MAX];
 		bool other = new_ring(s, island, c);
@@ -577,13 +577,13 @@ static void reconfigure(struct sim *s, struct sim_host *none, uint64_t arg, void
 
 void group_changed(struct sim *s, uint64_t detect_us)
 {
-	not_noticed_until(s);
-	sim_after(s, detect_us, NULL, LIFE_POWER, reconfigure, 0, NULL, NULL);
+	token_timeout_deadline(s);
+	sim_schedule(s, detect_us, NULL, LIFE_POWER, reconfigure, 0, NULL, NULL);
 }
 
 /* ---- processes ---------------------------------------------------------------------------------- */
 
-void group_corosync(struct sim *s, struct sim_host *h, bool up)
+void group_set_corosync_running(struct sim *s, struct sim_host *h, bool up)
 {
 	struct sim_port *p = h->port;
 
@@ -591,7 +591,7 @@ void group_corosync(struct sim *s, struct sim_host *h, bool up)
 	if (up)
 		p->ring = 0;
 	p->up = up;
-	p->said_goodbye = false;
+	p->left_cleanly = false;
 	p->in_busy = p->out_busy = false;
 	items_clear(&p->out);
 	if (up)
@@ -602,13 +602,13 @@ void group_corosync(struct sim *s, struct sim_host *h, bool up)
 	s->group->ring_size[h->id] = 0;
 }
 
-bool group_corosync_ends(struct sim *s, struct sim_host *h)
+bool group_stop_corosync(struct sim *s, struct sim_host *h)
 {
 	/* While the ring misses a token it delivers nothing, and no farewell either. */
-	bool heard = !not_noticed_until(s);
+	bool heard = !token_timeout_deadline(s);
 
-	group_corosync(s, h, false);
-	h->port->said_goodbye = heard;
+	group_set_corosync_running(s, h, false);
+	h->port->left_cleanly = heard;
 	return heard;
 }
 
@@ -620,7 +620,7 @@ void group_join(struct sim *s, struct sim_host *h)
 	h->port->in_busy = h->port->out_busy = false;
 	/* Who has just come asks who is in the ring. */
 	if (s->group->ring_size[h->id])
-		sim_after(s, 1000, h, LIFE_CLUSTERD, tell_ring, 0, NULL, NULL);
+		sim_schedule(s, 1000, h, LIFE_CLUSTERD, on_ring_due, 0, NULL, NULL);
 	group_changed(s, 2000 + sim_random(sim_rng(s, RNG_RING, 0), 20000));
 }
 

@@ -29,12 +29,12 @@ struct sim_member {
 	bool out; /* on its disk: it has no place in the cluster any more */
 };
 
-static struct sim_rng *rng(struct sim *s, const struct sim_host *h)
+static struct sim_rng *host_rng(struct sim *s, const struct sim_host *h)
 {
 	return sim_rng(s, RNG_CLUSTERD, h->id);
 }
 
-static void step(struct sim *s, struct sim_host *h, struct node_event *e)
+static void step_node(struct sim *s, struct sim_host *h, struct node_event *e)
 {
 	if (!h->member->node)
 		return;
@@ -53,12 +53,12 @@ struct sim_disk *host_disk(const struct sim_host *h)
 	return h->member->disk;
 }
 
-bool host_clusterd_answers(const struct sim_host *h)
+bool host_clusterd_is_responsive(const struct sim_host *h)
 {
 	return h->powered && !h->frozen && h->member->node && !h->member->hung;
 }
 
-static void look_at_all(struct sim *s);
+static void update_hosts_health(struct sim *s);
 
 /* ---- what the member wants done ----------------------------------------------------- */
 
@@ -66,24 +66,24 @@ static void operator_restarts(struct sim *s, struct sim_host *h, uint64_t arg, v
 {
 	sim_trace(s, "%s: somebody starts clusterd again", h->name);
 	host_clusterd_stop(s, h);
-	disk_set_mood(h->member->disk, DISK_WORKS);
+	disk_set_fault_mode(h->member->disk, DISK_WORKS);
 	host_clusterd_start(s, h);
 }
 
-static void stepped_out(struct sim *s, struct sim_host *h, const char *why)
+static void on_node_stopped(struct sim *s, struct sim_host *h, const char *why)
 {
 	sim_trace(s, "%s: steps out: %s", h->name, why);
 	h->member->stopped = true;
-	check_stepped_out(s, h, why);
-	host_ailing(s, h);
+	check_node_stop_allowed(s, h, why);
+	host_mark_unhealthy(s, h);
 	if (h->given_up && h->member->out)
 		return;
 	/* Not from within the step. */
-	sim_after(s, OPERATOR_US / 2 + sim_random(sim_rng(s, RNG_HOST, h->id), OPERATOR_US), h, LIFE_CLUSTERD,
-		  operator_restarts, 0, NULL, NULL);
+	sim_schedule(s, OPERATOR_US / 2 + sim_random(sim_rng(s, RNG_HOST, h->id), OPERATOR_US), h, LIFE_CLUSTERD,
+		     operator_restarts, 0, NULL, NULL);
 }
 
-static void leave(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void leave_group(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	group_leave(s, h);
 	if (h->member->agent_linked) {
@@ -98,74 +98,78 @@ static bool check_fence_wanted(struct sim *s, struct sim_host *by, const Gantry_
 	const Gantry__HaState *ha = node_model(host_node(by))->state->ha;
 
 	/* Its clock may be wrong: as long as was asked for is long enough. */
-	if (!target->fence_asked && ha && ha->disarmed && sim_wall_ms(s, by) < ha->until_ms &&
+	if (!target->fence_requested && ha && ha->disarmed && sim_wall_ms(s, by) < ha->until_ms &&
 	    s->now_us - s->disarmed_us < ha->for_ms * 900)
 		sim_violation(s, "disarmed", "%s fences %s by itself although automatic action is off", by->name,
 			      target->name);
-	return target->fence_asked || target->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP;
+	return target->fence_requested || target->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP;
 }
 
 struct membership_check {
 	struct sim_host *to;
-	Gantry__CtlMembershipCheck *question;
+	Gantry__CtlMembershipCheck *query;
 };
 
-static void drop_ask(void *p)
+static void drop_request(void *p)
 {
-	struct membership_check *ask = p;
+	struct membership_check *request = p;
 
-	gantry__ctl_membership_check__free_unpacked(ask->question, NULL);
-	free(ask);
+	gantry__ctl_membership_check__free_unpacked(request->query, NULL);
+	free(request);
 }
 
 /* membership_client.c: a connection beside corosync. A machine with power that lets nobody in answers too, in its way.
  */
-static void place_answered(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_membership_reply(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
-	struct membership_check *ask = p;
-	struct node_event e = {.type = NODE_EVENT_ANSWER,
-			       .u.answer = {.node_id = ask->to->id, .rc = -ETIMEDOUT, .text = "no answer"}};
+	struct membership_check *request = p;
+	struct node_event e = {.type = NODE_EVENT_REPLY,
+			       .u.reply = {.node_id = request->to->id, .rc = -ETIMEDOUT, .text = "no answer"}};
 	Gantry__Host *members[SIM_HOSTS_MAX];
 	struct buf why = {0};
 
-	e.u.answer.members = members;
-	if (net_reaches(s, h, ask->to) && net_reaches(s, ask->to, h) && !ask->to->member->hung) {
-		e.u.answer.rc = 0;
-		e.u.answer.out =
-			ask->to->member->node && node_membership_of(ask->to->member->node, ask->question, &why);
-		e.u.answer.worker = ask->to->member->node && node_demoted(ask->to->member->node, ask->question);
-		e.u.answer.text = buf_str(&why);
-		for (size_t i = 0; ask->to->member->node && node_known_member(ask->to->member->node, i); i++)
-			members[e.u.answer.n_members++] = (Gantry__Host *)node_known_member(ask->to->member->node, i);
+	e.u.reply.members = members;
+	if (net_reaches(s, h, request->to) && net_reaches(s, request->to, h) && !request->to->member->hung) {
+		e.u.reply.rc = 0;
+		e.u.reply.out = request->to->member->node &&
+				node_is_host_expelled(request->to->member->node, request->query, &why);
+		e.u.reply.worker =
+			request->to->member->node && node_is_host_demoted(request->to->member->node, request->query);
+		e.u.reply.text = buf_str(&why);
+		for (size_t i = 0; request->to->member->node && node_known_member(request->to->member->node, i); i++)
+			members[e.u.reply.n_members++] =
+				(Gantry__Host *)node_known_member(request->to->member->node, i);
 	}
-	step(s, h, &e);
+	step_node(s, h, &e);
 	buf_free(&why);
-	drop_ask(ask);
+	drop_request(request);
 }
 
-static void ask_place(struct sim *s, struct sim_host *h, uint32_t node_id, const Gantry__CtlMembershipCheck *question)
+static void query_membership(struct sim *s, struct sim_host *h, uint32_t node_id,
+			     const Gantry__CtlMembershipCheck *query)
 {
-	struct membership_check *ask = mem_alloc(sizeof(*ask));
+	struct membership_check *request = mem_alloc(sizeof(*request));
 	bool reached;
 
-	*ask = (struct membership_check){&s->host[node_id], pb_clone(question)};
-	reached = net_reaches(s, h, ask->to) && net_reaches(s, ask->to, h) && !ask->to->member->hung;
-	sim_after(s, reached ? 1000 + sim_random(rng(s, h), 20000) : 1900000 + sim_random(rng(s, h), 200000), h,
-		  LIFE_CLUSTERD, place_answered, 0, ask, drop_ask);
+	*request = (struct membership_check){&s->host[node_id], pb_clone(query)};
+	reached = net_reaches(s, h, request->to) && net_reaches(s, request->to, h) && !request->to->member->hung;
+	sim_schedule(s,
+		     reached ? 1000 + sim_random(host_rng(s, h), 20000) : 1900000 + sim_random(host_rng(s, h), 200000),
+		     h, LIFE_CLUSTERD, on_membership_reply, 0, request, drop_request);
 }
 
-static void fence(struct sim *s, struct sim_host *h, const struct node_action *a)
+static void start_fencing(struct sim *s, struct sim_host *h, const struct node_action *a)
 {
-	look_at_all(s);
+	update_hosts_health(s);
 	sim_host_by_name(s, a->u.fence.host->name)->sleeps =
 		a->u.fence.host->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP;
 	if (a->u.fence.on)
 		fence_switch_on(s, h, a->u.fence.host->name);
 	else
-		fence_run(s, h, a->u.fence.host->name, check_fence_wanted(s, h, a->u.fence.host), a->u.fence.look);
+		fence_run(s, h, a->u.fence.host->name, check_fence_wanted(s, h, a->u.fence.host), a->u.fence.check);
 }
 
-static void act_for_workers(struct sim *s, struct sim_host *h, const struct node_action *a)
+static void run_worker_action(struct sim *s, struct sim_host *h, const struct node_action *a)
 {
 	switch (a->type) {
 	case NODE_ACTION_WORKER_CONNECT:
@@ -185,7 +189,7 @@ static void act_for_workers(struct sim *s, struct sim_host *h, const struct node
 	}
 }
 
-static void act(void *data, const struct node_action *a)
+static void run_action(void *data, const struct node_action *a)
 {
 	struct sim_host *h = data;
 	struct sim *s = h->sim;
@@ -205,20 +209,20 @@ static void act(void *data, const struct node_action *a)
 			      a->u.snapshot.len, a->u.snapshot.voters, a->u.snapshot.n_voters);
 		break;
 	case NODE_ACTION_FENCE:
-		fence(s, h, a);
+		start_fencing(s, h, a);
 		break;
 	case NODE_ACTION_FENCE_CANCEL:
 		fence_cancel_all(s, h);
 		break;
-	case NODE_ACTION_ASK:
-		ask_place(s, h, a->u.ask.host->node_id, a->u.ask.question);
+	case NODE_ACTION_REQUEST:
+		query_membership(s, h, a->u.request.host->node_id, a->u.request.query);
 		break;
 	case NODE_ACTION_OUT:
 		h->member->out = true;
 		break;
 	case NODE_ACTION_RANDOM:
 		for (size_t i = 0; i < a->u.random.len; i++)
-			a->u.random.data[i] = (uint8_t)sim_random(rng(s, h), 256);
+			a->u.random.data[i] = (uint8_t)sim_random(host_rng(s, h), 256);
 		*a->u.random.done = true;
 		break;
 	case NODE_ACTION_GOALS:
@@ -234,8 +238,8 @@ static void act(void *data, const struct node_action *a)
 		check_applied(s, h, a);
 		break;
 	case NODE_ACTION_STOPPED:
-		stepped_out(s, h, a->u.stopped.why);
-		sim_after(s, 0, h, LIFE_CLUSTERD, leave, 0, NULL, NULL);
+		on_node_stopped(s, h, a->u.stopped.why);
+		sim_schedule(s, 0, h, LIFE_CLUSTERD, leave_group, 0, NULL, NULL);
 		break;
 	case NODE_ACTION_NOTE:
 		if (a->u.note.level != NODE_DEBUG)
@@ -244,10 +248,10 @@ static void act(void *data, const struct node_action *a)
 	case NODE_ACTION_CHANGED:
 		check_goals(s, h);
 		if (h->worker && node_is_current(h->member->node))
-			worker_keep_members(s, h);
+			worker_save_members(s, h);
 		break;
 	default:
-		act_for_workers(s, h, a);
+		run_worker_action(s, h, a);
 		break;
 	}
 }
@@ -256,8 +260,9 @@ static void act(void *data, const struct node_action *a)
 
 void host_on_view(struct sim *s, struct sim_host *h, uint64_t id, const uint32_t *members, size_t n)
 {
-	step(s, h,
-	     &(struct node_event){.type = NODE_EVENT_VIEW, .u.view = {.id = id, .members = members, .n_members = n}});
+	step_node(s, h,
+		  &(struct node_event){.type = NODE_EVENT_VIEW,
+				       .u.view = {.id = id, .members = members, .n_members = n}});
 }
 
 void host_on_ring(struct sim *s, struct sim_host *h, const uint32_t *nodes, size_t n, const uint32_t *ended,
@@ -267,49 +272,49 @@ void host_on_ring(struct sim *s, struct sim_host *h, const uint32_t *nodes, size
 	h->member->ring_waits = h->member->hung;
 	if (h->member->hung)
 		return;
-	step(s, h,
-	     &(struct node_event){.type = NODE_EVENT_RING,
-				  .u.ring = {.nodes = nodes, .n = n, .ended = ended, .n_ended = n_ended}});
+	step_node(s, h,
+		  &(struct node_event){.type = NODE_EVENT_RING,
+				       .u.ring = {.nodes = nodes, .n = n, .ended = ended, .n_ended = n_ended}});
 }
 
 void host_on_message(struct sim *s, struct sim_host *h, uint32_t sender, const uint8_t *data, size_t len,
 		     const Gantry__ClogMessage *read)
 {
-	step(s, h,
-	     &(struct node_event){.type = NODE_EVENT_MESSAGE,
-				  .u.message = {.sender = sender, .data = data, .len = len, .read = read}});
+	step_node(s, h,
+		  &(struct node_event){.type = NODE_EVENT_MESSAGE,
+				       .u.message = {.sender = sender, .data = data, .len = len, .read = read}});
 }
 
 void host_on_link(struct sim *s, struct sim_host *h, uint32_t node_id, bool up)
 {
-	step(s, h, &(struct node_event){.type = NODE_EVENT_LINK, .u.link = {.node_id = node_id, .up = up}});
+	step_node(s, h, &(struct node_event){.type = NODE_EVENT_LINK, .u.link = {.node_id = node_id, .up = up}});
 }
 
-void host_on_direct(struct sim *s, struct sim_host *h, uint32_t sender, const uint8_t *data, size_t len,
-		    const Gantry__ClogMessage *read)
+void host_on_direct_message(struct sim *s, struct sim_host *h, uint32_t sender, const uint8_t *data, size_t len,
+			    const Gantry__ClogMessage *read)
 {
-	step(s, h,
-	     &(struct node_event){
-		     .type = NODE_EVENT_MESSAGE,
-		     .u.message = {.sender = sender, .data = data, .len = len, .read = read, .direct = true}});
+	step_node(s, h,
+		  &(struct node_event){
+			  .type = NODE_EVENT_MESSAGE,
+			  .u.message = {.sender = sender, .data = data, .len = len, .read = read, .direct = true}});
 }
 
 void host_on_worker_link(struct sim *s, struct sim_host *h, uint32_t node_id, bool up, bool closed)
 {
 	if (closed && !h->worker)
-		worker_closed(s, h, &s->host[node_id]);
-	step(s, h,
-	     &(struct node_event){.type = NODE_EVENT_WORKER_LINK,
-				  .u.link = {.node_id = node_id, .up = up, .closed = closed}});
+		worker_record_disconnect(s, h, &s->host[node_id]);
+	step_node(s, h,
+		  &(struct node_event){.type = NODE_EVENT_WORKER_LINK,
+				       .u.link = {.node_id = node_id, .up = up, .closed = closed}});
 }
 
 void host_on_worker_message(struct sim *s, struct sim_host *h, uint32_t sender, const uint8_t *data, size_t len)
 {
 	if (!h->worker)
-		worker_heard(s, &s->host[sender]);
-	step(s, h,
-	     &(struct node_event){.type = NODE_EVENT_WORKER_MESSAGE,
-				  .u.message = {.sender = sender, .data = data, .len = len}});
+		worker_record_contact(s, &s->host[sender]);
+	step_node(s, h,
+		  &(struct node_event){.type = NODE_EVENT_WORKER_MESSAGE,
+				       .u.message = {.sender = sender, .data = data, .len = len}});
 }
 
 static void disk_done(struct sim *s, struct sim_host *h, bool snapshot, uint64_t which, int rc)
@@ -324,45 +329,45 @@ static void disk_done(struct sim *s, struct sim_host *h, bool snapshot, uint64_t
 		e.u.disk_done.rc = rc;
 		e.u.disk_done.text = rc < 0 ? "no space left" : NULL;
 	}
-	step(s, h, &e);
+	step_node(s, h, &e);
 }
 
-struct fence_answer {
+struct fence_reply {
 	char target[16], text[160];
 	int rc;
 	bool by_time;
 };
 
-static void fence_answered(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_fence_reply(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
-	struct fence_answer *f = p;
+	struct fence_reply *f = p;
 	struct node_event e = {
 		.type = NODE_EVENT_FENCED,
 		.u.fenced = {.host = f->target, .rc = f->rc, .text = f->text, .confirmed_by = f->by_time}};
 
-	step(s, h, &e);
+	step_node(s, h, &e);
 	free(f);
 }
 
-void host_fence_answer(struct sim *s, struct sim_host *by, const char *target, int rc, const char *text, bool by_time)
+void host_fence_reply(struct sim *s, struct sim_host *by, const char *target, int rc, const char *text, bool by_time)
 {
-	struct fence_answer *f = mem_alloc(sizeof(*f));
+	struct fence_reply *f = mem_alloc(sizeof(*f));
 
 	snprintf(f->target, sizeof(f->target), "%s", target);
 	snprintf(f->text, sizeof(f->text), "%s", text);
 	f->rc = rc;
 	f->by_time = by_time;
-	sim_after(s, 100 + sim_random(rng(s, by), 1000), by, LIFE_CLUSTERD, fence_answered, 0, f, free);
+	sim_schedule(s, 100 + sim_random(host_rng(s, by), 1000), by, LIFE_CLUSTERD, on_fence_reply, 0, f, free);
 }
 
 /* ---- the agent's connection --------------------------------------------------------------- */
 
-static void report_arrives(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_agent_report(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct node_event e = {.type = NODE_EVENT_REPORT, .u.report.report = p};
 
-	if (h->member->agent_linked && host_clusterd_answers(h))
-		step(s, h, &e);
+	if (h->member->agent_linked && host_clusterd_is_responsive(h))
+		step_node(s, h, &e);
 	else
 		gantry__agent_report__free_unpacked(p, NULL);
 }
@@ -378,60 +383,60 @@ void host_agent_report(struct sim *s, struct sim_host *h, Gantry__AgentReport *r
 		gantry__agent_report__free_unpacked(report, NULL);
 		return;
 	}
-	sim_after(s, 200, h, LIFE_CLUSTERD, report_arrives, 0, report, drop_report);
+	sim_schedule(s, 200, h, LIFE_CLUSTERD, on_agent_report, 0, report, drop_report);
 }
 
-static void link_agent(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void connect_agent(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct sim_member *m = h->member;
 
 	if (m->node && !m->hung && !m->agent_linked && !m->stopped && agent_is_running(h)) {
 		m->agent_linked = true;
 		agent_connected(s, h, true);
-		step(s, h, &(struct node_event){.type = NODE_EVENT_AGENT, .u.agent.connected = true});
+		step_node(s, h, &(struct node_event){.type = NODE_EVENT_AGENT, .u.agent.connected = true});
 	}
 	if (m->node)
-		sim_after(s, AGENT_RETRY_US, h, LIFE_CLUSTERD, link_agent, 0, NULL, NULL);
+		sim_schedule(s, AGENT_RETRY_US, h, LIFE_CLUSTERD, connect_agent, 0, NULL, NULL);
 }
 
 /* ---- clusterd ---------------------------------------------------------------------------------- */
 
-static void tick(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_tick(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	if (!h->member->hung) {
-		step(s, h, &(struct node_event){.type = NODE_EVENT_TICK});
-		links_look(s, h);
+		step_node(s, h, &(struct node_event){.type = NODE_EVENT_TICK});
+		links_poll(s, h);
 	}
-	sim_after(s, TICK_US, h, LIFE_CLUSTERD, tick, 0, NULL, NULL);
+	sim_schedule(s, TICK_US, h, LIFE_CLUSTERD, on_tick, 0, NULL, NULL);
 }
 
 /* Nobody measures anything here: balancing only mends rules. */
-static void loads(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void send_host_loads(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	if (!h->member->hung)
-		step(s, h, &(struct node_event){.type = NODE_EVENT_LOADS});
-	sim_after(s, LOADS_US, h, LIFE_CLUSTERD, loads, 0, NULL, NULL);
+		step_node(s, h, &(struct node_event){.type = NODE_EVENT_LOADS});
+	sim_schedule(s, LOADS_US, h, LIFE_CLUSTERD, send_host_loads, 0, NULL, NULL);
 }
 
 /* With four hosts every second seed has a quorum device; two hosts have none. */
-static void ask_votequorum(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void query_votequorum(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct node_event e = {.type = NODE_EVENT_VOTEQUORUM, .u.votequorum.known = true};
 
 	e.u.votequorum.device_configured = s->o.hosts == 4 && s->o.seed % 2 && !s->o.workers && !s->o.roles;
-	e.u.votequorum.device_votes = e.u.votequorum.device_configured && group_device_votes(s, h);
+	e.u.votequorum.device_votes = e.u.votequorum.device_configured && group_has_qdevice_vote(s, h);
 	e.u.votequorum.quorate = e.u.votequorum.device_votes;
 	if (!h->member->hung)
-		step(s, h, &e);
-	sim_after(s, VOTEQUORUM_US, h, LIFE_CLUSTERD, ask_votequorum, 0, NULL, NULL);
+		step_node(s, h, &e);
+	sim_schedule(s, VOTEQUORUM_US, h, LIFE_CLUSTERD, query_votequorum, 0, NULL, NULL);
 }
 
-static void joins(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void join_group(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	if (!h->member->node || h->member->stopped)
 		return;
-	step(s, h, &(struct node_event){.type = NODE_EVENT_CONNECTED});
-	ask_votequorum(s, h, 0, NULL);
+	step_node(s, h, &(struct node_event){.type = NODE_EVENT_CONNECTED});
+	query_votequorum(s, h, 0, NULL);
 	group_join(s, h);
 }
 
@@ -444,16 +449,16 @@ static void member_begin(struct sim *s, struct sim_host *h)
 	bool forgetful;
 	int rc = 0;
 
-	if (disk_fault(m->disk))
+	if (disk_find_corruption(m->disk))
 		sim_violation(s, "durability", "%s: what its log wrote is refused as corrupt: %s", h->name,
-			      disk_fault(m->disk));
+			      disk_find_corruption(m->disk));
 	/* An empty log beside other hosts: perhaps a new host's, perhaps what is left of one that has voted. */
 	if (!disk_load(m->disk, &disk, &snapshot, &forgetful) && h->id != 1 && !forgetful) {
-		disk_mark_forgetful(m->disk);
+		disk_mark_log_incomplete(m->disk);
 		forgetful = true;
 	}
 	if (snapshot.len)
-		rc = node_install(m->node, snapshot.data, snapshot.len, &err);
+		rc = node_load_snapshot(m->node, snapshot.data, snapshot.len, &err);
 	if (rc == -ENOTSUP)
 		node_stop(m->node, err.text);
 	else if (rc < 0)
@@ -464,7 +469,7 @@ static void member_begin(struct sim *s, struct sim_host *h)
 	node_begin(m->node, h->id, &disk, forgetful, sim_clock_ms(s, h));
 	if (m->out)
 		node_stop(m->node, "it has no place in the cluster any more");
-	sim_after(s, 20000 + sim_random(rng(s, h), 100000), h, LIFE_CLUSTERD, joins, 0, NULL, NULL);
+	sim_schedule(s, 20000 + sim_random(host_rng(s, h), 100000), h, LIFE_CLUSTERD, join_group, 0, NULL, NULL);
 }
 
 void host_clusterd_start(struct sim *s, struct sim_host *h)
@@ -473,11 +478,11 @@ void host_clusterd_start(struct sim *s, struct sim_host *h)
 	/* There must be one when the others join. */
 	bool gives_snapshot = h->id == 1 && users_build_first(s);
 	struct node_options o = {.host = h->name,
-				 .act = act,
+				 .act = run_action,
 				 .data = h,
 				 .snapshot_every = SNAPSHOT_EVERY + (gives_snapshot ? 0 : 6 * s->o.domains),
 				 .checksum_every = CHECKSUM_EVERY + 4 * s->o.domains,
-				 .speaks = h->speaks};
+				 .max_level = h->max_level};
 
 	/* While it boots an upgrade or the end of a fault begins nothing: corosync comes first. */
 	if (!h->powered || h->boots || m->node)
@@ -488,12 +493,12 @@ void host_clusterd_start(struct sim *s, struct sim_host *h)
 		worker_begin(s, h);
 	else
 		member_begin(s, h);
-	sim_after(s, sim_random(rng(s, h), TICK_US), h, LIFE_CLUSTERD, tick, 0, NULL, NULL);
-	sim_after(s, LOADS_US, h, LIFE_CLUSTERD, loads, 0, NULL, NULL);
-	sim_after(s, sim_random(rng(s, h), AGENT_RETRY_US), h, LIFE_CLUSTERD, link_agent, 0, NULL, NULL);
+	sim_schedule(s, sim_random(host_rng(s, h), TICK_US), h, LIFE_CLUSTERD, on_tick, 0, NULL, NULL);
+	sim_schedule(s, LOADS_US, h, LIFE_CLUSTERD, send_host_loads, 0, NULL, NULL);
+	sim_schedule(s, sim_random(host_rng(s, h), AGENT_RETRY_US), h, LIFE_CLUSTERD, connect_agent, 0, NULL, NULL);
 }
 
-static void clusterd_ends(struct sim *s, struct sim_host *h, bool kernel_runs)
+static void terminate_clusterd(struct sim *s, struct sim_host *h, bool kernel_runs)
 {
 	struct sim_member *m = h->member;
 
@@ -503,7 +508,7 @@ static void clusterd_ends(struct sim *s, struct sim_host *h, bool kernel_runs)
 	h->life[LIFE_CLUSTERD]++;
 	group_leave(s, h);
 	links_process_ended(s, h, kernel_runs);
-	disk_cut(s, h, m->disk);
+	disk_interrupt_writes(s, h, m->disk);
 	fence_cancel_all(s, h);
 	if (m->agent_linked) {
 		m->agent_linked = false;
@@ -511,12 +516,12 @@ static void clusterd_ends(struct sim *s, struct sim_host *h, bool kernel_runs)
 	}
 	node_free(TAKE_PTR(m->node));
 	users_host_gone(s, h);
-	host_ailing(s, h);
+	host_mark_unhealthy(s, h);
 }
 
 void host_clusterd_stop(struct sim *s, struct sim_host *h)
 {
-	clusterd_ends(s, h, true);
+	terminate_clusterd(s, h, true);
 }
 
 void host_clusterd_hang(struct sim *s, struct sim_host *h, bool hung)
@@ -527,17 +532,17 @@ void host_clusterd_hang(struct sim *s, struct sim_host *h, bool hung)
 		return;
 	m->hung = hung;
 	if (hung) {
-		host_ailing(s, h);
+		host_mark_unhealthy(s, h);
 		return;
 	}
 	/* Timers, the ring's news and the group's messages: which comes first is chance. */
-	if (sim_chance(rng(s, h), 0.5))
-		step(s, h, &(struct node_event){.type = NODE_EVENT_TICK});
+	if (sim_chance(host_rng(s, h), 0.5))
+		step_node(s, h, &(struct node_event){.type = NODE_EVENT_TICK});
 	if (m->ring_waits)
-		group_tell_ring(s, h);
-	if (sim_chance(rng(s, h), 0.5))
-		step(s, h, &(struct node_event){.type = NODE_EVENT_TICK});
-	group_kick(s, h);
+		group_report_ring(s, h);
+	if (sim_chance(host_rng(s, h), 0.5))
+		step_node(s, h, &(struct node_event){.type = NODE_EVENT_TICK});
+	group_schedule_delivery(s, h);
 }
 
 /* ---- the agent's process ------------------------------------------------------------------------- */
@@ -557,7 +562,7 @@ void host_agent_stop(struct sim *s, struct sim_host *h)
 	if (!h->member->agent_linked)
 		return;
 	h->member->agent_linked = false;
-	step(s, h, &(struct node_event){.type = NODE_EVENT_AGENT, .u.agent.connected = false});
+	step_node(s, h, &(struct node_event){.type = NODE_EVENT_AGENT, .u.agent.connected = false});
 }
 
 /* ---- power ----------------------------------------------------------------------------------------- */
@@ -567,7 +572,7 @@ void host_power_off(struct sim *s, struct sim_host *h, const char *why)
 	if (!h->powered)
 		return;
 	sim_trace(s, "%s: no power any more: %s", h->name, why);
-	host_ailing(s, h);
+	host_mark_unhealthy(s, h);
 	h->frozen = false;
 	/* All of it at once: nobody hears of anybody's end. */
 	h->life[LIFE_POWER]++;
@@ -576,17 +581,17 @@ void host_power_off(struct sim *s, struct sim_host *h, const char *why)
 	if (agent_is_running(h))
 		agent_stop(s, h);
 	agent_power_lost(s, h);
-	clusterd_ends(s, h, false);
-	group_corosync(s, h, false);
+	terminate_clusterd(s, h, false);
+	group_set_corosync_running(s, h, false);
 	h->powered = false;
 	h->off_us = s->now_us;
 	group_changed(s, 0);
 }
 
-static void boots(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_boot(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	h->boots = false;
-	group_corosync(s, h, !h->worker);
+	group_set_corosync_running(s, h, !h->worker);
 	group_changed(s, 100000 + sim_random(sim_rng(s, RNG_HOST, h->id), 1000000));
 	host_agent_start(s, h);
 	host_clusterd_start(s, h);
@@ -601,11 +606,11 @@ void host_power_on(struct sim *s, struct sim_host *h)
 	h->powered_us = s->now_us;
 	h->store_cut = false;
 	h->lied_about = false;
-	sim_after(s, s->now_us ? BOOT_US / 2 + sim_random(sim_rng(s, RNG_HOST, h->id), BOOT_US) : 0, h, LIFE_POWER,
-		  boots, 0, NULL, NULL);
+	sim_schedule(s, s->now_us ? BOOT_US / 2 + sim_random(sim_rng(s, RNG_HOST, h->id), BOOT_US) : 0, h, LIFE_POWER,
+		     on_boot, 0, NULL, NULL);
 }
 
-static void reboots(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_reboot(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	host_power_off(s, h, "it reboots");
 	host_power_on(s, h);
@@ -613,7 +618,8 @@ static void reboots(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 
 void host_reboot(struct sim *s, struct sim_host *h)
 {
-	sim_after(s, 100000 + sim_random(sim_rng(s, RNG_HOST, h->id), 2000000), h, LIFE_POWER, reboots, 0, NULL, NULL);
+	sim_schedule(s, 100000 + sim_random(sim_rng(s, RNG_HOST, h->id), 2000000), h, LIFE_POWER, on_reboot, 0, NULL,
+		     NULL);
 }
 
 void host_freeze(struct sim *s, struct sim_host *h)
@@ -621,77 +627,77 @@ void host_freeze(struct sim *s, struct sim_host *h)
 	if (!h->powered || h->frozen)
 		return;
 	h->frozen = true;
-	host_ailing(s, h);
+	host_mark_unhealthy(s, h);
 	group_changed(s, 0);
 }
 
 /* ---- well or not -------------------------------------------------------------------------------------- */
 
-void host_ailing(struct sim *s, struct sim_host *h)
+void host_mark_unhealthy(struct sim *s, struct sim_host *h)
 {
 	h->healthy_us = 0;
 }
 
-static bool linked(const struct sim *s, const struct sim_host *a, const struct sim_host *b)
+static bool are_hosts_linked(const struct sim *s, const struct sim_host *a, const struct sim_host *b)
 {
 	return net_reaches(s, a, b) && net_reaches(s, b, a);
 }
 
-static bool links_most(const struct sim *s, const struct sim_host *h)
+static bool reaches_majority(const struct sim *s, const struct sim_host *h)
 {
 	unsigned reached = 0, members = 0;
 
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		members += !s->host[i].worker;
-		reached += !s->host[i].worker && linked(s, h, &s->host[i]);
+		reached += !s->host[i].worker && are_hosts_linked(s, h, &s->host[i]);
 	}
 	return 2 * reached > members;
 }
 
 /* One member that is well is enough, whichever it is. */
-static bool is_worker_well(const struct sim *s, const struct sim_host *h)
+static bool is_worker_healthy(const struct sim *s, const struct sim_host *h)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++)
-		if (!s->host[i].worker && s->host[i].healthy_us && linked(s, h, &s->host[i]) &&
+		if (!s->host[i].worker && s->host[i].healthy_us && are_hosts_linked(s, h, &s->host[i]) &&
 		    node_is_current(host_node(&s->host[i])))
-			return host_clusterd_answers(h) && !h->member->stopped;
+			return host_clusterd_is_responsive(h) && !h->member->stopped;
 	return false;
 }
 
 /* Nothing that is wrong with it could make the others miss it. */
-static bool is_well(const struct sim *s, const struct sim_host *h)
+static bool is_host_healthy(const struct sim *s, const struct sim_host *h)
 {
 	bool restarts = s->now_us < h->restarting_until_us;
 
 	if (h->worker)
-		return is_worker_well(s, h);
-	if (!host_clusterd_answers(h) || h->member->stopped || (!group_is_connected(h) && !restarts) || h->store_cut ||
-	    !links_most(s, h))
+		return is_worker_healthy(s, h);
+	if (!host_clusterd_is_responsive(h) || h->member->stopped || (!group_is_connected(h) && !restarts) ||
+	    h->store_cut || !reaches_majority(s, h))
 		return false;
 	/* One link that is down between two who reach most of the others: a ring holds only one of them. */
 	for (unsigned i = 1; i <= s->o.hosts; i++)
-		if (s->host[i].powered && !s->host[i].frozen && !s->host[i].worker && !linked(s, h, &s->host[i]) &&
-		    links_most(s, &s->host[i]))
+		if (s->host[i].powered && !s->host[i].frozen && !s->host[i].worker &&
+		    !are_hosts_linked(s, h, &s->host[i]) && reaches_majority(s, &s->host[i]))
 			return false;
 	return restarts || node_is_current(h->member->node);
 }
 
-static void look_at_all(struct sim *s)
+static void update_hosts_health(struct sim *s)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		struct sim_host *one = &s->host[i];
 
-		if (!is_well(s, one))
+		if (!is_host_healthy(s, one))
 			one->healthy_us = 0;
 		else if (!one->healthy_us)
 			one->healthy_us = s->now_us;
 	}
 }
 
-static void look(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_health_timer(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
-	look_at_all(s);
-	sim_after(s, 500000, NULL, LIFE_POWER, look, 0, NULL, NULL);
+	update_hosts_health(s);
+	sim_schedule(s, 500000, NULL, LIFE_POWER, on_health_timer, 0, NULL, NULL);
 }
 
 void host_thaw(struct sim *s, struct sim_host *h)
@@ -699,11 +705,11 @@ void host_thaw(struct sim *s, struct sim_host *h)
 	if (!h->frozen)
 		return;
 	h->frozen = false;
-	sim_thawed(s, h);
-	group_kick(s, h);
+	sim_resume_deferred_events(s, h);
+	group_schedule_delivery(s, h);
 	group_changed(s, 100 + sim_random(sim_rng(s, RNG_HOST, h->id), 200000));
 	/* Those that it cannot reach are not well from now on. */
-	look_at_all(s);
+	update_hosts_health(s);
 }
 
 void host_new(struct sim *s, struct sim_host *h)
@@ -712,7 +718,7 @@ void host_new(struct sim *s, struct sim_host *h)
 	h->member->disk = disk_new(disk_done);
 	group_port_new(h);
 	if (h->id == 1)
-		sim_after(s, 500000, NULL, LIFE_POWER, look, 0, NULL, NULL);
+		sim_schedule(s, 500000, NULL, LIFE_POWER, on_health_timer, 0, NULL, NULL);
 }
 
 void host_free(struct sim *s, struct sim_host *h)

@@ -53,12 +53,12 @@ struct sim_links {
 	struct letter *last; /* often the next one is the same, to another member */
 };
 
-static struct sim_rng *rng(struct sim *s, const struct sim_host *h)
+static struct sim_rng *link_rng(struct sim *s, const struct sim_host *h)
 {
 	return sim_rng(s, RNG_LINK, h->id);
 }
 
-static void letter_unref(struct letter *l)
+static void message_unref(struct letter *l)
 {
 	if (!l || --l->refs)
 		return;
@@ -66,7 +66,7 @@ static void letter_unref(struct letter *l)
 	free(l);
 }
 
-static void push(struct letters *q, struct letter *l)
+static void queue_message(struct letters *q, struct letter *l)
 {
 	if (q->first + q->n == q->cap) {
 		if (q->n)
@@ -80,22 +80,22 @@ static void push(struct letters *q, struct letter *l)
 	q->list[q->first + q->n++] = l;
 }
 
-static void clear(struct letters *q)
+static void clear_queue(struct letters *q)
 {
 	for (size_t i = 0; i < q->n; i++)
-		letter_unref(q->list[q->first + i]);
+		message_unref(q->list[q->first + i]);
 	q->n = q->first = 0;
 	q->stuck_us = 0;
 }
 
-static struct pair *pair_of(struct sim *s, const struct sim_host *a, const struct sim_host *b)
+static struct pair *get_host_pair(struct sim *s, const struct sim_host *a, const struct sim_host *b)
 {
 	return a->id < b->id ? &s->links->pair[a->id][b->id] : &s->links->pair[b->id][a->id];
 }
 
-static void say(struct sim *s, struct sim_host *h, const struct sim_host *other, bool up)
+static void report_link_state(struct sim *s, struct sim_host *h, const struct sim_host *other, bool up)
 {
-	struct pair *p = pair_of(s, h, other);
+	struct pair *p = get_host_pair(s, h, other);
 	enum knows *knows = &p->knows[h->id > other->id], was = *knows;
 
 	if (!!was == up)
@@ -110,150 +110,153 @@ static void say(struct sim *s, struct sim_host *h, const struct sim_host *other,
 /* ---- its end */
 
 /* arg: the other one. A new connection has replaced it, or there is none. */
-static void learns_end(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_disconnect_noticed(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
-	if (!pair_of(s, h, &s->host[arg])->no)
-		say(s, h, &s->host[arg], false);
+	if (!get_host_pair(s, h, &s->host[arg])->no)
+		report_link_state(s, h, &s->host[arg], false);
 }
 
-static void ends(struct sim *s, struct sim_host *a, struct sim_host *b, uint64_t known_after_us)
+static void break_link(struct sim *s, struct sim_host *a, struct sim_host *b, uint64_t known_after_us)
 {
-	struct pair *p = pair_of(s, a, b);
+	struct pair *p = get_host_pair(s, a, b);
 
 	if (!p->no)
 		return;
 	p->no = 0;
 	p->closed = false;
-	clear(&p->sent[0]);
-	clear(&p->sent[1]);
-	sim_after(s, sim_random(rng(s, a), known_after_us), a, LIFE_CLUSTERD, learns_end, b->id, NULL, NULL);
-	sim_after(s, sim_random(rng(s, b), known_after_us), b, LIFE_CLUSTERD, learns_end, a->id, NULL, NULL);
+	clear_queue(&p->sent[0]);
+	clear_queue(&p->sent[1]);
+	sim_schedule(s, sim_random(link_rng(s, a), known_after_us), a, LIFE_CLUSTERD, on_disconnect_noticed, b->id,
+		     NULL, NULL);
+	sim_schedule(s, sim_random(link_rng(s, b), known_after_us), b, LIFE_CLUSTERD, on_disconnect_noticed, a->id,
+		     NULL, NULL);
 }
 
-static void kick(struct sim *s, const struct sim_host *from, const struct sim_host *to, uint64_t after_us);
+static void schedule_delivery(struct sim *s, const struct sim_host *from, const struct sim_host *to, uint64_t after_us);
 
 /* What it has sent is still delivered, however late. */
-static void closes(struct sim *s, struct sim_host *h, struct sim_host *other)
+static void close_link(struct sim *s, struct sim_host *h, struct sim_host *other)
 {
-	struct pair *p = pair_of(s, h, other);
+	struct pair *p = get_host_pair(s, h, other);
 	struct letter *l;
 
 	if (!p->no || !p->knows[h->id > other->id])
 		return;
 	l = mem_alloc(sizeof(*l));
 	*l = (struct letter){.refs = 1, .last = true};
-	push(&p->sent[h->id > other->id], l);
-	kick(s, h, other, 100);
+	queue_message(&p->sent[h->id > other->id], l);
+	schedule_delivery(s, h, other, 100);
 }
 
 void links_process_ended(struct sim *s, struct sim_host *h, bool kernel_runs)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
-		struct pair *p = pair_of(s, h, &s->host[i]);
+		struct pair *p = get_host_pair(s, h, &s->host[i]);
 
 		if (i == h->id)
 			continue;
 		/* Its kernel says so, unless that has lost its power with it. */
 		if (p->kind == KNOWS_WORKER && kernel_runs && p->knows[h->id > i])
-			closes(s, h, &s->host[i]);
+			close_link(s, h, &s->host[i]);
 		else if (p->kind == KNOWS_WORKER)
-			ends(s, h, &s->host[i], SILENT_US);
+			break_link(s, h, &s->host[i], SILENT_US);
 		else
-			ends(s, h, &s->host[i], sim_chance(rng(s, h), 0.5) ? RESET_US : SILENT_US);
+			break_link(s, h, &s->host[i], sim_chance(link_rng(s, h), 0.5) ? RESET_US : SILENT_US);
 		p->knows[h->id > i] = KNOWS_NONE;
 	}
 }
 
 void worker_link_close(struct sim *s, struct sim_host *worker, struct sim_host *member)
 {
-	struct pair *p = pair_of(s, worker, member);
+	struct pair *p = get_host_pair(s, worker, member);
 
 	if (p->knows[worker->id > member->id])
-		closes(s, worker, member);
+		close_link(s, worker, member);
 	else
-		ends(s, worker, member, RESET_US);
+		break_link(s, worker, member, RESET_US);
 	p->attempt = 0;
 	p->knows[worker->id > member->id] = KNOWS_NONE;
 }
 
 /* ---- what goes over it */
 
-static bool passes(const struct sim *s, const struct pair *p, const struct sim_host *from, const struct sim_host *to)
+static bool is_link_passable(const struct sim *s, const struct pair *p, const struct sim_host *from,
+			     const struct sim_host *to)
 {
 	return net_reaches(s, from, to) && net_reaches(s, to, from) && s->now_us >= p->stopped_until_us;
 }
 
-static void carry(struct sim *s, struct sim_host *none, uint64_t arg, void *data);
+static void deliver_messages(struct sim *s, struct sim_host *none, uint64_t arg, void *data);
 
-static void kick(struct sim *s, const struct sim_host *from, const struct sim_host *to, uint64_t after_us)
+static void schedule_delivery(struct sim *s, const struct sim_host *from, const struct sim_host *to, uint64_t after_us)
 {
-	struct letters *q = &pair_of(s, from, to)->sent[from->id > to->id];
+	struct letters *q = &get_host_pair(s, from, to)->sent[from->id > to->id];
 
 	if (q->busy || !q->n)
 		return;
 	q->busy = true;
-	sim_after(s, after_us, NULL, LIFE_POWER, carry, (uint64_t)from->id << 32 | to->id, NULL, NULL);
+	sim_schedule(s, after_us, NULL, LIFE_POWER, deliver_messages, (uint64_t)from->id << 32 | to->id, NULL, NULL);
 }
 
-static void carry(struct sim *s, struct sim_host *none, uint64_t arg, void *data)
+static void deliver_messages(struct sim *s, struct sim_host *none, uint64_t arg, void *data)
 {
 	struct sim_host *from = &s->host[arg >> 32], *to = &s->host[arg & UINT32_MAX];
-	struct pair *p = pair_of(s, from, to);
+	struct pair *p = get_host_pair(s, from, to);
 	struct letters *q = &p->sent[from->id > to->id];
 	uint64_t no = p->no;
 
 	q->busy = false;
-	if (!passes(s, p, from, to) || !host_clusterd_answers(to)) {
+	if (!is_link_passable(s, p, from, to) || !host_clusterd_is_responsive(to)) {
 		/* One that hangs is a connection all the same: its kernel acknowledges. */
-		if (passes(s, p, from, to) || !q->stuck_us)
+		if (is_link_passable(s, p, from, to) || !q->stuck_us)
 			q->stuck_us = s->now_us;
 		if (s->now_us - q->stuck_us >= SILENT_US)
-			ends(s, from, to, RESET_US);
-		kick(s, from, to, AGAIN_US / 2 + sim_random(rng(s, from), AGAIN_US));
+			break_link(s, from, to, RESET_US);
+		schedule_delivery(s, from, to, AGAIN_US / 2 + sim_random(link_rng(s, from), AGAIN_US));
 		return;
 	}
 	q->stuck_us = 0;
-	for (unsigned i = 0; i < BATCH && q->n && p->no == no && host_clusterd_answers(to); i++) {
+	for (unsigned i = 0; i < BATCH && q->n && p->no == no && host_clusterd_is_responsive(to); i++) {
 		struct letter *l = q->list[q->first++];
 
 		q->n--;
 		if (!l) {
-			say(s, to, from, true);
+			report_link_state(s, to, from, true);
 		} else if (l->last) {
-			ends(s, from, to, RESET_US);
+			break_link(s, from, to, RESET_US);
 			p->closed = true;
 		} else if (p->kind == KNOWS_MEMBERS) {
-			host_on_direct(s, to, from->id, l->data, l->len, l->read);
+			host_on_direct_message(s, to, from->id, l->data, l->len, l->read);
 		} else if (p->knows[to->id > from->id]) {
 			host_on_worker_message(s, to, from->id, l->data, l->len);
 		}
-		letter_unref(l);
+		message_unref(l);
 	}
-	kick(s, from, to, 20 + sim_random(rng(s, from), 100));
+	schedule_delivery(s, from, to, 20 + sim_random(link_rng(s, from), 100));
 }
 
 void link_send(struct sim *s, struct sim_host *from, uint32_t to, const uint8_t *data, size_t len)
 {
 	struct sim_links *links = s->links;
-	struct pair *p = pair_of(s, from, &s->host[to]);
+	struct pair *p = get_host_pair(s, from, &s->host[to]);
 	struct letter *l = links->last;
 
 	if (!p->no || p->kind != KNOWS_MEMBERS)
 		return;
 	if (!l || l->len != len || memcmp(l->data, data, len) != 0) {
-		letter_unref(l);
+		message_unref(l);
 		l = links->last = mem_alloc(sizeof(*l) + len);
 		*l = (struct letter){.refs = 1, .len = len, .read = gantry__clog_message__unpack(NULL, len, data)};
 		memcpy(l->data, data, len);
 	}
 	l->refs++;
-	push(&p->sent[from->id > to], l);
-	kick(s, from, &s->host[to], 20 + sim_random(rng(s, from), 100));
+	queue_message(&p->sent[from->id > to], l);
+	schedule_delivery(s, from, &s->host[to], 20 + sim_random(link_rng(s, from), 100));
 }
 
 void worker_link_send(struct sim *s, struct sim_host *from, uint32_t to, const uint8_t *data, size_t len)
 {
-	struct pair *p = pair_of(s, from, &s->host[to]);
+	struct pair *p = get_host_pair(s, from, &s->host[to]);
 	struct letter *l;
 
 	if (!p->no || p->kind != KNOWS_WORKER || !p->knows[from->id > to])
@@ -261,72 +264,72 @@ void worker_link_send(struct sim *s, struct sim_host *from, uint32_t to, const u
 	l = mem_alloc(sizeof(*l) + len);
 	*l = (struct letter){.refs = 1, .len = len};
 	memcpy(l->data, data, len);
-	push(&p->sent[from->id > to], l);
-	kick(s, from, &s->host[to], 20 + sim_random(rng(s, from), 100));
+	queue_message(&p->sent[from->id > to], l);
+	schedule_delivery(s, from, &s->host[to], 20 + sim_random(link_rng(s, from), 100));
 }
 
 /* ---- its beginning */
 
-static void connects(struct sim *s, struct sim_host *h, struct sim_host *to, enum knows kind)
+static void on_connect(struct sim *s, struct sim_host *h, struct sim_host *to, enum knows kind)
 {
-	struct pair *p = pair_of(s, h, to);
+	struct pair *p = get_host_pair(s, h, to);
 
 	/* Who accepts has perhaps not noticed that the old one is gone. */
-	say(s, h, to, false);
-	say(s, to, h, false);
+	report_link_state(s, h, to, false);
+	report_link_state(s, to, h, false);
 	p->no = ++s->links->next_no;
 	p->kind = kind;
 	p->stopped_until_us = 0;
-	say(s, to, h, true);
-	push(&p->sent[to->id > h->id], NULL);
-	kick(s, to, h, 100);
+	report_link_state(s, to, h, true);
+	queue_message(&p->sent[to->id > h->id], NULL);
+	schedule_delivery(s, to, h, 100);
 }
 
 /* arg: the attempt and the member. */
-static void worker_connects(struct sim *s, struct sim_host *h, uint64_t arg, void *late)
+static void on_worker_connect(struct sim *s, struct sim_host *h, uint64_t arg, void *late)
 {
 	struct sim_host *to = &s->host[arg & UINT8_MAX];
-	struct pair *p = pair_of(s, h, to);
+	struct pair *p = get_host_pair(s, h, to);
 	bool reached = net_reaches(s, h, to) && net_reaches(s, to, h);
 
 	if (p->attempt != arg >> 8)
 		return;
-	if (!host_clusterd_answers(h)) {
-		sim_after(s, AGAIN_US, h, LIFE_CLUSTERD, worker_connects, arg, late, NULL);
-	} else if (reached && host_clusterd_answers(to) && !to->worker && !late) {
-		ends(s, h, to, RESET_US);
-		connects(s, h, to, KNOWS_WORKER);
+	if (!host_clusterd_is_responsive(h)) {
+		sim_schedule(s, AGAIN_US, h, LIFE_CLUSTERD, on_worker_connect, arg, late, NULL);
+	} else if (reached && host_clusterd_is_responsive(to) && !to->worker && !late) {
+		break_link(s, h, to, RESET_US);
+		on_connect(s, h, to, KNOWS_WORKER);
 		/* If the greeting is lost, it learns that from its own timer. */
 	} else if (late || (reached && (!host_node(to) || to->worker))) {
 		host_on_worker_link(s, h, to->id, false, false);
 	} else {
-		sim_after(s, CONNECT_US, h, LIFE_CLUSTERD, worker_connects, arg, p, NULL);
+		sim_schedule(s, CONNECT_US, h, LIFE_CLUSTERD, on_worker_connect, arg, p, NULL);
 	}
 }
 
 void worker_link_connect(struct sim *s, struct sim_host *worker, struct sim_host *member)
 {
-	struct pair *p = pair_of(s, worker, member);
+	struct pair *p = get_host_pair(s, worker, member);
 
 	p->attempt = ++s->links->next_no;
-	sim_after(s, 2000 + sim_random(rng(s, worker), 20000), worker, LIFE_CLUSTERD, worker_connects,
-		  p->attempt << 8 | member->id, NULL, NULL);
+	sim_schedule(s, 2000 + sim_random(link_rng(s, worker), 20000), worker, LIFE_CLUSTERD, on_worker_connect,
+		     p->attempt << 8 | member->id, NULL, NULL);
 }
 
-void links_look(struct sim *s, struct sim_host *h)
+void links_poll(struct sim *s, struct sim_host *h)
 {
 	for (unsigned i = h->id + 1; i <= s->o.hosts; i++) {
 		struct sim_host *to = &s->host[i];
 		struct pair *p = &s->links->pair[h->id][i];
 
 		if (p->no && !s->quiet && sim_chance(sim_rng(s, RNG_LINK_FAULT, h->id), BREAKS))
-			ends(s, h, to, SILENT_US);
+			break_link(s, h, to, SILENT_US);
 		else if (p->no && !s->quiet && sim_chance(sim_rng(s, RNG_LINK_FAULT, h->id), STOPS))
 			p->stopped_until_us = s->now_us + sim_random(sim_rng(s, RNG_LINK_FAULT, h->id), 2 * SILENT_US);
 		else if (!p->no && !h->worker && !to->worker && group_same_ring(h, to) && group_is_connected(h) &&
-			 group_is_connected(to) && host_clusterd_answers(to) && passes(s, p, h, to) &&
-			 sim_chance(rng(s, h), 0.5))
-			connects(s, h, to, KNOWS_MEMBERS);
+			 group_is_connected(to) && host_clusterd_is_responsive(to) && is_link_passable(s, p, h, to) &&
+			 sim_chance(link_rng(s, h), 0.5))
+			on_connect(s, h, to, KNOWS_MEMBERS);
 	}
 }
 
@@ -342,9 +345,9 @@ void links_free(struct sim *s)
 			for (unsigned i = 0; i < 2; i++) {
 				struct letters *q = &s->links->pair[a][b].sent[i];
 
-				clear(q);
+				clear_queue(q);
 				free(q->list);
 			}
-	letter_unref(s->links->last);
+	message_unref(s->links->last);
 	free(s->links);
 }

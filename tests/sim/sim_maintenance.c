@@ -19,7 +19,7 @@ static Gantry__Command *set_mode(const char *host, Gantry__HostMode mode)
 
 /* Now and then a second one at once, or one returns before it is empty. No domain is saved here: no agent of the
  * simulator can. */
-static Gantry__Command *by_hand(struct sim_rng *rng, const Gantry__ClusterModel *m)
+static Gantry__Command *random_host_mode_command(struct sim_rng *rng, const Gantry__ClusterModel *m)
 {
 	const Gantry__Host *h = m->hosts[sim_random(rng, m->n_hosts)];
 	Gantry__Command *c;
@@ -40,7 +40,7 @@ static Gantry__Command *by_hand(struct sim_rng *rng, const Gantry__ClusterModel 
 	return c;
 }
 
-static Gantry__Command *control(Gantry__RollVerb verb)
+static Gantry__Command *make_roll_control(Gantry__RollVerb verb)
 {
 	Gantry__Command *c = PB_NEW(Gantry__Command, gantry__command__init);
 
@@ -51,14 +51,15 @@ static Gantry__Command *control(Gantry__RollVerb verb)
 }
 
 /* After the last fault it has to come to an end: none begins then, and none that is paused goes on. */
-static Gantry__Command *by_roll(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m, bool goes_on)
+static Gantry__Command *random_roll_command(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m,
+					    bool goes_on)
 {
 	Gantry__Command *c;
 
 	if (goes_on && m->roll->paused && !s->quiet)
-		return control(sim_chance(rng, 0.8) ? VERB(RESUME) : VERB(ABORT));
+		return make_roll_control(sim_chance(rng, 0.8) ? VERB(RESUME) : VERB(ABORT));
 	if (goes_on)
-		return sim_chance(rng, 0.02) ? control(VERB(PAUSE)) : NULL;
+		return sim_chance(rng, 0.02) ? make_roll_control(VERB(PAUSE)) : NULL;
 	if (s->quiet)
 		return NULL;
 	c = PB_NEW(Gantry__Command, gantry__command__init);
@@ -69,12 +70,13 @@ static Gantry__Command *by_roll(struct sim *s, struct sim_rng *rng, const Gantry
 	return c;
 }
 
-Gantry__Command *maintenance_wish(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m)
+Gantry__Command *maintenance_random_command(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m)
 {
 	bool goes_on = m->roll && m->roll->step < GANTRY__ROLL_STEP__ROLL_STEP_DONE;
 
 	if (!m->n_hosts)
 		return NULL;
 	/* A roll is left alone as a rule. */
-	return sim_chance(rng, goes_on ? 0.95 : 0.3) ? by_roll(s, rng, m, goes_on) : by_hand(rng, m);
+	return sim_chance(rng, goes_on ? 0.95 : 0.3) ? random_roll_command(s, rng, m, goes_on)
+						     : random_host_mode_command(rng, m);
 }

@@ -9,10 +9,10 @@
 
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__) && defined(__GLIBC__)
 
-#define GRAIN 16u	   /* bytes between two sizes, and what blocks are aligned to */
-#define SMALL_MAX 1024u	   /* bytes */
-#define PAGE (64u << 10)   /* holds blocks of one size */
-#define ROOM (32ull << 30) /* of addresses; what is not used costs nothing */
+#define GRAIN 16u		  /* bytes between two sizes, and what blocks are aligned to */
+#define SMALL_MAX 1024u		  /* bytes */
+#define PAGE (64u << 10)	  /* holds blocks of one size */
+#define ARENA_BYTES (32ull << 30) /* of addresses; what is not used costs nothing */
 
 void *__libc_malloc(size_t size);
 void *__libc_calloc(size_t n, size_t size);
@@ -24,37 +24,38 @@ struct block {
 };
 
 static struct block *unused[SMALL_MAX / GRAIN + 1]; /* by size in grains */
-static uint8_t grains[ROOM / PAGE];		    /* of the blocks in a page */
-static char *room;
+static uint8_t grains[ARENA_BYTES / PAGE];	    /* of the blocks in a page */
+static char *arena;
 static size_t n_pages;
 
-static bool is_small(const void *p)
+static bool is_small_block(const void *p)
 {
-	return room && (uintptr_t)p - (uintptr_t)room < ROOM;
+	return arena && (uintptr_t)p - (uintptr_t)arena < ARENA_BYTES;
 }
 
-static size_t size_of(const void *p)
+static size_t block_size(const void *p)
 {
-	return (size_t)grains[((uintptr_t)p - (uintptr_t)room) / PAGE] * GRAIN;
+	return (size_t)grains[((uintptr_t)p - (uintptr_t)arena) / PAGE] * GRAIN;
 }
 
 /* A page more of blocks of this size; NULL: there is none. */
-static struct block *more(size_t n)
+static struct block *refill_free_list(size_t n)
 {
 	struct block *first = NULL;
 	char *page;
 
-	if (!room) {
-		void *p = mmap(NULL, ROOM, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+	if (!arena) {
+		void *p = mmap(NULL, ARENA_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE,
+			       -1, 0);
 
-		room = p == MAP_FAILED ? NULL : p;
+		arena = p == MAP_FAILED ? NULL : p;
 		/* Large clusters walk through hundreds of MiB. */
-		if (room)
-			madvise(room, ROOM, MADV_HUGEPAGE);
+		if (arena)
+			madvise(arena, ARENA_BYTES, MADV_HUGEPAGE);
 	}
-	if (!room || n_pages == ROOM / PAGE)
+	if (!arena || n_pages == ARENA_BYTES / PAGE)
 		return NULL;
-	page = room + n_pages * PAGE;
+	page = arena + n_pages * PAGE;
 	grains[n_pages++] = (uint8_t)n;
 	for (size_t at = PAGE / (n * GRAIN); at-- > 0;) {
 		struct block *b = (struct block *)(page + at * n * GRAIN);
@@ -66,14 +67,14 @@ static struct block *more(size_t n)
 }
 
 /* Not malloc() itself: of that and memset() the compiler would make a calloc() that calls itself. */
-static void *take(size_t size)
+static void *alloc_block(size_t size)
 {
 	size_t n = size ? (size + GRAIN - 1) / GRAIN : 1;
 	struct block *b;
 
 	if (size > SMALL_MAX)
 		return __libc_malloc(size);
-	b = unused[n] ? unused[n] : more(n);
+	b = unused[n] ? unused[n] : refill_free_list(n);
 	if (!b)
 		return __libc_malloc(size);
 	unused[n] = b->next;
@@ -83,7 +84,7 @@ static void *take(size_t size)
 
 void *malloc(size_t size)
 {
-	return take(size);
+	return alloc_block(size);
 }
 
 void free(void *p)
@@ -91,11 +92,11 @@ void free(void *p)
 	struct block *b = p;
 	size_t n;
 
-	if (!is_small(p)) {
+	if (!is_small_block(p)) {
 		__libc_free(p);
 		return;
 	}
-	n = size_of(p) / GRAIN;
+	n = block_size(p) / GRAIN;
 	b->next = unused[n];
 	unused[n] = b;
 }
@@ -107,7 +108,7 @@ void *calloc(size_t n, size_t size)
 
 	if (__builtin_mul_overflow(n, size, &bytes) || bytes > SMALL_MAX)
 		return __libc_calloc(n, size);
-	p = take(bytes);
+	p = alloc_block(bytes);
 	return p ? memset(p, 0, bytes) : NULL;
 }
 
@@ -116,15 +117,15 @@ void *realloc(void *p, size_t size)
 	void *moved;
 
 	if (!p)
-		return take(size);
-	if (!is_small(p))
+		return alloc_block(size);
+	if (!is_small_block(p))
 		return __libc_realloc(p, size);
-	if (size && size <= size_of(p))
+	if (size && size <= block_size(p))
 		return p;
-	moved = take(size);
+	moved = alloc_block(size);
 	if (!moved)
 		return NULL;
-	memcpy(moved, p, size < size_of(p) ? size : size_of(p));
+	memcpy(moved, p, size < block_size(p) ? size : block_size(p));
 	free(p);
 	return moved;
 }

@@ -8,7 +8,7 @@
 
 /* ---- finding ---- */
 
-static struct sim_migration *of_domain(const struct sim_domain *d)
+static struct sim_migration *find_domain_migration(const struct sim_domain *d)
 {
 	for (struct sim_migration *m = d->agent->migrations; m; m = m->next)
 		if (m->task.id == d->life.run.task_id && m->shape.key == d->shape.key)
@@ -21,7 +21,7 @@ static struct sim_domain *any_domain(const struct sim_migration *m)
 	return domain_find(m->agent, m->shape.uuid, m->shape.key);
 }
 
-static struct sim_domain *domain_of(const struct sim_migration *m)
+static struct sim_domain *migration_domain(const struct sim_migration *m)
 {
 	struct sim_domain *d = any_domain(m);
 
@@ -36,7 +36,7 @@ struct sim_migration *migration_listed(const struct sim_agent *a, const struct s
 	return NULL;
 }
 
-static void changed(struct sim *s, struct sim_migration *m)
+static void mark_changed(struct sim *s, struct sim_migration *m)
 {
 	struct sim_domain *d = any_domain(m);
 
@@ -48,7 +48,7 @@ static void changed(struct sim *s, struct sim_migration *m)
 
 /* ---- the engine ---- */
 
-static void move(struct sim *s, struct sim_migration *m, enum side_state state, Gantry__MigrationStage stage)
+static void set_stage(struct sim *s, struct sim_migration *m, enum side_state state, Gantry__MigrationStage stage)
 {
 	m->state = state;
 	m->moved_us = s->now_us;
@@ -56,10 +56,10 @@ static void move(struct sim *s, struct sim_migration *m, enum side_state state, 
 		m->stage = stage;
 	sim_trace(s, "%s: task %llu: %s side is at %d", m->agent->host->name, (unsigned long long)m->task.id,
 		  m->incoming ? "destination" : "source", (int)state);
-	changed(s, m);
+	mark_changed(s, m);
 }
 
-bool migration_stream_moves(struct sim *s, const struct sim_vm *source, struct sim_vm **ret_destination)
+bool migration_stream_is_flowing(struct sim *s, const struct sim_vm *source, struct sim_vm **ret_destination)
 {
 	struct sim_host *h = source->q.host;
 	const struct sim_migration *m = NULL, *other;
@@ -77,22 +77,22 @@ bool migration_stream_moves(struct sim *s, const struct sim_vm *source, struct s
 	if (!other || m->peer->agent->hung || (other->state != SIDE_COPYING && other->state != SIDE_SWITCHING))
 		return false;
 	for (struct sim_qemu *q = qemu_first(m->peer); q && !destination; q = q->next)
-		if (q->task_id == m->task.id && !vm_of(q)->dying)
-			destination = vm_of(q);
-	if (!destination || s->now_us < destination->answers_from_us)
+		if (q->task_id == m->task.id && !vm_from_qemu(q)->dying)
+			destination = vm_from_qemu(q);
+	if (!destination || s->now_us < destination->replies_from_us)
 		return false;
 	*ret_destination = destination;
 	return true;
 }
 
-static void engine_begins(struct sim *s, struct sim_migration *m)
+static void start_engine(struct sim *s, struct sim_migration *m)
 {
 	m->engine = true;
-	move(s, m, SIDE_GREETING, STAGE(PRE_MIGRATION));
+	set_stage(s, m, SIDE_GREETING, STAGE(PRE_MIGRATION));
 	channel_open(s, m);
 }
 
-static void failed_is(struct sim *s, struct sim_migration *m, const char *reason)
+static void mark_failed(struct sim *s, struct sim_migration *m, const char *reason)
 {
 	if (m->failed)
 		return;
@@ -100,13 +100,13 @@ static void failed_is(struct sim *s, struct sim_migration *m, const char *reason
 	snprintf(m->reason, sizeof(m->reason), "%s", reason);
 	sim_trace(s, "%s: task %llu: the %s side fails: %s", m->agent->host->name, (unsigned long long)m->task.id,
 		  m->incoming ? "destination" : "source", reason);
-	changed(s, m);
+	mark_changed(s, m);
 }
 
 void migration_fail(struct sim *s, struct sim_migration *m, const char *reason)
 {
 	enum side_state was = m->state;
-	struct sim_domain *d = domain_of(m);
+	struct sim_domain *d = migration_domain(m);
 
 	if (m->state >= SIDE_COMPLETE)
 		return;
@@ -114,39 +114,39 @@ void migration_fail(struct sim *s, struct sim_migration *m, const char *reason)
 	channel_post(s, m, LETTER_FAILED);
 	/* Before the leases were offered the guest can run nowhere else: the useless copying stops at once. */
 	if (!m->incoming && (was == SIDE_PREPARING || was == SIDE_COPYING) && d && d->vm && !d->vm_dead)
-		vm_ask(s, m->agent->host, d->vm, VM_CANCEL);
-	failed_is(s, m, reason);
+		vm_send_command(s, m->agent->host, d->vm, VM_CANCEL);
+	mark_failed(s, m, reason);
 }
 
-static void receive_source(struct sim *s, struct sim_migration *m, enum letter_what what)
+static void on_source_message(struct sim *s, struct sim_migration *m, enum letter_what what)
 {
-	struct sim_domain *d = domain_of(m);
+	struct sim_domain *d = migration_domain(m);
 
 	if (what == LETTER_WELCOME && m->state == SIDE_GREETING) {
-		move(s, m, SIDE_RESERVING, STAGE(RESERVATION));
+		set_stage(s, m, SIDE_RESERVING, STAGE(RESERVATION));
 		channel_post(s, m, LETTER_RESERVE);
 	} else if (what == LETTER_RESERVED && m->state == SIDE_RESERVING) {
-		move(s, m, SIDE_PREPARING, 0);
+		set_stage(s, m, SIDE_PREPARING, 0);
 		if (d && d->vm)
-			vm_ask(s, m->agent->host, d->vm, VM_MIGRATE);
+			vm_send_command(s, m->agent->host, d->vm, VM_MIGRATE);
 	} else if (what == LETTER_COMPLETE && m->state == SIDE_VERIFYING) {
-		move(s, m, SIDE_COMPLETE, STAGE(COMMITMENT));
+		set_stage(s, m, SIDE_COMPLETE, STAGE(COMMITMENT));
 	}
 }
 
-static void receive_destination(struct sim *s, struct sim_migration *m, enum letter_what what)
+static void on_destination_message(struct sim *s, struct sim_migration *m, enum letter_what what)
 {
-	struct sim_domain *d = domain_of(m);
+	struct sim_domain *d = migration_domain(m);
 
 	if (what == LETTER_RESERVE && m->state == SIDE_GREETING) {
 		m->reserve_wanted = true;
-		move(s, m, SIDE_RESERVING, STAGE(RESERVATION));
+		set_stage(s, m, SIDE_RESERVING, STAGE(RESERVATION));
 	} else if (what == LETTER_STOPPED && m->state == SIDE_COPYING) {
-		move(s, m, SIDE_SWITCHING, STAGE(STOP_AND_COPY));
+		set_stage(s, m, SIDE_SWITCHING, STAGE(STOP_AND_COPY));
 	} else if (what == LETTER_END && m->state == SIDE_SWITCHING) {
-		move(s, m, SIDE_VERIFYING, 0);
+		set_stage(s, m, SIDE_VERIFYING, 0);
 		if (d && d->vm)
-			vm_ask(s, m->agent->host, d->vm, VM_VERIFY);
+			vm_send_command(s, m->agent->host, d->vm, VM_VERIFY);
 	}
 }
 
@@ -155,13 +155,13 @@ void migration_receive(struct sim *s, struct sim_migration *m, enum letter_what 
 	if (what == LETTER_FAILED)
 		migration_fail(s, m, "the other side failed");
 	else if (m->incoming)
-		receive_destination(s, m, what);
+		on_destination_message(s, m, what);
 	else
-		receive_source(s, m, what);
+		on_source_message(s, m, what);
 }
 
 /* The note comes before the word: after it COMMIT may be applied at any time, also while this agent restarts. */
-static void verified(struct sim *s, struct sim_migration *m, struct sim_domain *d, int rc)
+static void on_verified(struct sim *s, struct sim_migration *m, struct sim_domain *d, int rc)
 {
 	struct sim_vm *vm = vm_find(m->agent->host, d->vm);
 
@@ -172,10 +172,10 @@ static void verified(struct sim *s, struct sim_migration *m, struct sim_domain *
 		return;
 	}
 	m->post_copy = vm->missing;
-	domain_event(s, d, (struct life_event){.kind = LIFE_INCOMING_COMPLETE, .post_copy = vm->missing});
-	vm_is_complete(s, vm);
+	domain_handle_event(s, d, (struct life_event){.kind = LIFE_INCOMING_COMPLETE, .post_copy = vm->missing});
+	vm_mark_complete(s, vm);
 	m->ready = true;
-	move(s, m, SIDE_COMPLETE, STAGE(COMMITMENT));
+	set_stage(s, m, SIDE_COMPLETE, STAGE(COMMITMENT));
 	channel_post(s, m, LETTER_COMPLETE);
 }
 
@@ -189,39 +189,39 @@ static void on_settled(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		return;
 	m->settled = true;
 	m->state = SIDE_SETTLED;
-	m->said_settled = true;
-	changed(s, m);
+	m->reported_settled = true;
+	mark_changed(s, m);
 }
 
 static void settle_later(struct sim *s, struct sim_migration *m, int rc)
 {
 	m->settle_rc = rc;
-	agent_after(s, m->agent, 1 * MS, on_settled, m->no, NULL);
+	agent_schedule(s, m->agent, 1 * MS, on_settled, m->no, NULL);
 }
 
 /* Whether this one goes over to post-copy: by its number, so that no chance is drawn for it. */
-static bool goes_over(const struct sim *s, const struct sim_migration *m)
+static bool should_use_post_copy(const struct sim *s, const struct sim_migration *m)
 {
-	const struct sim_vm *vm = vm_find(m->agent->host, domain_of(m)->vm);
+	const struct sim_vm *vm = vm_find(m->agent->host, migration_domain(m)->vm);
 
 	return s->o.post_copy && (m->task.id + s->o.seed) % s->o.post_copy == 0 && vm && !vm->paused_before;
 }
 
-static void undone(struct sim *s, struct sim_domain *d, int rc)
+static void report_rolled_back(struct sim *s, struct sim_domain *d, int rc)
 {
-	domain_event(s, d, (struct life_event){.kind = LIFE_UNDONE, .rc = rc, .text = "QEMU has ended"});
+	domain_handle_event(s, d, (struct life_event){.kind = LIFE_UNDONE, .rc = rc, .text = "QEMU has ended"});
 }
 
-void migration_vm_answered(struct sim *s, struct sim_domain *d, enum vm_command command, int rc)
+void migration_on_vm_reply(struct sim *s, struct sim_domain *d, enum vm_command command, int rc)
 {
-	struct sim_migration *m = of_domain(d);
+	struct sim_migration *m = find_domain_migration(d);
 
 	if (command == VM_RESCUE && (!m || !m->engine)) {
 		if (d->pending_qmp > 0) {
 			d->pending_qmp--;
 			d->life.pending--;
 		}
-		undone(s, d, rc);
+		report_rolled_back(s, d, rc);
 		return;
 	}
 	if (!m || !m->engine)
@@ -231,9 +231,9 @@ void migration_vm_answered(struct sim *s, struct sim_domain *d, enum vm_command 
 		if (rc < 0)
 			migration_fail(s, m, "QEMU cannot be told to migrate");
 		else if (m->state == SIDE_PREPARING)
-			move(s, m, SIDE_COPYING, STAGE(PRE_COPY));
-		if (rc == 0 && goes_over(s, m))
-			vm_ask(s, m->agent->host, d->vm, VM_POST_COPY);
+			set_stage(s, m, SIDE_COPYING, STAGE(PRE_COPY));
+		if (rc == 0 && should_use_post_copy(s, m))
+			vm_send_command(s, m->agent->host, d->vm, VM_POST_COPY);
 		return;
 	case VM_CONTINUE:
 		if (rc < 0)
@@ -242,14 +242,14 @@ void migration_vm_answered(struct sim *s, struct sim_domain *d, enum vm_command 
 	case VM_INCOMING:
 		if (m->state != SIDE_PREPARING)
 			return;
-		move(s, m, SIDE_COPYING, STAGE(PRE_COPY));
+		set_stage(s, m, SIDE_COPYING, STAGE(PRE_COPY));
 		channel_post(s, m, LETTER_RESERVED);
 		return;
 	case VM_VERIFY:
-		verified(s, m, d, rc);
+		on_verified(s, m, d, rc);
 		return;
 	case VM_FETCHED:
-		memory_fetched(s, m, rc == 0);
+		post_copy_on_fetched(s, m, rc == 0);
 		if (m->fetched && !m->settled)
 			settle_later(s, m, 0);
 		return;
@@ -264,19 +264,19 @@ void migration_vm_answered(struct sim *s, struct sim_domain *d, enum vm_command 
 
 void migration_vm_event(struct sim *s, struct sim_domain *d, enum vm_event event)
 {
-	struct sim_migration *m = of_domain(d);
+	struct sim_migration *m = find_domain_migration(d);
 	bool alive = m && m->engine && m->state < SIDE_COMPLETE;
 
 	if (!m || !m->engine || m->incoming)
 		return;
 	/* From the hand-over on only a decision may let this guest run: a QEMU that resumes by itself is held again. */
 	if (event == EVENT_RESUME && d->life.run.leases == LEASES_OFFERED && m->state <= SIDE_FAILED)
-		vm_ask(s, d->agent->host, d->vm, VM_RESTOP);
+		vm_send_command(s, d->agent->host, d->vm, VM_RESTOP);
 	if (event == EVENT_PRESWITCH && (m->state == SIDE_PREPARING || m->state == SIDE_COPYING)) {
 		m->hand_over_wanted = true;
-		move(s, m, SIDE_HANDING_OVER, STAGE(STOP_AND_COPY));
+		set_stage(s, m, SIDE_HANDING_OVER, STAGE(STOP_AND_COPY));
 	} else if (event == EVENT_SENT && m->state == SIDE_SWITCHING) {
-		move(s, m, SIDE_VERIFYING, 0);
+		set_stage(s, m, SIDE_VERIFYING, 0);
 		channel_post(s, m, LETTER_END);
 	} else if (event == EVENT_MIGRATION_FAILED && alive) {
 		migration_fail(s, m, "QEMU's migration failed");
@@ -285,7 +285,7 @@ void migration_vm_event(struct sim *s, struct sim_domain *d, enum vm_event event
 
 void migration_vm_died(struct sim *s, struct sim_domain *d)
 {
-	struct sim_migration *m = of_domain(d);
+	struct sim_migration *m = find_domain_migration(d);
 
 	if (!m || !m->engine)
 		return;
@@ -297,7 +297,7 @@ void migration_vm_died(struct sim *s, struct sim_domain *d)
 	if (m->incoming && m->state == SIDE_COMPLETE) {
 		m->state = SIDE_FAILED;
 		m->ready = false;
-		failed_is(s, m, "the destination QEMU has ended");
+		mark_failed(s, m, "the destination QEMU has ended");
 		return;
 	}
 	migration_fail(s, m, "QEMU has ended");
@@ -305,7 +305,7 @@ void migration_vm_died(struct sim *s, struct sim_domain *d)
 
 void migration_drop_vm(struct sim_domain *d)
 {
-	struct sim_migration *m = of_domain(d);
+	struct sim_migration *m = find_domain_migration(d);
 
 	if (m && m->engine && m->decided && !m->settled && m->aborting)
 		m->aborting = false;
@@ -320,35 +320,36 @@ static void start_source(struct sim *s, struct sim_migration *m)
 	if (!d || d->life.pending > 0 || d->life.actual == ACTUAL_STARTING)
 		return;
 	if ((d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED) &&
-	    job_blocker(&d->life.run.jobs, (struct job_requests){d->life.goal, &m->goal}, JOB_MIGRATION) != JOB_NONE)
+	    job_find_blocker(&d->life.run.jobs, (struct job_requests){d->life.goal, &m->goal}, JOB_MIGRATION) !=
+		    JOB_NONE)
 		return;
 	m->tried = true;
 	if (d->life.run.task_id == m->task.id &&
 	    (d->life.actual == ACTUAL_OUTGOING || d->life.actual == ACTUAL_OUTGOING_HELD)) {
-		failed_is(s, m, "the agent of the source was restarted during the migration");
+		mark_failed(s, m, "the agent of the source was restarted during the migration");
 		return;
 	}
 	if ((d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED) ||
 	    d->life.generation != m->goal.source_generation) {
-		failed_is(s, m, "the domain is not running on the source");
+		mark_failed(s, m, "the domain is not running on the source");
 		return;
 	}
 	if (!m->peer || !d->qmp_ready) {
-		failed_is(s, m, "QEMU does not answer");
+		mark_failed(s, m, "QEMU does not answer");
 		return;
 	}
 	check_no_backup(s, d, JOB_MIGRATION);
-	domain_event(s, d, (struct life_event){.kind = LIFE_LEAVES, .task_id = m->task.id});
+	domain_handle_event(s, d, (struct life_event){.kind = LIFE_LEAVES, .task_id = m->task.id});
 	s->r->migrations++;
 	sim_trace(s, "%s: task %llu: %s goes to %s", m->agent->host->name, (unsigned long long)m->task.id,
 		  d->shape.name, m->peer->name);
-	engine_begins(s, m);
+	start_engine(s, m);
 }
 
 /* A destination QEMU that this agent found, not made: what it says depends on how far the old agent came. */
 static void adopted_destination(struct sim *s, struct sim_migration *m, const struct sim_domain *d)
 {
-	memory_unheard(s, m, d);
+	post_copy_watch_silent_vm(s, m, d);
 	/* QMP has not said yet what it does. */
 	if (d->life.actual == ACTUAL_STARTING)
 		return;
@@ -357,29 +358,29 @@ static void adopted_destination(struct sim *s, struct sim_migration *m, const st
 		m->stage = STAGE(COMMITMENT);
 		m->ready = true;
 		m->post_copy = d->life.run.post_copy;
-		changed(s, m);
+		mark_changed(s, m);
 	} else if ((d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED) && m->task.committed &&
 		   m->task.post_copy) {
-		memory_fetch(s, m);
+		post_copy_fetch(s, m);
 	} else if (d->life.actual != ACTUAL_COMPLETE && d->life.actual != ACTUAL_RUNNING &&
 		   d->life.actual != ACTUAL_PAUSED && !d->life.run.activating) {
-		failed_is(s, m, "the agent of the destination was restarted during the migration");
+		mark_failed(s, m, "the agent of the destination was restarted during the migration");
 	}
 }
 
 static void make_destination(struct sim *s, struct sim_migration *m)
 {
-	struct sim_domain *d = domain_of(m);
+	struct sim_domain *d = migration_domain(m);
 
 	if (d && d->life.run.adopted && d->life.actual != ACTUAL_ABSENT) {
 		adopted_destination(s, m, d);
 		return;
 	}
 	m->tried = true;
-	engine_begins(s, m);
+	start_engine(s, m);
 }
 
-static void reserve(struct sim *s, struct sim_migration *m)
+static void reserve_destination(struct sim *s, struct sim_migration *m)
 {
 	struct sim_domain *d = domain_get(s, m->agent, &m->shape);
 	uint64_t used = 0, total = m->agent->host->memory_bytes;
@@ -394,15 +395,15 @@ static void reserve(struct sim *s, struct sim_migration *m)
 	else if (d->shape.memory_bytes > (total > used ? total - used : 0))
 		migration_fail(s, m, "the destination has not so much memory free");
 	else
-		domain_event(s, d,
-			     (struct life_event){.kind = LIFE_INCOMING_WANTED,
-						 .generation = m->task.generation,
-						 .task_id = m->task.id});
+		domain_handle_event(s, d,
+				    (struct life_event){.kind = LIFE_INCOMING_WANTED,
+							.generation = m->task.generation,
+							.task_id = m->task.id});
 }
 
 void migration_reserved(struct sim *s, struct sim_domain *d, int rc, const char *reason)
 {
-	struct sim_migration *m = of_domain(d);
+	struct sim_migration *m = find_domain_migration(d);
 
 	if (!m || !m->engine || m->decided || m->state != SIDE_RESERVING)
 		return;
@@ -410,13 +411,13 @@ void migration_reserved(struct sim *s, struct sim_domain *d, int rc, const char 
 		migration_fail(s, m, reason);
 		return;
 	}
-	move(s, m, SIDE_PREPARING, 0);
-	vm_ask(s, m->agent->host, d->vm, VM_INCOMING);
+	set_stage(s, m, SIDE_PREPARING, 0);
+	vm_send_command(s, m->agent->host, d->vm, VM_INCOMING);
 }
 
-static void on_handed(struct sim *s, struct sim_domain *d, int rc, const char *text)
+static void on_leases_handed_over(struct sim *s, struct sim_domain *d, int rc, const char *text)
 {
-	struct sim_migration *m = of_domain(d);
+	struct sim_migration *m = find_domain_migration(d);
 
 	domain_changed(s, d);
 	if (!m || !m->engine || m->decided || m->state != SIDE_HANDING_OVER)
@@ -426,13 +427,13 @@ static void on_handed(struct sim *s, struct sim_domain *d, int rc, const char *t
 		return;
 	}
 	channel_post(s, m, LETTER_STOPPED);
-	move(s, m, SIDE_SWITCHING, STAGE(STOP_AND_COPY));
-	vm_ask(s, m->agent->host, d->vm, VM_CONTINUE);
+	set_stage(s, m, SIDE_SWITCHING, STAGE(STOP_AND_COPY));
+	vm_send_command(s, m->agent->host, d->vm, VM_CONTINUE);
 }
 
-static void hand_over(struct sim *s, struct sim_migration *m)
+static void hand_over_leases(struct sim *s, struct sim_migration *m)
 {
-	struct sim_domain *d = domain_of(m);
+	struct sim_domain *d = migration_domain(m);
 
 	m->hand_over_wanted = false;
 	if (!m->engine || m->decided || !d)
@@ -441,15 +442,15 @@ static void hand_over(struct sim *s, struct sim_migration *m)
 		migration_fail(s, m, "this agent does not hold the leases");
 		return;
 	}
-	domain_event(s, d, (struct life_event){.kind = LIFE_HANDS_OVER});
+	domain_handle_event(s, d, (struct life_event){.kind = LIFE_HANDS_OVER});
 	d->leases->held = false;
 	d->life.pending++;
-	store_ask(s, d, STORE_HAND_OVER, m->peer_name, m->task.generation, on_handed);
+	store_request(s, d, STORE_HAND_OVER, m->peer_name, m->task.generation, on_leases_handed_over);
 }
 
-static void decide(struct sim *s, struct sim_migration *m, bool commit)
+static void apply_decision(struct sim *s, struct sim_migration *m, bool commit)
 {
-	struct sim_domain *d = domain_of(m);
+	struct sim_domain *d = migration_domain(m);
 
 	if (m->decided)
 		return;
@@ -465,38 +466,38 @@ static void decide(struct sim *s, struct sim_migration *m, bool commit)
 	m->state = SIDE_SETTLING;
 	m->peer_no = 0;
 	if (!m->incoming && !commit && d && d->vm && !d->vm_dead)
-		vm_ask(s, m->agent->host, d->vm, VM_RESCUE);
+		vm_send_command(s, m->agent->host, d->vm, VM_RESCUE);
 	else
 		settle_later(s, m, !m->incoming && !commit ? -ESRCH : 0);
 }
 
 void migration_activated(struct sim *s, struct sim_domain *d)
 {
-	struct sim_migration *m = of_domain(d);
+	struct sim_migration *m = find_domain_migration(d);
 
 	if (!m)
 		return;
 	m->running = true;
 	m->stage = STAGE(ACTIVATION);
 	if (m->task.post_copy)
-		memory_fetch(s, m);
+		post_copy_fetch(s, m);
 	else
-		decide(s, m, true);
-	changed(s, m);
+		apply_decision(s, m, true);
+	mark_changed(s, m);
 }
 
 void migration_abort_source(struct sim *s, struct sim_domain *d)
 {
-	struct sim_migration *m = of_domain(d);
+	struct sim_migration *m = find_domain_migration(d);
 
 	if (m && m->engine) {
 		m->aborting = true;
-		decide(s, m, false);
+		apply_decision(s, m, false);
 		return;
 	}
 	d->pending_qmp++;
 	d->life.pending++;
-	vm_ask(s, d->agent->host, d->vm, VM_RESCUE);
+	vm_send_command(s, d->agent->host, d->vm, VM_RESCUE);
 }
 
 static void read_decision(struct sim *s, struct sim_migration *m)
@@ -510,31 +511,31 @@ static void read_decision(struct sim *s, struct sim_migration *m)
 		.task_id = m->task.id,
 		.incoming = m->incoming,
 		.source_generation = m->goal.source_generation,
-		.domain_here = domain_of(m) != NULL,
+		.domain_here = migration_domain(m) != NULL,
 		.goal = m->listed ? &m->goal : NULL,
 		.owner = d && d->has_goal ? &d->goal : NULL,
 	});
 	if (decision == MIGRATION_COMMITTED || decision == MIGRATION_ABORTED)
-		decide(s, m, decision == MIGRATION_COMMITTED);
+		apply_decision(s, m, decision == MIGRATION_COMMITTED);
 	else if (decision == MIGRATION_SERVES)
-		memory_serve(s, m);
+		post_copy_serve(s, m);
 }
 
-static void settle(struct sim *s, struct sim_migration *m)
+static void finish_rollback(struct sim *s, struct sim_migration *m)
 {
-	struct sim_domain *d = domain_of(m);
+	struct sim_domain *d = migration_domain(m);
 
 	m->engine = false;
 	if (!m->aborting)
 		return;
 	m->aborting = false;
 	if (d)
-		undone(s, d, m->settle_rc);
+		report_rolled_back(s, d, m->settle_rc);
 }
 
-static void begin(struct sim *s, struct sim_migration *m)
+static void begin_migration(struct sim *s, struct sim_migration *m)
 {
-	struct sim_domain *d = domain_of(m);
+	struct sim_domain *d = migration_domain(m);
 
 	if (m->tried || m->decided)
 		return;
@@ -548,13 +549,13 @@ static void begin(struct sim *s, struct sim_migration *m)
 	}
 }
 
-static void look_for_destination(struct sim *s, struct sim_migration *m)
+static void check_destination_lost(struct sim *s, struct sim_migration *m)
 {
 	if (m->incoming && m->engine && !m->decided && migration_rule_destination_is_lost(&m->task, m->stage))
-		failed_is(s, m, "the destination was restarted during the migration");
+		mark_failed(s, m, "the destination was restarted during the migration");
 }
 
-void migration_take_goal(struct sim *s, struct sim_agent *a, const Gantry__MigrationGoal *goal)
+void migration_apply_goal(struct sim *s, struct sim_agent *a, const Gantry__MigrationGoal *goal)
 {
 	struct sim_migration *m = migration_by_task(a, goal->task->id);
 	struct sim_domain *d;
@@ -566,7 +567,7 @@ void migration_take_goal(struct sim *s, struct sim_agent *a, const Gantry__Migra
 		m->incoming = goal->incoming;
 		m->peer = sim_host_by_name(s, goal->peer_host);
 		snprintf(m->peer_name, sizeof(m->peer_name), "%s", goal->peer_host);
-		shape_of(s, goal->spec, &m->shape);
+		sim_summarize_spec(s, goal->spec, &m->shape);
 		gantry__migration_goal__init(&m->goal);
 		gantry__task__init(&m->task);
 		m->goal.task = &m->task;
@@ -600,15 +601,15 @@ void migrations_update(struct sim *s, struct sim_agent *a)
 		if (d)
 			d->dirty = true;
 		if (m->listed)
-			begin(s, m);
-		look_for_destination(s, m);
+			begin_migration(s, m);
+		check_destination_lost(s, m);
 		if (m->reserve_wanted)
-			reserve(s, m);
+			reserve_destination(s, m);
 		if (m->hand_over_wanted)
-			hand_over(s, m);
+			hand_over_leases(s, m);
 		read_decision(s, m);
 		if (m->settled)
-			settle(s, m);
+			finish_rollback(s, m);
 		if (!m->listed && m->settled && !m->engine) {
 			*p = m->next;
 			free(m);
@@ -637,7 +638,7 @@ void migrations_report(const struct sim_agent *a, Gantry__AgentReport *report)
 		r->stage = m->stage;
 		r->ready_to_commit = m->ready;
 		r->failed = m->failed;
-		r->settled = m->said_settled;
+		r->settled = m->reported_settled;
 		r->running = m->running;
 		r->post_copy = m->post_copy;
 		r->complete = m->fetched;

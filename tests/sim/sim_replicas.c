@@ -62,7 +62,7 @@ struct sim_replicas {
 	size_t n;
 };
 
-static struct sim_replicated *replicated(struct sim *s, const char *name)
+static struct sim_replicated *get_replicated_volume(struct sim *s, const char *name)
 {
 	struct sim_replicated *v;
 
@@ -99,13 +99,13 @@ struct sim_replicated *replicas_of(struct sim *s, const Gantry__DomainSpec *spec
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (!strcmp(spec->disks[i]->pool, SIM_REPLICAS_POOL))
-			return replicated(s, spec->disks[i]->volume);
+			return get_replicated_volume(s, spec->disks[i]->volume);
 	return NULL;
 }
 
 int replicas_make(struct sim *s, const struct sim_host *h, const char *name, bool deleting)
 {
-	struct place *p = &replicated(s, name)->at[h->id];
+	struct place *p = &get_replicated_volume(s, name)->at[h->id];
 
 	if (!deleting && p->exists)
 		return -EEXIST;
@@ -134,7 +134,7 @@ void replicas_add_disk(Gantry__DomainSpec *spec, const char *vdev, const char *p
 	PB_APPEND(spec, disks, disk);
 }
 
-Gantry__Command *replicas_wish(unsigned no, Gantry__Command *c)
+Gantry__Command *replicas_pool_command(unsigned no, Gantry__Command *c)
 {
 	Gantry__Setting *setting;
 	Gantry__Pool *pool;
@@ -160,7 +160,7 @@ Gantry__Command *replicas_wish(unsigned no, Gantry__Command *c)
 
 /* ---- the checks ---- */
 
-static void check(struct sim *s, const struct sim_replicated *v)
+static void check_replicas(struct sim *s, const struct sim_replicated *v)
 {
 	unsigned hosts[] = {v->host, v->current ? v->replica : 0};
 
@@ -171,7 +171,7 @@ static void check(struct sim *s, const struct sim_replicated *v)
 				      v->acknowledged, v->name, hosts[i], v->at[hosts[i]].whole);
 }
 
-void replicas_logged(struct sim *s, const Gantry__ClusterModel *m)
+void replicas_check_committed(struct sim *s, const Gantry__ClusterModel *m)
 {
 	for (size_t i = 0; s->replicas && i < m->n_volumes; i++) {
 		const Gantry__Volume *in_log = m->volumes[i];
@@ -180,17 +180,17 @@ void replicas_logged(struct sim *s, const Gantry__ClusterModel *m)
 
 		if (strcmp(in_log->pool, SIM_REPLICAS_POOL) != 0)
 			continue;
-		v = replicated(s, in_log->name);
+		v = get_replicated_volume(s, in_log->name);
 		host = sim_host_by_name(s, in_log->host);
 		replica = in_log->replica ? sim_host_by_name(s, in_log->replica->host) : NULL;
 		v->host = host ? host->id : 0;
 		v->replica = replica ? replica->id : 0;
 		v->current = replica && in_log->replica->state == SECONDARY(CURRENT);
-		check(s, v);
+		check_replicas(s, v);
 	}
 }
 
-void replicas_settled(struct sim *s, const Gantry__ClusterModel *m)
+void replicas_check_converged(struct sim *s, const Gantry__ClusterModel *m)
 {
 	for (size_t i = 0; s->replicas && i < m->n_domains; i++) {
 		const struct sim_replicated *v = replicas_of(s, m->domains[i]->spec);
@@ -211,14 +211,14 @@ static bool is_alive(const struct sim_host *h, const struct replica *r)
 }
 
 /* Gives each new state a round, and tells the agent. */
-static void note_state(struct sim *s, struct sim_replicated *v, struct sim_host *h)
+static void set_replica_state(struct sim *s, struct sim_replicated *v, struct sim_host *h)
 {
-	static const char *const words[] = {[REPLICA(NEW)] = "waits for an order",
-					    [REPLICA(LOST)] = "waits for the other replica",
-					    [REPLICA(ALONE)] = "continues alone",
-					    [REPLICA(CATCHING_UP)] = "sends what the other replica lacks",
-					    [REPLICA(EQUAL)] = "writes both replicas",
-					    [REPLICA(SERVING)] = "is written by the other host"};
+	static const char *const state_names[] = {[REPLICA(NEW)] = "waits for an order",
+						  [REPLICA(LOST)] = "waits for the other replica",
+						  [REPLICA(ALONE)] = "continues alone",
+						  [REPLICA(CATCHING_UP)] = "sends what the other replica lacks",
+						  [REPLICA(EQUAL)] = "writes both replicas",
+						  [REPLICA(SERVING)] = "is written by the other host"};
 	struct place *p = &v->at[h->id];
 	struct replica *r = &p->replica;
 	Gantry__ReplicaState state = r->serving	    ? REPLICA(SERVING)
@@ -231,12 +231,12 @@ static void note_state(struct sim *s, struct sim_replicated *v, struct sim_host 
 		return;
 	r->state = state;
 	p->round++;
-	sim_trace(s, "%s: %s: %s", h->name, v->name, words[state]);
+	sim_trace(s, "%s: %s: %s", h->name, v->name, state_names[state]);
 	if (agent_is_running(h))
 		agent_wake(s, h->agent);
 }
 
-static void cut(struct replica *r, bool lost)
+static void disconnect_replica(struct replica *r, bool lost)
 {
 	r->link = r->equal = false;
 	r->lost |= lost;
@@ -244,20 +244,20 @@ static void cut(struct replica *r, bool lost)
 
 /* Connects, compares the replicas, or notices that the other side is gone. Returns the other replica if it gets writes.
  */
-static struct place *tend_link(struct sim *s, struct sim_replicated *v, const struct sim_host *h)
+static struct place *reconcile_link(struct sim *s, struct sim_replicated *v, const struct sim_host *h)
 {
 	struct place *p = &v->at[h->id], *there = &v->at[p->replica.other->id];
 	struct replica *r = &p->replica;
 	const struct replica *back = &there->replica;
-	bool answers =
+	bool responsive =
 		r->other->powered && !r->other->frozen && net_reaches(s, h, r->other) && net_reaches(s, r->other, h);
 	bool accepts = is_alive(r->other, back) && back->serving && back->other == h && back->pair == r->pair &&
 		       back->generation == r->generation && (!r->link || r->link_serial == back->serial);
 
-	if (!answers && r->link && s->now_us - r->heard_us < SILENT_US)
+	if (!responsive && r->link && s->now_us - r->heard_us < SILENT_US)
 		return NULL;
-	if (!answers || !accepts) {
-		cut(r, true);
+	if (!responsive || !accepts) {
+		disconnect_replica(r, true);
 		return NULL;
 	}
 	r->heard_us = s->now_us;
@@ -275,15 +275,15 @@ static struct place *tend_link(struct sim *s, struct sim_replicated *v, const st
 	return there;
 }
 
-static void store(const struct sim_replicated *v, struct place *p, uint64_t write)
+static void write_to_replica(const struct sim_replicated *v, struct place *p, uint64_t write)
 {
 	/* What was missing is still missing. */
 	if (p->whole >= v->acknowledged)
 		p->whole = write;
 }
 
-/* there: see tend_link(). */
-static void guest_writes(struct sim *s, struct sim_replicated *v, struct place *p, struct place *there)
+/* there: see reconcile_link(). */
+static void simulate_guest_write(struct sim *s, struct sim_replicated *v, struct place *p, struct place *there)
 {
 	struct replica *r = &p->replica;
 
@@ -293,17 +293,17 @@ static void guest_writes(struct sim *s, struct sim_replicated *v, struct place *
 	}
 	if (r->serving || (!r->link && !r->permitted))
 		return;
-	store(v, p, r->waiting);
+	write_to_replica(v, p, r->waiting);
 	if (there)
-		store(v, there, r->waiting);
+		write_to_replica(v, there, r->waiting);
 	if ((r->link && !there && !MUTANT(replica_ack_one)) || (!r->equal && !r->permitted))
 		return;
 	v->acknowledged = r->waiting;
 	r->waiting = 0;
-	check(s, v);
+	check_replicas(s, v);
 }
 
-static void replica_works(struct sim *s, struct sim_host *h, uint64_t serial, void *data)
+static void on_replica_tick(struct sim *s, struct sim_host *h, uint64_t serial, void *data)
 {
 	struct sim_replicated *v = data;
 	struct place *p = &v->at[h->id], *there = NULL;
@@ -318,13 +318,13 @@ static void replica_works(struct sim *s, struct sim_host *h, uint64_t serial, vo
 		return;
 	}
 	if (!r->serving && r->other)
-		there = tend_link(s, v, h);
+		there = reconcile_link(s, v, h);
 	if (vm && vm->q.phase == QEMU_RUNNING)
-		guest_writes(s, v, p, there);
+		simulate_guest_write(s, v, p, there);
 	else
 		r->waiting = 0;
-	note_state(s, v, h);
-	sim_after(s, WRITES_EVERY_US, h, LIFE_POWER, replica_works, serial, v, NULL);
+	set_replica_state(s, v, h);
+	sim_schedule(s, WRITES_EVERY_US, h, LIFE_POWER, on_replica_tick, serial, v, NULL);
 }
 
 void replicas_guest_runs(struct sim *s, const struct sim_vm *vm)
@@ -344,7 +344,7 @@ void replicas_guest_runs(struct sim *s, const struct sim_vm *vm)
 
 /* ---- the agent, as in agent/daemon/host/volume_replicas.c ---- */
 
-static void give_order(struct sim *s, struct place *p)
+static void send_replica_command(struct sim *s, struct place *p)
 {
 	const Gantry__VolumeReplica *replica = p->goal->replica;
 	struct replica *r = &p->replica;
@@ -361,7 +361,7 @@ static void give_order(struct sim *s, struct place *p)
 	other = serve ? sim_host_by_name(s, p->goal->host) : p->other_away ? NULL : sim_host_by_name(s, replica->host);
 	if (other && r->serving == serve && r->other == other && r->generation == replica->generation)
 		return;
-	cut(r, !other);
+	disconnect_replica(r, !other);
 	r->serving = serve;
 	r->other = other;
 	r->generation = replica->generation;
@@ -369,11 +369,11 @@ static void give_order(struct sim *s, struct place *p)
 		r->lost = r->permitted = false;
 }
 
-static void tend(struct sim *s, struct sim_replicated *v, struct sim_host *h)
+static void reconcile_replica(struct sim *s, struct sim_replicated *v, struct sim_host *h)
 {
 	struct place *p = &v->at[h->id];
 	struct replica *r = &p->replica;
-	Gantry__ReplicaReport said = GANTRY__REPLICA_REPORT__INIT;
+	Gantry__ReplicaReport reported = GANTRY__REPLICA_REPORT__INIT;
 	const Gantry__VolumeReplica *replica = p->goal->replica;
 	uint64_t pair = replica ? replica->id : 0;
 	struct replica_step before = p->step;
@@ -383,22 +383,22 @@ static void tend(struct sim *s, struct sim_replicated *v, struct sim_host *h)
 		return;
 	if (!is_alive(h, r) || r->pair != pair) {
 		*r = (struct replica){.serial = ++p->round, .life = h->life[LIFE_POWER], .pair = pair};
-		sim_after(s, MS, h, LIFE_POWER, replica_works, r->serial, v, NULL);
+		sim_schedule(s, MS, h, LIFE_POWER, on_replica_tick, r->serial, v, NULL);
 	}
-	said.state = r->state;
-	said.round = p->round;
-	said.remaining_bytes = r->link ? r->left : 0;
-	said.needs_old = !r->permitted &&
-			 (r->state == REPLICA(LOST) ||
-			  (r->state == REPLICA(CATCHING_UP) && r->waiting && s->now_us - r->waiting_us > SECOND));
-	p->step = replica_rule(p->goal, h->name, &said, sim_clock_ms(s, h), &p->memory);
-	h->agent->report_now |= p->step.asks && (!before.asks || before.state != p->step.state);
-	give_order(s, p);
-	note_state(s, v, h);
+	reported.state = r->state;
+	reported.round = p->round;
+	reported.remaining_bytes = r->link ? r->left : 0;
+	reported.needs_old = !r->permitted &&
+			     (r->state == REPLICA(LOST) ||
+			      (r->state == REPLICA(CATCHING_UP) && r->waiting && s->now_us - r->waiting_us > SECOND));
+	p->step = replica_decide_step(p->goal, h->name, &reported, sim_clock_ms(s, h), &p->memory);
+	h->agent->report_now |= p->step.requests && (!before.requests || before.state != p->step.state);
+	send_replica_command(s, p);
+	set_replica_state(s, v, h);
 }
 
 /* Returns the place if the agent that runs now has a goal for it. */
-static struct place *wanted(struct sim_replicated *v, const struct sim_host *h)
+static struct place *find_wanted_replica(struct sim_replicated *v, const struct sim_host *h)
 {
 	struct place *p = &v->at[h->id];
 
@@ -408,8 +408,8 @@ static struct place *wanted(struct sim_replicated *v, const struct sim_host *h)
 void replicas_update(struct sim *s, struct sim_host *h)
 {
 	for (size_t i = 0; s->replicas && i < s->replicas->n; i++)
-		if (wanted(s->replicas->list[i], h))
-			tend(s, s->replicas->list[i], h);
+		if (find_wanted_replica(s->replicas->list[i], h))
+			reconcile_replica(s, s->replicas->list[i], h);
 }
 
 static bool is_away(const Gantry__AgentGoals *goals, const char *host)
@@ -426,7 +426,7 @@ void replicas_take_goals(struct sim *s, struct sim_host *h, const Gantry__AgentG
 		forget_goal(&s->replicas->list[i]->at[h->id]);
 	for (size_t i = 0; i < goals->n_replicas; i++) {
 		const Gantry__Volume *goal = goals->replicas[i];
-		struct place *p = &replicated(s, goal->name)->at[h->id];
+		struct place *p = &get_replicated_volume(s, goal->name)->at[h->id];
 
 		if (p->agent_life != h->life[LIFE_AGENT])
 			p->memory = (struct replica_memory){0};
@@ -448,10 +448,10 @@ void replicas_take_goals(struct sim *s, struct sim_host *h, const Gantry__AgentG
 void replicas_report(struct sim *s, const struct sim_host *h, Gantry__AgentReport *report)
 {
 	for (size_t i = 0; s->replicas && i < s->replicas->n; i++) {
-		const struct place *p = wanted(s->replicas->list[i], h);
+		const struct place *p = find_wanted_replica(s->replicas->list[i], h);
 		Gantry__SecondaryReport *r;
 
-		if (!p || !p->step.asks)
+		if (!p || !p->step.requests)
 			continue;
 		r = PB_NEW(Gantry__SecondaryReport, gantry__secondary_report__init);
 		pb_set_string(&r->pool, SIM_REPLICAS_POOL);

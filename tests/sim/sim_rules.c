@@ -12,7 +12,7 @@
 #define KNOWN_US 10000000
 #define CLOCK_STEP_MS 3600000 /* the fault: clocks are whole hours apart, and some seconds */
 
-static void set(Gantry__Command *c, const char *name, const char *value)
+static void make_setting_command(Gantry__Command *c, const char *name, const char *value)
 {
 	Gantry__Setting *s = NULL;
 
@@ -24,17 +24,17 @@ static void set(Gantry__Command *c, const char *name, const char *value)
 }
 
 /* Runs are shorter than the rest that domains have. */
-static void shorten_rest(Gantry__Command *c)
+static void shorten_balance_cooldown(Gantry__Command *c)
 {
-	set(c, "balance-rest", "60s");
+	make_setting_command(c, "balance-rest", "60s");
 }
 
 /* Hosts may sleep, as long as there are faults; in the end all have to be woken. */
-static void save_power(bool on, Gantry__Command *c)
+static void set_power_saving(bool on, Gantry__Command *c)
 {
-	shorten_rest(c);
-	set(c, "balance-power", on ? "on" : "off");
-	set(c, "balance", "pack");
+	shorten_balance_cooldown(c);
+	make_setting_command(c, "balance-power", on ? "on" : "off");
+	make_setting_command(c, "balance", "pack");
 }
 
 static void delete_rule(const char *name, Gantry__Command *c)
@@ -44,7 +44,7 @@ static void delete_rule(const char *name, Gantry__Command *c)
 	pb_set_string(&c->rule_delete->name, name);
 }
 
-static void keep_apart(const char *first, const char *second, bool soft, Gantry__Command *c)
+static void add_anti_affinity_rule(const char *first, const char *second, bool soft, Gantry__Command *c)
 {
 	Gantry__PlacementRule *rule = PB_NEW(Gantry__PlacementRule, gantry__placement_rule__init);
 
@@ -58,18 +58,20 @@ static void keep_apart(const char *first, const char *second, bool soft, Gantry_
 	pb_string_append(&rule->who, &rule->n_who, second);
 }
 
-Gantry__Command *sim_rule_wish(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m, Gantry__Command *c)
+Gantry__Command *sim_random_rule_command(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m,
+					 Gantry__Command *c)
 {
 	size_t first = sim_random(rng, m->n_domains), second = sim_random(rng, m->n_domains);
 
 	if (s->o.power && (!m->n_settings || SETTING(m, BALANCE_POWER) == s->quiet))
-		save_power(!s->quiet, c);
+		set_power_saving(!s->quiet, c);
 	else if (!m->n_settings)
-		shorten_rest(c);
+		shorten_balance_cooldown(c);
 	else if (m->n_rules && sim_chance(rng, 0.05))
 		delete_rule(m->rules[0]->name, c);
 	else if (!m->n_rules && first != second)
-		keep_apart(m->domains[first]->spec->name, m->domains[second]->spec->name, sim_chance(rng, 0.5), c);
+		add_anti_affinity_rule(m->domains[first]->spec->name, m->domains[second]->spec->name,
+				       sim_chance(rng, 0.5), c);
 	if (c->body_case != GANTRY__COMMAND__BODY__NOT_SET)
 		return c;
 	gantry__command__free_unpacked(c, NULL);
@@ -86,40 +88,40 @@ static const Gantry__Domain *domain_named(const Gantry__ClusterModel *m, const c
 	return NULL;
 }
 
-bool sim_has_room(const Gantry__ClusterModel *model, const Gantry__Domain *d, const char *host)
+bool sim_has_capacity(const Gantry__ClusterModel *model, const Gantry__Domain *d, const char *host)
 {
 	struct model m = {.state = (Gantry__ClusterModel *)model};
 	struct buf reason = {0};
-	bool room = placement_possible(&m, d->spec, &(struct placement_ask){.host = host}, &reason);
+	bool fits = placement_possible(&m, d->spec, &(struct placement_request){.host = host}, &reason);
 
 	buf_free(&reason);
-	return room;
+	return fits;
 }
 
 /* Returns the mandatory rule that keeps two domains apart, or NULL. Only scenarios add rules of other kinds. */
-static const Gantry__PlacementRule *pair_rule(const Gantry__ClusterModel *m)
+static const Gantry__PlacementRule *find_anti_affinity_rule(const Gantry__ClusterModel *m)
 {
 	const Gantry__PlacementRule *rule = m->n_rules ? m->rules[0] : NULL;
 
 	return rule && !rule->soft && rule->kind == GANTRY__RULE_KIND__RULE_APART && rule->n_who == 2 ? rule : NULL;
 }
 
-bool rule_keeps_waiting(const Gantry__ClusterModel *m, const Gantry__Domain *d)
+bool rule_blocks_start(const Gantry__ClusterModel *m, const Gantry__Domain *d)
 {
-	const Gantry__PlacementRule *rule = pair_rule(m);
+	const Gantry__PlacementRule *rule = find_anti_affinity_rule(m);
 	bool first = rule && strcmp(rule->who[0], d->spec->name) == 0;
 	const Gantry__Domain *other = rule ? domain_named(m, rule->who[first]) : NULL;
 
 	if (!other || (!first && strcmp(rule->who[1], d->spec->name) != 0))
 		return false;
 	for (size_t i = 0; i < m->n_hosts; i++)
-		if (strcmp(m->hosts[i]->name, other->host) != 0 && sim_has_room(m, d, m->hosts[i]->name))
+		if (strcmp(m->hosts[i]->name, other->host) != 0 && sim_has_capacity(m, d, m->hosts[i]->name))
 			return false;
 	return true;
 }
 
 /* Returns the host where the domain has its QEMU. */
-static const char *runs_on(const Gantry__Domain *d)
+static const char *domain_host(const Gantry__Domain *d)
 {
 	return !d || d->disks_only ? "" : d->host;
 }
@@ -138,7 +140,7 @@ static const char *placed_by_leader(const Gantry__Domain *d, const Gantry__Comma
 }
 
 /* As it is applied: what the leader knew is in the model. */
-void check_sleep(struct sim *s, const Gantry__ClusterModel *m, const char *host)
+void check_host_standby(struct sim *s, const Gantry__ClusterModel *m, const char *host)
 {
 	size_t on = 0;
 
@@ -167,13 +169,13 @@ static uint64_t age_us(const struct sim *s, const struct sim_host *h, const Gant
 
 void check_rules(struct sim *s, const struct sim_host *h, const Gantry__ClusterModel *m, const Gantry__Command *cmd)
 {
-	const Gantry__PlacementRule *rule = pair_rule(m);
+	const Gantry__PlacementRule *rule = find_anti_affinity_rule(m);
 	const Gantry__Domain *d[2];
 
 	for (int i = 0; i < 2; i++) {
 		d[i] = rule ? domain_named(m, rule->who[i]) : NULL;
-		if (!d[i] || strcmp(s->pair[i].host, runs_on(d[i])) != 0) {
-			snprintf(s->pair[i].host, sizeof(s->pair[i].host), "%s", runs_on(d[i]));
+		if (!d[i] || strcmp(s->pair[i].host, domain_host(d[i])) != 0) {
+			snprintf(s->pair[i].host, sizeof(s->pair[i].host), "%s", domain_host(d[i]));
 			s->pair[i].since_us = s->now_us;
 		}
 	}
@@ -188,7 +190,7 @@ void check_rules(struct sim *s, const struct sim_host *h, const Gantry__ClusterM
 }
 
 /* Over the whole of what may be set: whoever breaks the leader by a policy finds it here. */
-Gantry__HaPolicy *sim_any_policy(struct sim_rng *rng, bool leased)
+Gantry__HaPolicy *sim_random_policy(struct sim_rng *rng, bool leased)
 {
 	Gantry__HaPolicy *p = PB_NEW(Gantry__HaPolicy, gantry__ha_policy__init);
 

@@ -16,9 +16,9 @@
 #define ELECTION_US 3000000
 #define ELECTIONS_MAX 20
 
-static const char *status_word(const Gantry__CommandResult *result)
+static const char *status_to_string(const Gantry__CommandResult *result)
 {
-	return pbjson_enum_word(&gantry__status__descriptor, result->status);
+	return pbjson_enum_to_string(&gantry__status__descriptor, result->status);
 }
 
 void trace_command(struct sim *s, const Gantry__Command *c, const Gantry__CommandResult *result)
@@ -33,7 +33,7 @@ void trace_command(struct sim *s, const Gantry__Command *c, const Gantry__Comman
 	json = pbjson_from_message(&c->base, false);
 	text = json_dumps(json_object_get(json, body->name), 0);
 	json_decref(json);
-	sim_say(s, "command %lu: %s %s %s", s->log_end, status_word(result), body->name, text ?: "{}");
+	sim_log(s, "command %lu: %s %s %s", s->log_end, status_to_string(result), body->name, text ?: "{}");
 }
 
 /* ---- conditions ---- */
@@ -81,11 +81,11 @@ static int match_field(const ProtobufCMessage *object, const char *wanted, struc
 
 static int match_state(const struct model *m, const struct sim_step *step, struct err *why)
 {
-	const ProtobufCMessage *object = find_object(m, step->word[1], step->word[2]);
-	int rc = object ? 0 : err_set(why, ENOENT, "there is no such %s", step->word[1]);
+	const ProtobufCMessage *object = find_object(m, step->token[1], step->token[2]);
+	int rc = object ? 0 : err_set(why, ENOENT, "there is no such %s", step->token[1]);
 
-	for (size_t i = 3; !rc && i < step->n_words; i++)
-		rc = match_field(object, step->word[i], why);
+	for (size_t i = 3; !rc && i < step->n_tokens; i++)
+		rc = match_field(object, step->token[i], why);
 	return rc;
 }
 
@@ -123,14 +123,14 @@ static int await_trace(struct sim *s, const char *pattern, uint64_t until_us, st
 
 /* ---- actions ---- */
 
-static void on_answer(void *data, const Gantry__CommandResult *result)
+static void on_reply(void *data, const Gantry__CommandResult *result)
 {
 	struct sim *s = data;
 
-	sim_trace(s, "answer: %s %s", status_word(result), result->text);
+	sim_trace(s, "answer: %s %s", status_to_string(result), result->text);
 }
 
-static void on_awaited_answer(void *data, const Gantry__CommandResult *result)
+static void on_awaited_reply(void *data, const Gantry__CommandResult *result)
 {
 	struct sim *s = data;
 
@@ -140,28 +140,28 @@ static void on_awaited_answer(void *data, const Gantry__CommandResult *result)
 		sim_trace(s, "the command succeeds");
 }
 
-static int submit(struct sim *s, const struct sim_step *step, struct err *why)
+static int submit_command(struct sim *s, const struct sim_step *step, struct err *why)
 {
 	struct sim_host *h = &s->host[step->host];
 	struct node_event e = {.type = NODE_EVENT_PROPOSE, .now_ms = sim_clock_ms(s, h), .wall_ms = sim_wall_ms(s, h)};
 
-	if (!host_clusterd_answers(h))
+	if (!host_clusterd_is_responsive(h))
 		return err_set(why, EHOSTDOWN, "its clusterd does not answer");
 	e.u.propose.command = pb_clone(step->command);
 	e.u.propose.patient = true;
-	e.u.propose.cb = step->kind == STEP_COMMAND ? on_awaited_answer : on_answer;
+	e.u.propose.cb = step->kind == STEP_COMMAND ? on_awaited_reply : on_reply;
 	e.u.propose.data = s;
 	node_step(host_node(h), &e);
 	gantry__command__free_unpacked(e.u.propose.command, NULL);
 	return 0;
 }
 
-static int panic(struct sim *s, const char *name, struct err *why)
+static int panic_guest(struct sim *s, const char *name, struct err *why)
 {
 	const struct model *m = newest_model(s);
 	const Gantry__Domain *d = m ? model_domain(m, name) : NULL;
 
-	return d && qemu_guest_ends(s, d->spec->uuid, true) ? 0 : err_set(why, ESRCH, "the guest does not run");
+	return d && qemu_stop_guest(s, d->spec->uuid, true) ? 0 : err_set(why, ESRCH, "the guest does not run");
 }
 
 static int run_step(struct sim *s, const struct sim_step *step, struct err *why)
@@ -185,15 +185,15 @@ static int run_step(struct sim *s, const struct sim_step *step, struct err *why)
 		faults_heal_all(s);
 		return 0;
 	case STEP_DISASTER:
-		return disaster_strikes_hosts(s, step->hosts)
+		return disaster_inject_on_hosts(s, step->hosts)
 			       ? 0
 			       : err_set(why, EINVAL, "a run has one disaster, which a member must survive");
 	case STEP_PANIC:
-		return panic(s, step->word[1], why);
+		return panic_guest(s, step->token[1], why);
 	case STEP_COMMAND:
-		return submit(s, step, why) ?: await_trace(s, "the command succeeds", until_us, why);
+		return submit_command(s, step, why) ?: await_trace(s, "the command succeeds", until_us, why);
 	default:
-		return submit(s, step, why);
+		return submit_command(s, step, why);
 	}
 }
 

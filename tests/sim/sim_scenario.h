@@ -6,7 +6,7 @@
 #include "lib/base/err.h"
 #include "tests/sim/sim.h"
 
-#define STEP_WORDS_MAX 32
+#define STEP_TOKENS_MAX 32
 
 enum step_kind {
 	STEP_SLEEP,
@@ -25,8 +25,8 @@ struct sim_step {
 	enum step_kind kind;
 	unsigned line;
 	char *text;
-	char *split, *word[STEP_WORDS_MAX]; /* a copy of the text, and the words in it */
-	size_t n_words;
+	char *split, *token[STEP_TOKENS_MAX]; /* a copy of the text, and the words in it */
+	size_t n_tokens;
 	uint64_t us;
 	unsigned host;	/* of several, the highest */
 	uint64_t hosts; /* a bit a host */

@@ -11,25 +11,25 @@
 #include "lib/pb/pbjson.h"
 
 /* Returns the line from this word on. */
-static const char *rest(const struct sim_step *step, size_t word)
+static const char *rest_of_line(const struct sim_step *step, size_t token)
 {
-	return step->text + (step->word[word] - step->split);
+	return step->text + (step->token[token] - step->split);
 }
 
-static bool parse_time(const char *word, uint64_t *ret_us)
+static bool parse_time(const char *token, uint64_t *ret_us)
 {
-	if (!str_take_number(&word, ret_us))
+	if (!str_parse_number(&token, ret_us))
 		return false;
-	*ret_us *= *word == 's' ? 1000000 : 1000;
-	return !strcmp(word, "s") || !strcmp(word, "ms");
+	*ret_us *= *token == 's' ? 1000000 : 1000;
+	return !strcmp(token, "s") || !strcmp(token, "ms");
 }
 
-static bool parse_host(struct sim_step *step, const char *word)
+static bool parse_host(struct sim_step *step, const char *token)
 {
 	unsigned id;
 	char more;
 
-	if (sscanf(word, "host%u%c", &id, &more) != 1 || !id || id > SIM_HOSTS_MAX)
+	if (sscanf(token, "host%u%c", &id, &more) != 1 || !id || id > SIM_HOSTS_MAX)
 		return false;
 	step->hosts |= UINT64_C(1) << id;
 	step->host = id > step->host ? id : step->host;
@@ -40,15 +40,15 @@ static bool parse_host(struct sim_step *step, const char *word)
 static bool parse_fault(struct sim_step *step, size_t first)
 {
 	struct sim_planned_fault *f = &step->fault;
-	char **word = step->word + first, more;
+	char **token = step->token + first, more;
 
-	if (step->n_words < first + 3 || step->n_words > first + 4 || !parse_host(step, word[1]))
+	if (step->n_tokens < first + 3 || step->n_tokens > first + 4 || !parse_host(step, token[1]))
 		return false;
 	f->host = step->host;
-	while (f->kind < FAULT_KINDS && strcmp(sim_fault_names[f->kind], word[0]) != 0)
+	while (f->kind < FAULT_KINDS && strcmp(sim_fault_names[f->kind], token[0]) != 0)
 		f->kind++;
-	return f->kind < FAULT_KINDS && parse_time(word[2], &f->for_us) &&
-	       (!word[3] || sscanf(word[3], "%u%c", &f->variant, &more) == 1);
+	return f->kind < FAULT_KINDS && parse_time(token[2], &f->for_us) &&
+	       (!token[3] || sscanf(token[3], "%u%c", &f->variant, &more) == 1);
 }
 
 static bool parse_command(struct sim_step *step, struct err *err)
@@ -58,9 +58,9 @@ static bool parse_command(struct sim_step *step, struct err *err)
 	json_t *json;
 	int rc;
 
-	if (step->n_words < 4 || !parse_host(step, step->word[1]))
+	if (step->n_tokens < 4 || !parse_host(step, step->token[1]))
 		return false;
-	json = json_pack("{s:o}", step->word[2], json_loads(rest(step, 3), 0, NULL));
+	json = json_pack("{s:o}", step->token[2], json_loads(rest_of_line(step, 3), 0, NULL));
 	rc = json ? pbjson_to_message(json, &gantry__command__descriptor, &message, err) : -EINVAL;
 	json_decref(json);
 	if (rc < 0)
@@ -77,14 +77,14 @@ static bool parse_condition(struct sim_step *step)
 {
 	static char *const objects[] = {"cluster", "host", "domain", "task", "volume"};
 
-	if (step->n_words > 2 && !strcmp(step->word[1], "trace")) {
-		step->pattern = str_printf("*%s*", rest(step, 2));
+	if (step->n_tokens > 2 && !strcmp(step->token[1], "trace")) {
+		step->pattern = str_printf("*%s*", rest_of_line(step, 2));
 		return true;
 	}
-	for (size_t i = 3; i < step->n_words; i++)
-		if (!strchr(step->word[i], '='))
+	for (size_t i = 3; i < step->n_tokens; i++)
+		if (!strchr(step->token[i], '='))
 			return false;
-	return step->n_words > 3 && pb_string_among(objects, ARRAY_SIZE(objects), step->word[1]);
+	return step->n_tokens > 3 && pb_strings_contain(objects, ARRAY_SIZE(objects), step->token[1]);
 }
 
 static bool parse_step(struct sim_step *step, struct err *err)
@@ -92,22 +92,22 @@ static bool parse_step(struct sim_step *step, struct err *err)
 	static const char *const verbs[STEP_KINDS] = {"sleep",	 "fault",  "heal",  "disaster", "panic",
 						      "command", "submit", "await", "expect"};
 
-	while (step->kind < STEP_KINDS && strcmp(verbs[step->kind], step->word[0]) != 0)
+	while (step->kind < STEP_KINDS && strcmp(verbs[step->kind], step->token[0]) != 0)
 		step->kind++;
 	switch (step->kind) {
 	case STEP_SLEEP:
-		return step->n_words == 2 && parse_time(step->word[1], &step->us);
+		return step->n_tokens == 2 && parse_time(step->token[1], &step->us);
 	case STEP_FAULT:
 		return parse_fault(step, 1);
 	case STEP_HEAL:
-		return step->n_words == 1;
+		return step->n_tokens == 1;
 	case STEP_DISASTER:
-		for (size_t i = 1; i < step->n_words; i++)
-			if (!parse_host(step, step->word[i]))
+		for (size_t i = 1; i < step->n_tokens; i++)
+			if (!parse_host(step, step->token[i]))
 				return false;
 		return step->hosts;
 	case STEP_PANIC:
-		return step->n_words == 2;
+		return step->n_tokens == 2;
 	case STEP_COMMAND:
 	case STEP_SUBMIT:
 		return parse_command(step, err);
@@ -134,15 +134,15 @@ static bool parse_line(struct sim_scenario *sc, const char *text, unsigned line,
 	char *left = step.split;
 	bool ok;
 
-	while (step.n_words < STEP_WORDS_MAX - 1 && (step.word[step.n_words] = strtok_r(left, " \t", &left)))
-		step.n_words++;
-	if (!strcmp(step.word[0], "options") && !sc->options.text) {
+	while (step.n_tokens < STEP_TOKENS_MAX - 1 && (step.token[step.n_tokens] = strtok_r(left, " \t", &left)))
+		step.n_tokens++;
+	if (!strcmp(step.token[0], "options") && !sc->options.text) {
 		sc->options = step;
 		return !*left;
 	}
-	if (!strcmp(step.word[0], "at")) {
-		ok = parse_fault(&step, 3) && !strcmp(step.word[2], "fault") &&
-		     parse_time(step.word[1], &step.fault.at_us);
+	if (!strcmp(step.token[0], "at")) {
+		ok = parse_fault(&step, 3) && !strcmp(step.token[2], "fault") &&
+		     parse_time(step.token[1], &step.fault.at_us);
 		sc->faults = mem_realloc(sc->faults, (sc->n_faults + 1) * sizeof(*sc->faults));
 		sc->faults[sc->n_faults++] = step.fault;
 		step_free(&step);

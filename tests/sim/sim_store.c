@@ -14,7 +14,7 @@
 #define CALL_TIMES_OUT_US (10 * SECOND)
 #define PROBE_EVERY_US (10 * SECOND)
 
-/* Each volume is a pool of its own: the folder of its lease is all that is ever asked for. */
+/* Each volume is a pool of its own: the directory of its lease is all that is ever asked for. */
 struct sim_volume {
 	struct mem_files files;
 	struct mem_pool mem;
@@ -66,7 +66,7 @@ void store_new(struct sim *s)
 	clock_of = s;
 	clock_reads = 0;
 	s->store = mem_alloc(sizeof(*s->store));
-	sim_after(s, PROBE_EVERY_US, NULL, LIFE_POWER, on_probe, 0, NULL, NULL);
+	sim_schedule(s, PROBE_EVERY_US, NULL, LIFE_POWER, on_probe, 0, NULL, NULL);
 }
 
 void store_free(struct sim *s)
@@ -105,16 +105,16 @@ const char *store_volume_name(const struct sim_volume *v)
 	return v->name;
 }
 
-static bool reaches(const struct sim *s, const struct sim_host *h)
+static bool can_reach_storage(const struct sim *s, const struct sim_host *h)
 {
 	return !h->store_cut && net_reaches_store(s, h);
 }
 
-int store_make(struct sim *s, struct sim_host *h, const char *pool, const char *name, const char *stands_on)
+int store_create_volume(struct sim *s, struct sim_host *h, const char *pool, const char *name, const char *stands_on)
 {
 	struct sim_volume *v = store_volume(s, pool, name);
 
-	if (!reaches(s, h))
+	if (!can_reach_storage(s, h))
 		return -ETIMEDOUT;
 	if (v->exists)
 		return -EEXIST;
@@ -130,7 +130,7 @@ int store_make(struct sim *s, struct sim_host *h, const char *pool, const char *
 int store_delete(struct sim *s, struct sim_host *h, const char *pool, const char *name)
 {
 	struct sim_volume *v = store_volume(s, pool, name);
-	int rc = reaches(s, h) ? lease_remove_all(&v->mem.fs, name, NULL, NULL) : -ETIMEDOUT;
+	int rc = can_reach_storage(s, h) ? lease_remove_all(&v->mem.fs, name, NULL, NULL) : -ETIMEDOUT;
 
 	if (rc == 0)
 		v->exists = false;
@@ -155,7 +155,7 @@ bool store_is_held_by(struct sim_volume *v, const char *host, uint64_t generatio
 
 /* A clusterd that errs: a host without any right asks for the lease of a guest that runs elsewhere. The log is right in
  * this world, so that nobody else ever tries; the lease must refuse whatever clusterd believes. */
-static void probe(struct sim *s, struct sim_volume *v, const struct sim_vm *vm)
+static void try_steal_lease(struct sim *s, struct sim_volume *v, const struct sim_vm *vm)
 {
 	struct sim_host *intruder = &s->host[vm->q.host->id % s->o.hosts + 1];
 	struct lease_id id = {
@@ -178,19 +178,19 @@ static void on_probe(struct sim *s, struct sim_host *none, uint64_t arg, void *p
 {
 	struct sim_volume *v = s->store->n ? s->store->volumes[s->store->probed++ % s->store->n] : NULL;
 
-	sim_after(s, PROBE_EVERY_US, NULL, LIFE_POWER, on_probe, 0, NULL, NULL);
+	sim_schedule(s, PROBE_EVERY_US, NULL, LIFE_POWER, on_probe, 0, NULL, NULL);
 	for (unsigned i = 1; v && i <= s->o.hosts; i++)
 		for (struct sim_qemu *q = qemu_first(&s->host[i]); q; q = q->next)
-			for (size_t k = 0; k < vm_of(q)->shape.n_volumes; k++)
-				if (vm_of(q)->shape.volumes[k] == v && q->phase == QEMU_RUNNING) {
-					probe(s, v, vm_of(q));
+			for (size_t k = 0; k < vm_from_qemu(q)->shape.n_volumes; k++)
+				if (vm_from_qemu(q)->shape.volumes[k] == v && q->phase == QEMU_RUNNING) {
+					try_steal_lease(s, v, vm_from_qemu(q));
 					return;
 				}
 }
 
 /* ---- leases ---- */
 
-static struct lease_id id_of(const struct sim_domain *d, const struct sim_volume *v, uint64_t generation)
+static struct lease_id make_lease_id(const struct sim_domain *d, const struct sim_volume *v, uint64_t generation)
 {
 	return (struct lease_id){.volume = v->name,
 				 .host = d->agent->host->name,
@@ -200,7 +200,7 @@ static struct lease_id id_of(const struct sim_domain *d, const struct sim_volume
 }
 
 /* The texts of the lease tell ages by the true clock: a run must not depend on it. */
-static void text_of(struct store_call *c, int rc, const struct err *err)
+static void stable_error_text(struct store_call *c, int rc, const struct err *err)
 {
 	char *age = NULL;
 
@@ -212,7 +212,7 @@ static void text_of(struct store_call *c, int rc, const struct err *err)
 		*age = '\0';
 }
 
-static int check_all(const struct sim_domain *d, struct store_call *c)
+static int check_all_volumes(const struct sim_domain *d, struct store_call *c)
 {
 	for (size_t i = 0; i < d->shape.n_volumes; i++) {
 		if (d->shape.volumes[i]->exists)
@@ -223,12 +223,12 @@ static int check_all(const struct sim_domain *d, struct store_call *c)
 	return 0;
 }
 
-static int release_all(const struct sim_domain *d, uint64_t generation)
+static int release_all_leases(const struct sim_domain *d, uint64_t generation)
 {
 	int rc = 0;
 
 	for (size_t i = 0; i < d->shape.n_volumes; i++) {
-		struct lease_id id = id_of(d, d->shape.volumes[i], generation);
+		struct lease_id id = make_lease_id(d, d->shape.volumes[i], generation);
 		int one = lease_release(&d->shape.volumes[i]->mem.fs, &id, NULL);
 
 		rc = rc ? rc : one;
@@ -237,7 +237,7 @@ static int release_all(const struct sim_domain *d, uint64_t generation)
 }
 
 /* All or none: what was taken is released before the answer. */
-static int acquire_all(struct sim *s, const struct sim_domain *d, struct store_call *c)
+static int acquire_all_leases(struct sim *s, const struct sim_domain *d, struct store_call *c)
 {
 	struct lease_break brk = {
 		.host = c->break_host, .generation = c->break_generation, .confirmation = c->confirmation};
@@ -246,61 +246,61 @@ static int acquire_all(struct sim *s, const struct sim_domain *d, struct store_c
 
 	for (size_t i = 0; i < d->shape.n_volumes && rc == 0; i++) {
 		struct sim_volume *v = d->shape.volumes[i];
-		struct lease_id id = id_of(d, v, c->generation);
+		struct lease_id id = make_lease_id(d, v, c->generation);
 
 		rc = lease_acquire(&v->mem.fs, &id, c->break_host[0] ? &brk : NULL, &err);
 		if (rc == 0)
 			check_lease_taken(s, d->agent->host, v->name, d->shape.uuid, c->generation);
 	}
 	if (rc < 0) {
-		text_of(c, rc, &err);
+		stable_error_text(c, rc, &err);
 		if (c->what == STORE_ACQUIRE)
-			release_all(d, c->generation);
+			release_all_leases(d, c->generation);
 	}
 	sim_trace(s, "%s: leases of %s, generation %llu: %s", d->agent->host->name, d->shape.name,
 		  (unsigned long long)c->generation, rc ? c->text : "taken");
 	return rc;
 }
 
-static int hand_over_all(struct sim *s, const struct sim_domain *d, struct store_call *c)
+static int hand_over_all_leases(struct sim *s, const struct sim_domain *d, struct store_call *c)
 {
 	struct err err = {0};
 	int rc = 0;
 
 	for (size_t i = 0; i < d->shape.n_volumes && rc == 0; i++) {
-		struct lease_id id = id_of(d, d->shape.volumes[i], c->generation);
+		struct lease_id id = make_lease_id(d, d->shape.volumes[i], c->generation);
 
 		rc = lease_hand_over(&d->shape.volumes[i]->mem.fs, &id, c->next_host, c->next_generation, &err);
 	}
 	if (rc < 0)
-		text_of(c, rc, &err);
+		stable_error_text(c, rc, &err);
 	sim_trace(s, "%s: leases of %s are handed to %s, generation %llu: %s", d->agent->host->name, d->shape.name,
 		  c->next_host, (unsigned long long)c->next_generation, rc ? c->text : "done");
 	return rc;
 }
 
-static int call_do(struct sim *s, const struct sim_domain *d, struct store_call *c)
+static int execute_call(struct sim *s, const struct sim_domain *d, struct store_call *c)
 {
 	switch (c->what) {
 	case STORE_CHECK:
-		return check_all(d, c);
+		return check_all_volumes(d, c);
 	case STORE_ACQUIRE:
 	case STORE_TAKE_BACK:
-		return acquire_all(s, d, c);
+		return acquire_all_leases(s, d, c);
 	case STORE_HAND_OVER:
-		return hand_over_all(s, d, c);
+		return hand_over_all_leases(s, d, c);
 	case STORE_RELEASE:
-		return release_all(d, c->generation);
+		return release_all_leases(d, c->generation);
 	}
 	return -EINVAL;
 }
 
-static void on_answer(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_reply(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct store_call *c = p;
 	struct sim_domain *d;
 
-	AGENT_EVENT(on_answer);
+	AGENT_EVENT(on_reply);
 	d = domain_by_no(h->agent, c->domain);
 	if (d) {
 		d->life.pending--;
@@ -310,44 +310,45 @@ static void on_answer(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 	free(c);
 }
 
-static void no_answer(struct sim *s, struct sim_host *h, struct store_call *c)
+static void schedule_timeout(struct sim *s, struct sim_host *h, struct store_call *c)
 {
 	c->rc = -ETIMEDOUT;
 	snprintf(c->text, sizeof(c->text), "the pool does not answer");
-	agent_after(s, h->agent, CALL_TIMES_OUT_US, on_answer, 0, c);
+	agent_schedule(s, h->agent, CALL_TIMES_OUT_US, on_reply, 0, c);
 }
 
 /* It was done; does its answer come back? */
-static void on_way_back(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_reply_in_transit(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
-	AGENT_EVENT(on_way_back);
-	if (reaches(s, h))
-		on_answer(s, h, arg, p);
+	AGENT_EVENT(on_reply_in_transit);
+	if (can_reach_storage(s, h))
+		on_reply(s, h, arg, p);
 	else
-		no_answer(s, h, p);
+		schedule_timeout(s, h, p);
 }
 
-static void on_server(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void on_server_request(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct store_call *c = p;
 	const struct sim_domain *d;
 
-	AGENT_EVENT(on_server);
+	AGENT_EVENT(on_server_request);
 	d = domain_by_no(h->agent, c->domain);
 	if (!d) {
 		free(c);
 		return;
 	}
-	if (!reaches(s, h)) {
-		no_answer(s, h, c);
+	if (!can_reach_storage(s, h)) {
+		schedule_timeout(s, h, c);
 		return;
 	}
-	c->rc = call_do(s, d, c);
-	agent_after(s, h->agent, sim_between(sim_rng(s, RNG_POOL, h->id), 300, 3 * MS), on_way_back, 0, c);
+	c->rc = execute_call(s, d, c);
+	agent_schedule(s, h->agent, sim_random_between(sim_rng(s, RNG_POOL, h->id), 300, 3 * MS), on_reply_in_transit,
+		       0, c);
 }
 
-void store_ask(struct sim *s, struct sim_domain *d, enum store_what what, const char *next_host,
-	       uint64_t next_generation, store_done done)
+void store_request(struct sim *s, struct sim_domain *d, enum store_what what, const char *next_host,
+		   uint64_t next_generation, store_done done)
 {
 	struct store_call *c = mem_alloc(sizeof(*c));
 
@@ -363,9 +364,10 @@ void store_ask(struct sim *s, struct sim_domain *d, enum store_what what, const 
 		c->break_generation = d->goal.lease_from_generation;
 	}
 	struct sim_rng *rng = sim_rng(s, RNG_POOL, d->agent->host->id);
-	agent_after(s, d->agent,
-		    sim_chance(rng, 0.97) ? sim_between(rng, 300, 5 * MS) : sim_between(rng, 5 * MS, 400 * MS),
-		    on_server, 0, c);
+	agent_schedule(s, d->agent,
+		       sim_chance(rng, 0.97) ? sim_random_between(rng, 300, 5 * MS)
+					     : sim_random_between(rng, 5 * MS, 400 * MS),
+		       on_server_request, 0, c);
 }
 
 /* ---- renewal ---- */
@@ -379,12 +381,12 @@ static void on_renewal(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		;
 	if (!d)
 		return;
-	agent_after(s, h->agent, LEASE_RENEW_MS * MS, on_renewal, arg, NULL);
-	if (!d->leases->held || !reaches(s, h))
+	agent_schedule(s, h->agent, LEASE_RENEW_MS * MS, on_renewal, arg, NULL);
+	if (!d->leases->held || !can_reach_storage(s, h))
 		return;
 	for (size_t i = 0; i < d->shape.n_volumes; i++) {
 		struct sim_volume *v = d->shape.volumes[i];
-		struct lease_id id = id_of(d, v, d->leases->generation);
+		struct lease_id id = make_lease_id(d, v, d->leases->generation);
 		struct store_call c = {0};
 		struct err err = {0};
 		int rc;
@@ -396,10 +398,10 @@ static void on_renewal(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		d->leases->seen[i] = v->files.version;
 		if (rc != -ESTALE)
 			continue;
-		text_of(&c, rc, &err);
+		stable_error_text(&c, rc, &err);
 		sim_trace(s, "%s: lease of %s is lost: %s", h->name, d->shape.name, c.text);
 		d->leases->held = false;
-		domain_event(s, d, (struct life_event){.kind = LIFE_LEASE_LOST, .text = c.text});
+		domain_handle_event(s, d, (struct life_event){.kind = LIFE_LEASE_LOST, .text = c.text});
 		return;
 	}
 }
@@ -410,7 +412,7 @@ void store_renewal_begin(struct sim *s, struct sim_domain *d)
 		d->leases = mem_alloc(sizeof(*d->leases));
 		d->leases->no = ++s->seq;
 		d->leases->generation = d->life.generation;
-		agent_after(s, d->agent, LEASE_RENEW_MS * MS, on_renewal, d->leases->no, NULL);
+		agent_schedule(s, d->agent, LEASE_RENEW_MS * MS, on_renewal, d->leases->no, NULL);
 	}
 	d->leases->held = true;
 	/* The first renewal removes what no longer counts: it is always done. */
@@ -421,7 +423,7 @@ void store_renewal_begin(struct sim *s, struct sim_domain *d)
 /* ---- shapes ---- */
 
 /* The ends of a uuid differ most. */
-uint64_t shape_key(const char *uuid)
+uint64_t sim_uuid_key(const char *uuid)
 {
 	uint64_t first = 0, last = 0;
 	size_t len = strlen(uuid);
@@ -433,9 +435,9 @@ uint64_t shape_key(const char *uuid)
 	return (first ^ last << 7 ^ last >> 57) * 0x9e3779b97f4a7c15ull;
 }
 
-void shape_of(struct sim *s, const Gantry__DomainSpec *spec, struct sim_shape *ret)
+void sim_summarize_spec(struct sim *s, const Gantry__DomainSpec *spec, struct sim_shape *ret)
 {
-	*ret = (struct sim_shape){.key = shape_key(spec->uuid), .memory_bytes = spec->memory_bytes};
+	*ret = (struct sim_shape){.key = sim_uuid_key(spec->uuid), .memory_bytes = spec->memory_bytes};
 	snprintf(ret->uuid, sizeof(ret->uuid), "%s", spec->uuid);
 	snprintf(ret->name, sizeof(ret->name), "%s", spec->name);
 	ret->replicated = replicas_of(s, spec);

@@ -43,16 +43,16 @@ struct sim_users {
 
 /* ---- asking ----------------------------------------------------------------------- */
 
-static void think(struct sim *s, struct sim_host *none, uint64_t which, void *p);
-static void ask(struct sim *s, struct user *u);
+static void choose_next_command(struct sim *s, struct sim_host *none, uint64_t which, void *p);
+static void submit_request(struct sim *s, struct user *u);
 
-static void later(struct user *u, sim_fn fn, uint64_t min_ms, uint64_t max_ms)
+static void schedule_user(struct user *u, sim_fn fn, uint64_t min_ms, uint64_t max_ms)
 {
-	sim_after(u->s, sim_between(&u->timing, min_ms * 1000, max_ms * 1000), NULL, LIFE_POWER, fn,
-		  (uint64_t)(u - u->s->users->list), NULL, NULL);
+	sim_schedule(u->s, sim_random_between(&u->timing, min_ms * 1000, max_ms * 1000), NULL, LIFE_POWER, fn,
+		     (uint64_t)(u - u->s->users->list), NULL, NULL);
 }
 
-static void wish_over(struct user *u)
+static void finish_request(struct user *u)
 {
 	if (u->command)
 		gantry__command__free_unpacked(u->command, NULL);
@@ -61,27 +61,27 @@ static void wish_over(struct user *u)
 	u->tries = 0;
 }
 
-static void again(struct sim *s, struct sim_host *none, uint64_t which, void *p)
+static void on_retry(struct sim *s, struct sim_host *none, uint64_t which, void *p)
 {
 	struct user *u = &s->users->list[which];
 
 	if (u->command && !u->at)
-		ask(s, u);
+		submit_request(s, u);
 }
 
-static void ask_again(struct sim *s, struct user *u)
+static void retry_request(struct sim *s, struct user *u)
 {
 	u->at = NULL;
 	if (++u->tries > TRIES) {
-		wish_over(u);
-		later(u, think, 1000, 2000);
+		finish_request(u);
+		schedule_user(u, choose_next_command, 1000, 2000);
 		return;
 	}
 	s->r->retries++;
-	later(u, again, 100, 3100);
+	schedule_user(u, on_retry, 100, 3100);
 }
 
-static void on_answer(void *data, const Gantry__CommandResult *result)
+static void on_reply(void *data, const Gantry__CommandResult *result)
 {
 	struct user *u = data;
 	struct sim *s = u->s;
@@ -100,23 +100,23 @@ static void on_answer(void *data, const Gantry__CommandResult *result)
 	case GANTRY__STATUS__STATUS_UNAVAILABLE:
 		/* A refusal by the model is an answer; one without a place in the log may have been done or not. */
 		if (!result->log_index) {
-			ask_again(s, u);
+			retry_request(s, u);
 			return;
 		}
 		break;
 	default:
 		break;
 	}
-	wish_over(u);
-	later(u, think, 500, 4500);
+	finish_request(u);
+	schedule_user(u, choose_next_command, 500, 4500);
 }
 
-static struct sim_host *any_host(struct sim *s, struct user *u)
+static struct sim_host *random_host(struct sim *s, struct user *u)
 {
 	for (unsigned i = 0; i < 4; i++) {
 		struct sim_host *h = &s->host[1 + sim_random(&u->timing, s->o.hosts)];
 
-		if (host_clusterd_answers(h))
+		if (host_clusterd_is_responsive(h))
 			return h;
 	}
 	return NULL;
@@ -124,7 +124,7 @@ static struct sim_host *any_host(struct sim *s, struct user *u)
 
 /* Without a quorum the operator's word is also that no other host ran longer than the one where he says it
  * (docs/internals/log.md). */
-static bool may_confirm(const struct sim *s, const struct sim_host *h)
+static bool may_confirm_fence(const struct sim *s, const struct sim_host *h)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		if (disk_is_ahead(host_disk(&s->host[i]), host_disk(h)))
@@ -132,14 +132,14 @@ static bool may_confirm(const struct sim *s, const struct sim_host *h)
 	return true;
 }
 
-static void ask(struct sim *s, struct user *u)
+static void submit_request(struct sim *s, struct user *u)
 {
 	struct node_event e = {.type = NODE_EVENT_PROPOSE};
-	struct sim_host *h = any_host(s, u);
+	struct sim_host *h = random_host(s, u);
 
 	if (!h || (u->command->body_case == GANTRY__COMMAND__BODY_FENCE_CONFIRM && !node_is_current(host_node(h)) &&
-		   !may_confirm(s, h))) {
-		ask_again(s, u);
+		   !may_confirm_fence(s, h))) {
+		retry_request(s, u);
 		return;
 	}
 	u->at = h;
@@ -147,7 +147,7 @@ static void ask(struct sim *s, struct user *u)
 	e.wall_ms = sim_wall_ms(s, h);
 	e.u.propose.command = u->command;
 	e.u.propose.patient = true;
-	e.u.propose.cb = on_answer;
+	e.u.propose.cb = on_reply;
 	e.u.propose.data = u;
 	node_step(host_node(h), &e);
 }
@@ -156,14 +156,14 @@ void users_host_gone(struct sim *s, struct sim_host *h)
 {
 	for (size_t i = 0; i < s->users->n; i++)
 		if (s->users->list[i].at == h)
-			ask_again(s, &s->users->list[i]);
+			retry_request(s, &s->users->list[i]);
 	bursts_end(s, h);
 }
 
 /* ---- wishes ----------------------------------------------------------------------------- */
 
 /* c may be NULL. */
-static Gantry__Command *sign(struct user *u, Gantry__Command *c)
+static Gantry__Command *set_request_id(struct user *u, Gantry__Command *c)
 {
 	if (!c)
 		return NULL;
@@ -172,17 +172,17 @@ static Gantry__Command *sign(struct user *u, Gantry__Command *c)
 	return c;
 }
 
-static Gantry__Command *wish(struct user *u, Gantry__Command__BodyCase body)
+static Gantry__Command *new_command(struct user *u, Gantry__Command__BodyCase body)
 {
 	Gantry__Command *c = PB_NEW(Gantry__Command, gantry__command__init);
 
 	c->body_case = body;
-	return sign(u, c);
+	return set_request_id(u, c);
 }
 
-static Gantry__Command *wish_note(struct sim *s, struct user *u)
+static Gantry__Command *make_note_command(struct sim *s, struct user *u)
 {
-	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_EVENT_NOTE);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_EVENT_NOTE);
 	char text[64];
 
 	c->event_note = PB_NEW(Gantry__CmdEventNote, gantry__cmd_event_note__init);
@@ -196,7 +196,7 @@ static Gantry__Command *wish_note(struct sim *s, struct user *u)
 static Gantry__Command *new_volume(struct user *u, const char *pool, const char *kind, unsigned no, const char *host,
 				   const char *of)
 {
-	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_VOLUME_CREATE);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_VOLUME_CREATE);
 	Gantry__Volume *v = PB_NEW(Gantry__Volume, gantry__volume__init);
 
 	c->volume_create = PB_NEW(Gantry__CmdVolumeCreate, gantry__cmd_volume_create__init);
@@ -210,7 +210,7 @@ static Gantry__Command *new_volume(struct user *u, const char *pool, const char 
 }
 
 /* A new one of any host, perhaps a copy, or one of these less. */
-static Gantry__Command *wish_volume(struct sim *s, struct user *u, const Gantry__ClusterModel *m)
+static Gantry__Command *random_volume_command(struct sim *s, struct user *u, const Gantry__ClusterModel *m)
 {
 	const Gantry__Volume *old = NULL;
 	size_t n = 0;
@@ -222,17 +222,17 @@ static Gantry__Command *wish_volume(struct sim *s, struct user *u, const Gantry_
 		return new_volume(u, POOL, "spare", ++s->users->next_note,
 				  s->host[1 + sim_random(&u->rng, s->o.hosts)].name,
 				  !old || u->seq % 3 ? NULL : old->name);
-	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_VOLUME_DELETE);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_VOLUME_DELETE);
 	c->volume_delete = PB_NEW(Gantry__CmdVolumeDelete, gantry__cmd_volume_delete__init);
 	pb_set_string(&c->volume_delete->pool, old->pool);
 	pb_set_string(&c->volume_delete->name, old->name);
 	return c;
 }
 
-static Gantry__Command *wish_goal(struct user *u, const Gantry__Domain *d, Gantry__DomainGoalState goal,
-				  const char *how)
+static Gantry__Command *make_goal_command(struct user *u, const Gantry__Domain *d, Gantry__DomainGoalState goal,
+					  const char *how)
 {
-	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_DOMAIN_GOAL);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_DOMAIN_GOAL);
 
 	c->domain_goal = PB_NEW(Gantry__CmdDomainGoal, gantry__cmd_domain_goal__init);
 	pb_set_string(&c->domain_goal->domain, d->spec->name);
@@ -241,18 +241,18 @@ static Gantry__Command *wish_goal(struct user *u, const Gantry__Domain *d, Gantr
 	return c;
 }
 
-static Gantry__Command *wish_start(struct user *u, const Gantry__Domain *d)
+static Gantry__Command *make_start_command(struct user *u, const Gantry__Domain *d)
 {
-	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_DOMAIN_START);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_DOMAIN_START);
 
 	c->domain_start = PB_NEW(Gantry__CmdDomainStart, gantry__cmd_domain_start__init);
 	pb_set_string(&c->domain_start->domain, d->spec->name);
 	return c;
 }
 
-static Gantry__Command *wish_migrate(struct sim *s, struct user *u, const Gantry__Domain *d)
+static Gantry__Command *make_migrate_command(struct sim *s, struct user *u, const Gantry__Domain *d)
 {
-	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_MIGRATE_START);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_MIGRATE_START);
 	uint64_t token[4];
 
 	c->migrate_start = PB_NEW(Gantry__CmdMigrateStart, gantry__cmd_migrate_start__init);
@@ -267,7 +267,7 @@ static Gantry__Command *wish_migrate(struct sim *s, struct user *u, const Gantry
 	return c;
 }
 
-static Gantry__Command *wish_cancel(struct user *u, const Gantry__ClusterModel *m)
+static Gantry__Command *make_cancel_command(struct user *u, const Gantry__ClusterModel *m)
 {
 	Gantry__Command *c;
 
@@ -275,7 +275,7 @@ static Gantry__Command *wish_cancel(struct user *u, const Gantry__ClusterModel *
 		if (m->tasks[i]->state != GANTRY__TASK_STATE__TASK_STATE_RUNNING ||
 		    m->tasks[i]->kind != GANTRY__TASK_KIND__TASK_KIND_MIGRATE)
 			continue;
-		c = wish(u, GANTRY__COMMAND__BODY_TASK_CANCEL);
+		c = new_command(u, GANTRY__COMMAND__BODY_TASK_CANCEL);
 		c->task_cancel = PB_NEW(Gantry__CmdTaskCancel, gantry__cmd_task_cancel__init);
 		c->task_cancel->task_id = m->tasks[i]->id;
 		return c;
@@ -284,7 +284,7 @@ static Gantry__Command *wish_cancel(struct user *u, const Gantry__ClusterModel *
 }
 
 /* An operator goes and looks: he confirms only what is off. */
-static Gantry__Command *wish_confirm(struct sim *s, struct user *u, const Gantry__ClusterModel *m)
+static Gantry__Command *make_fence_confirm_command(struct sim *s, struct user *u, const Gantry__ClusterModel *m)
 {
 	for (size_t i = 0; i < m->n_hosts; i++) {
 		const struct sim_host *h = sim_host_by_name(s, m->hosts[i]->name);
@@ -292,7 +292,7 @@ static Gantry__Command *wish_confirm(struct sim *s, struct user *u, const Gantry
 
 		if (!h || h->powered || m->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
 			continue;
-		c = wish(u, GANTRY__COMMAND__BODY_FENCE_CONFIRM);
+		c = new_command(u, GANTRY__COMMAND__BODY_FENCE_CONFIRM);
 		c->fence_confirm = PB_NEW(Gantry__CmdFenceConfirm, gantry__cmd_fence_confirm__init);
 		pb_set_string(&c->fence_confirm->host, h->name);
 		return c;
@@ -300,19 +300,19 @@ static Gantry__Command *wish_confirm(struct sim *s, struct user *u, const Gantry
 	return NULL;
 }
 
-static Gantry__Command *wish_policy(struct user *u, const char *domain, bool leased)
+static Gantry__Command *make_policy_command(struct user *u, const char *domain, bool leased)
 {
-	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_HA_SET);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_HA_SET);
 
 	c->ha_set = PB_NEW(Gantry__CmdHaSet, gantry__cmd_ha_set__init);
 	pb_set_string(&c->ha_set->domain, domain);
-	c->ha_set->policy = sim_any_policy(&u->rng, leased);
+	c->ha_set->policy = sim_random_policy(&u->rng, leased);
 	return c;
 }
 
-static Gantry__Command *wish_arm(struct user *u, bool armed)
+static Gantry__Command *make_ha_arm_command(struct user *u, bool armed)
 {
-	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_HA_ARM);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_HA_ARM);
 
 	c->ha_arm = PB_NEW(Gantry__CmdHaArm, gantry__cmd_ha_arm__init);
 	c->ha_arm->armed = armed;
@@ -320,18 +320,18 @@ static Gantry__Command *wish_arm(struct user *u, bool armed)
 	return c;
 }
 
-static Gantry__Command *wish_fence(struct sim *s, struct user *u)
+static Gantry__Command *make_fence_command(struct sim *s, struct user *u)
 {
-	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_FENCE_RUN);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_FENCE_RUN);
 
 	c->fence_run = PB_NEW(Gantry__CmdFenceRun, gantry__cmd_fence_run__init);
 	pb_set_string(&c->fence_run->host, s->host[1 + sim_random(&u->rng, s->o.hosts)].name);
 	return c;
 }
 
-static Gantry__Command *wish_mode(struct user *u, const char *host, Gantry__HostMode mode)
+static Gantry__Command *make_host_mode_command(struct user *u, const char *host, Gantry__HostMode mode)
 {
-	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_HOST_MODE);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_HOST_MODE);
 
 	c->host_mode = PB_NEW(Gantry__CmdHostMode, gantry__cmd_host_mode__init);
 	c->host_mode->mode = mode;
@@ -339,37 +339,37 @@ static Gantry__Command *wish_mode(struct user *u, const char *host, Gantry__Host
 	return c;
 }
 
-static Gantry__Command *wish_ha(struct sim *s, struct user *u, const Gantry__ClusterModel *m)
+static Gantry__Command *random_ha_command(struct sim *s, struct user *u, const Gantry__ClusterModel *m)
 {
 	const Gantry__Domain *d = m->domains[sim_random(&u->rng, m->n_domains)];
 	uint64_t kind = sim_random(&u->rng, 20);
 
 	if (kind == 0 && s->o.hosts > 2)
-		return wish_fence(s, u);
+		return make_fence_command(s, u);
 	if (kind < 3)
-		return wish_arm(u, false);
+		return make_ha_arm_command(u, false);
 	if (kind < 5)
-		return wish_arm(u, true);
+		return make_ha_arm_command(u, true);
 	if (kind < 8)
-		return wish_mode(u, s->host[1 + sim_random(&u->rng, s->o.hosts)].name,
-				 kind < 7 ? MODE(CORDONED) : MODE(ACTIVE));
-	return wish_policy(u, d->spec->name, d->spec->n_disks);
+		return make_host_mode_command(u, s->host[1 + sim_random(&u->rng, s->o.hosts)].name,
+					      kind < 7 ? MODE(CORDONED) : MODE(ACTIVE));
+	return make_policy_command(u, d->spec->name, d->spec->n_disks);
 }
 
-static Gantry__Command *wish_domain(struct sim *s, struct user *u, const Gantry__Domain *d)
+static Gantry__Command *random_domain_command(struct sim *s, struct user *u, const Gantry__Domain *d)
 {
 	uint64_t kind = sim_random(&u->rng, 100);
 
 	if (!*d->host && d->state != DOM(WAITING))
-		return wish_start(u, d);
+		return make_start_command(u, d);
 	if (d->state == DOM(PAUSED) && d->goal == GOAL(PAUSED))
-		return wish_goal(u, d, GOAL(RUNNING), "");
+		return make_goal_command(u, d, GOAL(RUNNING), "");
 	if (kind < 60)
-		return wish_migrate(s, u, d);
+		return make_migrate_command(s, u, d);
 	if (kind < 75)
-		return wish_goal(u, d, GOAL(STOPPED), kind < 68 ? "shutdown" : "destroy");
+		return make_goal_command(u, d, GOAL(STOPPED), kind < 68 ? "shutdown" : "destroy");
 	if (kind < 85)
-		return wish_goal(u, d, GOAL(PAUSED), "");
+		return make_goal_command(u, d, GOAL(PAUSED), "");
 	return NULL;
 }
 
@@ -381,10 +381,10 @@ static void next_turn(struct sim *s, struct user *u)
 	u->timing = sim_rng_split(&u->rng);
 }
 
-static void think(struct sim *s, struct sim_host *none, uint64_t which, void *p)
+static void choose_next_command(struct sim *s, struct sim_host *none, uint64_t which, void *p)
 {
 	struct user *u = &s->users->list[which];
-	struct sim_host *h = any_host(s, u);
+	struct sim_host *h = random_host(s, u);
 	const Gantry__ClusterModel *m = h ? node_model(host_node(h))->state : NULL;
 	uint64_t kind;
 
@@ -394,36 +394,39 @@ static void think(struct sim *s, struct sim_host *none, uint64_t which, void *p)
 	kind = sim_random(&u->rng, 100);
 	sim_trace(s, "%s: turn %u, choice %lu", u->client, u->turn, kind);
 	if ((s->o.drains && which == 0) || which == USER_OF_BACKUPS)
-		u->command =
-			m ? sign(u, which ? sim_backup_wish(s, &u->rng, m) : maintenance_wish(s, &u->rng, m)) : NULL;
+		u->command = m ? set_request_id(u, which ? sim_random_backup_command(s, &u->rng, m)
+							 : maintenance_random_command(s, &u->rng, m))
+			       : NULL;
 	else if (s->o.balance && which == s->o.drains) /* beside the operator of the drains, if there is one */
-		u->command = m && m->n_domains ? sim_rule_wish(s, &u->rng, m, wish(u, GANTRY__COMMAND__BODY__NOT_SET))
+		u->command = m && m->n_domains ? sim_random_rule_command(s, &u->rng, m,
+									 new_command(u, GANTRY__COMMAND__BODY__NOT_SET))
 					       : NULL;
 	else if (m && m->n_domains && kind < 70)
-		u->command = wish_domain(s, u, m->domains[sim_random(&u->rng, m->n_domains)]);
+		u->command = random_domain_command(s, u, m->domains[sim_random(&u->rng, m->n_domains)]);
 	else if (m && m->n_domains && kind < 73)
-		u->command = wish_ha(s, u, m);
+		u->command = random_ha_command(s, u, m);
 	else if (m && kind < 75)
-		u->command = wish_cancel(u, m);
+		u->command = make_cancel_command(u, m);
 	else if (m && kind < 80)
-		u->command = wish_confirm(s, u, m);
+		u->command = make_fence_confirm_command(s, u, m);
 	else if (m && m->n_domains && kind < 83)
-		qemu_some_guest_ends(s, &u->rng, m);
+		qemu_stop_random_guest(s, &u->rng, m);
 	else if (m && s->o.volumes && kind < 92)
-		u->command = wish_volume(s, u, m);
+		u->command = random_volume_command(s, u, m);
 	else if (m && s->o.volumes)
-		u->command = sim_clone_wish(&u->rng, m, ++s->users->next_note, wish(u, GANTRY__COMMAND__BODY__NOT_SET));
+		u->command = sim_random_clone_command(&u->rng, m, ++s->users->next_note,
+						      new_command(u, GANTRY__COMMAND__BODY__NOT_SET));
 	else
-		u->command = wish_note(s, u);
+		u->command = make_note_command(s, u);
 	if (u->command)
-		ask(s, u);
+		submit_request(s, u);
 	else
-		later(u, think, 200, 2200);
+		schedule_user(u, choose_next_command, 200, 2200);
 }
 
 /* ---- the set-up ----------------------------------------------------------------------------- */
 
-static void on_set_up(void *data, const Gantry__CommandResult *result)
+static void on_setup_reply(void *data, const Gantry__CommandResult *result)
 {
 	struct sim *s = data;
 
@@ -435,14 +438,14 @@ static void on_set_up(void *data, const Gantry__CommandResult *result)
 }
 
 /* Takes the command over; waits while too many are under way. */
-static void set_up(struct sim *s, Gantry__Command *c)
+static void submit_setup_command(struct sim *s, Gantry__Command *c)
 {
 	struct sim_host *h = &s->host[1];
 	struct node_event e = {.type = NODE_EVENT_PROPOSE, .now_ms = sim_clock_ms(s, h), .wall_ms = sim_wall_ms(s, h)};
 
 	e.u.propose.command = c;
 	e.u.propose.patient = true;
-	e.u.propose.cb = on_set_up;
+	e.u.propose.cb = on_setup_reply;
 	e.u.propose.data = s;
 	s->users->under_way++;
 	node_step(host_node(h), &e);
@@ -451,7 +454,7 @@ static void set_up(struct sim *s, Gantry__Command *c)
 		sim_run_until(s, s->now_us + 1000);
 }
 
-static bool set_up_done(struct sim *s, const char *what)
+static bool await_setup_commands(struct sim *s, const char *what)
 {
 	while (s->users->under_way && !s->r->violation[0] && s->now_us < SET_UP_US)
 		sim_run_until(s, s->now_us + 1000);
@@ -472,7 +475,7 @@ static bool wait_for(struct sim *s, const char *what, bool (*there)(struct sim *
 	return false;
 }
 
-static bool all_vote(struct sim *s, const Gantry__ClusterModel *m)
+static bool are_all_voters(struct sim *s, const Gantry__ClusterModel *m)
 {
 	size_t there = 0, members = 0;
 
@@ -483,7 +486,7 @@ static bool all_vote(struct sim *s, const Gantry__ClusterModel *m)
 	return there == m->n_hosts && m->n_voters == members;
 }
 
-static bool all_ready(struct sim *s, const Gantry__ClusterModel *m)
+static bool are_all_ready(struct sim *s, const Gantry__ClusterModel *m)
 {
 	size_t there = 0;
 
@@ -493,7 +496,7 @@ static bool all_ready(struct sim *s, const Gantry__ClusterModel *m)
 }
 
 /* Whose start has failed on two hosts is started again, as a user would. */
-static bool all_run(struct sim *s, const Gantry__ClusterModel *m)
+static bool are_all_running(struct sim *s, const Gantry__ClusterModel *m)
 {
 	const Gantry__Domain *failed = NULL;
 	size_t there = 0;
@@ -504,13 +507,13 @@ static bool all_run(struct sim *s, const Gantry__ClusterModel *m)
 			failed = m->domains[i];
 	}
 	if (failed && !s->users->under_way)
-		set_up(s, wish_start(&s->users->list[0], failed));
+		submit_setup_command(s, make_start_command(&s->users->list[0], failed));
 	return there == s->o.domains;
 }
 
 static bool make_cluster(struct sim *s, struct user *u)
 {
-	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_CLUSTER_INIT);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_CLUSTER_INIT);
 
 	host_power_on(s, &s->host[1]);
 	sim_run_until(s, 1000000);
@@ -518,28 +521,28 @@ static bool make_cluster(struct sim *s, struct user *u)
 	pb_set_string(&c->cluster_init->name, "sim");
 	pb_set_string(&c->cluster_init->uuid, "00000000-0000-0000-0000-000000000000");
 	c->cluster_init->host = sim_host_entry(&s->host[1]);
-	set_up(s, c);
-	return set_up_done(s, "cluster init");
+	submit_setup_command(s, c);
+	return await_setup_commands(s, "cluster init");
 }
 
 static bool join_hosts(struct sim *s, struct user *u)
 {
 	for (unsigned i = 2; i <= s->o.hosts; i++) {
-		Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_HOST_ADMIT);
+		Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_HOST_ADMIT);
 		c->host_admit = PB_NEW(Gantry__CmdHostAdmit, gantry__cmd_host_admit__init);
 		c->host_admit->host = sim_host_entry(&s->host[i]);
-		set_up(s, c);
+		submit_setup_command(s, c);
 	}
-	if (!set_up_done(s, "letting the hosts in"))
+	if (!await_setup_commands(s, "letting the hosts in"))
 		return false;
 	for (unsigned i = 2; i <= s->o.hosts; i++)
 		host_power_on(s, &s->host[i]);
-	return wait_for(s, "every host is online and votes", all_vote);
+	return wait_for(s, "every host is online and votes", are_all_voters);
 }
 
-static void make_fence(struct sim *s, struct user *u, const char *host)
+static void configure_fencing(struct sim *s, struct user *u, const char *host)
 {
-	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_FENCE_SET);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_FENCE_SET);
 	const struct sim_host *h = sim_host_by_name(s, host);
 	Gantry__FenceDevice *device;
 
@@ -557,7 +560,7 @@ static void make_fence(struct sim *s, struct user *u, const char *host)
 		device->level = 2;
 		PB_APPEND(c->fence_set, devices, device);
 	}
-	set_up(s, c);
+	submit_setup_command(s, c);
 }
 
 /* One domain in four has none: no lease stands behind the cluster's word there. */
@@ -568,7 +571,7 @@ static bool has_volume(unsigned i)
 
 static void make_domain(struct sim *s, struct user *u, unsigned i, bool start)
 {
-	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_DOMAIN_CREATE);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_DOMAIN_CREATE);
 	Gantry__DomainSpec *spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
 	char text[48];
 
@@ -586,24 +589,24 @@ static void make_domain(struct sim *s, struct user *u, unsigned i, bool start)
 		replicas_add_disk(spec, "xvda", POOL, "vol", i);
 	if (replicas_has(s, i))
 		replicas_add_disk(spec, "xvdb", SIM_REPLICAS_POOL, "pair", i);
-	set_up(s, c);
+	submit_setup_command(s, c);
 	snprintf(text, sizeof(text), "web%u", i);
 	if (!sim_is_scripted(s))
-		set_up(s, wish_policy(u, text, has_volume(i)));
+		submit_setup_command(s, make_policy_command(u, text, has_volume(i)));
 }
 
 static void make_pool(struct sim *s, struct user *u)
 {
-	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_POOL_ADD);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_POOL_ADD);
 
 	c->pool_add = PB_NEW(Gantry__CmdPoolAdd, gantry__cmd_pool_add__init);
 	c->pool_add->pool = PB_NEW(Gantry__Pool, gantry__pool__init);
 	pb_set_string(&c->pool_add->pool->name, POOL);
 	c->pool_add->pool->type = GANTRY__POOL_TYPE__POOL_TYPE_NFS;
 	pb_set_string(&c->pool_add->pool->target, "nfs://192.0.2.254/vms");
-	set_up(s, c);
+	submit_setup_command(s, c);
 	for (unsigned i = 0; s->o.replicas && i < 2; i++)
-		set_up(s, replicas_wish(i, wish(u, GANTRY__COMMAND__BODY__NOT_SET)));
+		submit_setup_command(s, replicas_pool_command(i, new_command(u, GANTRY__COMMAND__BODY__NOT_SET)));
 }
 
 /* The volumes are made by these hosts in turn. */
@@ -611,15 +614,16 @@ static bool make_domains(struct sim *s, struct user *u, unsigned hosts, bool sta
 {
 	for (unsigned i = 1; i <= s->o.domains; i++) {
 		if (has_volume(i))
-			set_up(s, new_volume(u, POOL, "vol", i, s->host[1 + i % hosts].name, NULL));
+			submit_setup_command(s, new_volume(u, POOL, "vol", i, s->host[1 + i % hosts].name, NULL));
 		if (replicas_has(s, i))
-			set_up(s, new_volume(u, SIM_REPLICAS_POOL, "pair", i, s->host[1 + i % hosts].name, NULL));
+			submit_setup_command(
+				s, new_volume(u, SIM_REPLICAS_POOL, "pair", i, s->host[1 + i % hosts].name, NULL));
 	}
-	if (!set_up_done(s, "volumes") || !wait_for(s, "every volume is ready", all_ready))
+	if (!await_setup_commands(s, "volumes") || !wait_for(s, "every volume is ready", are_all_ready))
 		return false;
 	for (unsigned i = 1; i <= s->o.domains; i++)
 		make_domain(s, u, i, start);
-	return set_up_done(s, "domains");
+	return await_setup_commands(s, "domains");
 }
 
 static bool start_domains(struct sim *s, struct user *u)
@@ -629,16 +633,16 @@ static bool start_domains(struct sim *s, struct user *u)
 	if (s->o.replicas) /* the secondary replicas are made after the first */
 		sim_run_until(s, s->now_us + 2000000);
 	for (size_t i = 0; i < m->n_domains; i++) {
-		Gantry__Command *c = wish_start(u, m->domains[i]);
+		Gantry__Command *c = make_start_command(u, m->domains[i]);
 
 		/* A script must know where they are: web1 on host1, web2 on host2, and so on in turn. */
 		if (sim_is_scripted(s))
 			pb_set_string(
 				&c->domain_start->host,
 				s->host[1 + (atoi(c->domain_start->domain + strlen("web")) - 1) % s->o.hosts].name);
-		set_up(s, c);
+		submit_setup_command(s, c);
 	}
-	return set_up_done(s, "starts");
+	return await_setup_commands(s, "starts");
 }
 
 bool users_set_up(struct sim *s)
@@ -652,20 +656,20 @@ bool users_set_up(struct sim *s)
 		make_pool(s, u);
 		/* Until its clusterd and its agent know of each other for good. */
 		sim_run_until(s, s->now_us + 2000000);
-		if (!set_up_done(s, "pool") || !wait_for(s, "host1 is online", all_vote) ||
+		if (!await_setup_commands(s, "pool") || !wait_for(s, "host1 is online", are_all_voters) ||
 		    !make_domains(s, u, 1, false))
 			return false;
 	}
 	if (!join_hosts(s, u))
 		return false;
 	for (unsigned i = 1; i <= s->o.hosts; i++)
-		make_fence(s, u, s->host[i].name);
+		configure_fencing(s, u, s->host[i].name);
 	if (!first)
 		make_pool(s, u);
-	if (!set_up_done(s, "fences and pool"))
+	if (!await_setup_commands(s, "fences and pool"))
 		return false;
 	return (first || make_domains(s, u, s->o.hosts, !start_later)) && (!start_later || start_domains(s, u)) &&
-	       wait_for(s, "every domain runs", all_run);
+	       wait_for(s, "every domain runs", are_all_running);
 }
 
 /* ---- the run ---------------------------------------------------------------------------------------- */
@@ -687,7 +691,7 @@ void users_new(struct sim *s)
 void users_begin(struct sim *s)
 {
 	for (size_t i = 0; i < s->users->n; i++)
-		later(&s->users->list[i], think, 0, 2000);
+		schedule_user(&s->users->list[i], choose_next_command, 0, 2000);
 }
 
 void users_stop(struct sim *s)
@@ -706,7 +710,7 @@ void users_check(struct sim *s)
 void users_free(struct sim *s)
 {
 	for (size_t i = 0; i < s->users->n; i++)
-		wish_over(&s->users->list[i]);
+		finish_request(&s->users->list[i]);
 	bursts_end(s, NULL);
 	free(s->users->list);
 	free(s->users);

@@ -14,7 +14,7 @@
 #define LEASE_US (DEADLINE_LEASE_MS * UINT64_C(1010)) /* on a clock that is slow */
 #define AWAITED_US 10000000
 #define LISTED_US 2500000 /* after its last message, at most */
-#define LOOK_US 20000
+#define POLL_US 20000
 
 struct sim_workers {
 	struct {
@@ -22,7 +22,7 @@ struct sim_workers {
 		uint64_t heard_us;  /* by any member */
 		uint64_t closed_us; /* a member saw its connection closed */
 		const struct sim_host *closed_at;
-		uint64_t answered_us; /* when its clusterd last ran */
+		uint64_t replied_us; /* when its clusterd last ran */
 		uint64_t dead_us, online_us;
 	} of[SIM_HOSTS_MAX + 1];
 	uint64_t epoch_us; /* when the present epoch began */
@@ -72,7 +72,7 @@ void worker_begin(struct sim *s, struct sim_host *h)
 		gantry__host__free_unpacked(members[--n], NULL);
 }
 
-void worker_keep_members(struct sim *s, struct sim_host *h)
+void worker_save_members(struct sim *s, struct sim_host *h)
 {
 	const Gantry__ClusterModel *m = node_model(host_node(h))->state;
 	uint64_t *members = &s->workers->of[h->id].members;
@@ -84,47 +84,47 @@ void worker_keep_members(struct sim *s, struct sim_host *h)
 
 /* ---- changes of the role ---------------------------------------------------------------------- */
 
-static void begins_anew(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+static void restart_in_new_role(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	if (!h->worker && !host_node(h)) {
-		group_corosync(s, h, true);
+		group_set_corosync_running(s, h, true);
 		group_changed(s, 100000 + sim_random(sim_rng(s, RNG_HOST, h->id), 1000000));
 	}
 	host_clusterd_start(s, h);
 }
 
-static void changes_role(struct sim *s, struct sim_host *h, uint64_t worker, void *p)
+static void on_role_change(struct sim *s, struct sim_host *h, uint64_t worker, void *p)
 {
 	const Gantry__Host *own = model_host(node_model(host_node(h)), h->name);
 
 	if (!worker && (own->worker || own->demoting)) {
-		sim_after(s, 500000, h, LIFE_CLUSTERD, changes_role, worker, NULL, NULL);
+		sim_schedule(s, 500000, h, LIFE_CLUSTERD, on_role_change, worker, NULL, NULL);
 		return;
 	}
-	worker_keep_members(s, h);
+	worker_save_members(s, h);
 	host_clusterd_stop(s, h);
 	h->worker = worker;
-	disk_lose(host_disk(h));
+	disk_lose_log(host_disk(h));
 	if (worker) {
-		group_corosync_ends(s, h);
+		group_stop_corosync(s, h);
 		group_changed(s, 0);
-		sim_after(s, sim_random(sim_rng(s, RNG_HOST, h->id), 1000000), h, LIFE_POWER, begins_anew, 0, NULL,
-			  NULL);
+		sim_schedule(s, sim_random(sim_rng(s, RNG_HOST, h->id), 1000000), h, LIFE_POWER, restart_in_new_role, 0,
+			     NULL, NULL);
 	} else {
-		begins_anew(s, h, 0, NULL);
+		restart_in_new_role(s, h, 0, NULL);
 	}
 }
 
 void worker_change_role(struct sim *s, struct sim_host *h, bool worker)
 {
-	sim_after(
+	sim_schedule(
 		s,
 		sim_random(sim_rng(s, RNG_HOST, h->id), sim_chance(sim_rng(s, RNG_HOST, h->id), 0.5) ? 1000 : 1000000),
-		h, LIFE_CLUSTERD, changes_role, worker, NULL, NULL);
+		h, LIFE_CLUSTERD, on_role_change, worker, NULL, NULL);
 }
 
 /* An operator who does not wait for one change before the next. */
-static void operate(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+static void request_random_role_change(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
 	struct sim_rng turn = sim_rng_split(sim_rng(s, RNG_ROLES, 0)), *rng = &turn;
 	struct sim_host *at = &s->host[1 + sim_random(rng, s->o.hosts)], *h = &s->host[1 + sim_random(rng, s->o.hosts)];
@@ -134,9 +134,9 @@ static void operate(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 
 	if (s->quiet)
 		return;
-	sim_after(s, sim_random(rng, sim_chance(rng, 0.3) ? 500000 : 30000000), NULL, LIFE_POWER, operate, 0, NULL,
-		  NULL);
-	if (!host_clusterd_answers(at))
+	sim_schedule(s, sim_random(rng, sim_chance(rng, 0.3) ? 500000 : 30000000), NULL, LIFE_POWER,
+		     request_random_role_change, 0, NULL, NULL);
+	if (!host_clusterd_is_responsive(at))
 		return;
 	role.name = h->name;
 	role.worker = sim_chance(rng, 0.9) ? !h->worker : h->worker;
@@ -148,30 +148,30 @@ static void operate(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 	node_step(host_node(at), &e);
 }
 
-static void look(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+static void poll_hosts(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++)
-		if (host_clusterd_answers(&s->host[i]))
-			s->workers->of[i].answered_us = s->now_us + LOOK_US;
-	sim_after(s, LOOK_US, NULL, LIFE_POWER, look, 0, NULL, NULL);
+		if (host_clusterd_is_responsive(&s->host[i]))
+			s->workers->of[i].replied_us = s->now_us + POLL_US;
+	sim_schedule(s, POLL_US, NULL, LIFE_POWER, poll_hosts, 0, NULL, NULL);
 }
 
 void workers_begin(struct sim *s)
 {
 	if (s->o.workers || s->o.roles)
-		look(s, NULL, 0, NULL);
+		poll_hosts(s, NULL, 0, NULL);
 	if (s->o.roles)
-		operate(s, NULL, 0, NULL);
+		request_random_role_change(s, NULL, 0, NULL);
 }
 
 /* ---- checkers ------------------------------------------------------------------------------------ */
 
-void worker_heard(struct sim *s, const struct sim_host *worker)
+void worker_record_contact(struct sim *s, const struct sim_host *worker)
 {
 	s->workers->of[worker->id].heard_us = s->now_us;
 }
 
-void worker_closed(struct sim *s, const struct sim_host *member, const struct sim_host *worker)
+void worker_record_disconnect(struct sim *s, const struct sim_host *member, const struct sim_host *worker)
 {
 	const struct node *node = host_node(member);
 
@@ -191,11 +191,11 @@ void check_lease(struct sim *s, const struct sim_host *h)
 	if (!h->worker)
 		return;
 	node_log_status(host_node(h), &st);
-	if (check_lag_us(s, h) > LEASE_US)
+	if (host_apply_lag_us(s, h) > LEASE_US)
 		sim_violation(s, "worker-lease", "%s has a lease, and lacks a command of %lu ms ago", h->name,
-			      check_lag_us(s, h) / 1000);
-	if (st.leader && s->workers->of[st.leader].answered_us &&
-	    s->now_us > s->workers->of[st.leader].answered_us + LEASE_US)
+			      host_apply_lag_us(s, h) / 1000);
+	if (st.leader && s->workers->of[st.leader].replied_us &&
+	    s->now_us > s->workers->of[st.leader].replied_us + LEASE_US)
 		sim_violation(s, "worker-lease", "%s has a lease that its leader %s cannot know of", h->name,
 			      s->host[st.leader].name);
 }

@@ -15,7 +15,7 @@
 
 static void hosts_new(struct sim *s)
 {
-	uint64_t room = s->o.hosts > 2 ? s->o.hosts - 2 : 1;
+	uint64_t usable_hosts = s->o.hosts > 2 ? s->o.hosts - 2 : 1;
 
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		struct sim_host *h = &s->host[i];
@@ -25,9 +25,9 @@ static void hosts_new(struct sim *s)
 		snprintf(h->name, sizeof(h->name), "host%u", i);
 		h->drift = 0.995 + sim_random(sim_rng(s, RNG_HOST, i), 1000) / 100000.0;
 		h->wall_skew_ms = (int64_t)sim_random(sim_rng(s, RNG_HOST, i), 2000) - 1000;
-		/* All domains have room on all hosts but two; a domain takes 1 GiB. */
-		h->memory_bytes = (s->o.domains / room + 4) << 30;
-		h->speaks = upgrade_is_run(s) ? LEVEL_NEWEST : level_supported();
+		/* All domains have capacity on all hosts but two; a domain takes 1 GiB. */
+		h->memory_bytes = (s->o.domains / usable_hosts + 4) << 30;
+		h->max_level = upgrade_is_enabled(s) ? LEVEL_NEWEST : feature_level_supported();
 		h->worker = i + s->o.workers > s->o.hosts;
 		host_new(s, h);
 	}
@@ -70,7 +70,7 @@ static void finish_roll(struct sim *s)
 /* So do several drains into one host, with slow migrations. They only hang if no domain leaves. */
 static void finish_drains(struct sim *s)
 {
-	for (size_t before = SIZE_MAX, now; !s->r->violation[0] && (now = check_drains_left(s)) && now < before;
+	for (size_t before = SIZE_MAX, now; !s->r->violation[0] && (now = count_drain_work_left(s)) && now < before;
 	     before = now)
 		sim_run_until(s, s->now_us + SETTLE_US / 2);
 }
@@ -106,7 +106,7 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 		sim_random(sim_rng(s, RNG_COROSYNC, i), 0);
 	/* The release before cannot have them. And those who go on after a disaster cannot know which copy is the
 	 * newest: that is for a person to decide. */
-	s->o.replicas = o->replicas && !o->disaster && !upgrade_is_run(s);
+	s->o.replicas = o->replicas && !o->disaster && !upgrade_is_enabled(s);
 	s->o.workers = o->workers < o->hosts ? o->workers : o->hosts - 1;
 	s->o.roles = o->roles && !o->disaster;
 	checks_new(s);
@@ -125,7 +125,7 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 		end = s->now_us;
 		s->quiet = true;
 		if (o->disaster)
-			disaster_strikes(s);
+			disaster_inject(s);
 		sim_trace(s, "---- all faults end");
 		upgrades_end(s);
 		faults_heal_all(s);
@@ -135,7 +135,7 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 		finish_roll(s);
 		finish_drains(s);
 		if (!r->violation[0])
-			check_settled(s);
+			check_converged(s);
 		if (!r->violation[0])
 			check_level_settled(s);
 		if (!r->violation[0])

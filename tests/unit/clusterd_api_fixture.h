@@ -22,7 +22,7 @@
 #include "lib/base/credential.h"
 #include "lib/pb/pb.h"
 #include "lib/rpc/rpc.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 #define UUID "11111111-1111-1111-1111-111111111111"
 #define HTTPD_UID 4242
@@ -136,7 +136,7 @@ struct client {
 	bool open, closed;
 	int rc;
 	struct err err;
-	Gantry__CtlMessage *answers[128];
+	Gantry__CtlMessage *replies[128];
 	size_t n, taken;
 };
 
@@ -149,8 +149,8 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	struct client *c = data;
 
 	assert_true(c->n < 128);
-	c->answers[c->n] = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
-	assert_non_null(c->answers[c->n++]);
+	c->replies[c->n] = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
+	assert_non_null(c->replies[c->n++]);
 }
 static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
@@ -211,34 +211,34 @@ static void drop_client(struct client *c)
 		rpc_conn_close(c->conn, NULL);
 	UNTIL(c->closed);
 	for (size_t i = 0; i < c->n; i++)
-		gantry__ctl_message__free_unpacked(c->answers[i], NULL);
+		gantry__ctl_message__free_unpacked(c->replies[i], NULL);
 }
 
-static void say(struct client *c, uint64_t id, Gantry__CtlMessage *m)
+static void send_to_api(struct client *c, uint64_t id, Gantry__CtlMessage *m)
 {
 	m->id = id;
 	assert_int_equal(rpc_send_message(c->conn, FRAME_CTL, &m->base), 0);
 }
 
 /* The next answer; borrowed from the client. */
-static Gantry__CtlMessage *answer(struct client *c)
+static Gantry__CtlMessage *next_reply(struct client *c)
 {
 	UNTIL(c->n > c->taken || c->closed);
 	assert_true(c->n > c->taken);
-	return c->answers[c->taken++];
+	return c->replies[c->taken++];
 }
 
-#define ASK(c, idno, FIELD, field, value)                                                                              \
+#define REQUEST(c, idno, FIELD, field, value)                                                                          \
 	({                                                                                                             \
 		Gantry__CtlMessage m_ = GANTRY__CTL_MESSAGE__INIT;                                                     \
 		m_.body_case = GANTRY__CTL_MESSAGE__BODY_##FIELD;                                                      \
 		m_.field = (value);                                                                                    \
-		say(c, idno, &m_);                                                                                     \
+		send_to_api(c, idno, &m_);                                                                             \
 	})
 
 #define EXPECT_ERROR(c, want, part)                                                                                    \
 	do {                                                                                                           \
-		Gantry__CtlMessage *a_ = answer(c);                                                                    \
+		Gantry__CtlMessage *a_ = next_reply(c);                                                                \
 		assert_int_equal(a_->body_case, GANTRY__CTL_MESSAGE__BODY_ERROR);                                      \
 		if (a_->error->status != STATUS(want) || !strstr(a_->error->text, part))                               \
 			fail_msg("%d: %s", a_->error->status, a_->error->text);                                        \
@@ -249,12 +249,12 @@ __attribute__((unused)) static void propose(struct client *c, uint64_t id, Gantr
 	Gantry__CtlPropose p = GANTRY__CTL_PROPOSE__INIT;
 
 	p.command = command;
-	ASK(c, id, PROPOSE, propose, &p);
+	REQUEST(c, id, PROPOSE, propose, &p);
 }
 
 __attribute__((unused)) static Gantry__CommandResult *result_of(struct client *c)
 {
-	Gantry__CtlMessage *a = answer(c);
+	Gantry__CtlMessage *a = next_reply(c);
 
 	if (a->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR)
 		fail_msg("%s", a->error->text);
@@ -285,7 +285,7 @@ static struct tls_context *context_of(const char *host)
 	struct tls_context *tls = NULL;
 	struct err err = {0};
 
-	assert_int_equal(pki_make_request(host, &csr, &key, &err), 0);
+	assert_int_equal(pki_make_csr(host, &csr, &key, &err), 0);
 	assert_int_equal(pki_sign(&w.ca, &w.ca_key, &csr, host, UUID, &cert, &err), 0);
 	assert_int_equal(atomic_file_write(w.path[P_CERT], cert.data, cert.len, 0600, &err), 0);
 	assert_int_equal(atomic_file_write(w.path[P_KEY], key.data, key.len, 0600, &err), 0);
@@ -374,10 +374,10 @@ __attribute__((unused)) static void add_anna(const char *role)
 	command_now(&command);
 }
 
-__attribute__((unused)) static void ask_as(struct client *c, const char *credential, Gantry__CtlMessage *m)
+__attribute__((unused)) static void request_as(struct client *c, const char *credential, Gantry__CtlMessage *m)
 {
 	m->credential = (char *)credential;
-	say(c, 1, m);
+	send_to_api(c, 1, m);
 }
 
 /* ---- beginning and end */
@@ -390,7 +390,7 @@ static int set_up(void **state)
 	struct err err = {0};
 
 	w = (struct world){0};
-	temp_folder_make(w.dir, sizeof(w.dir));
+	temp_dir_make(w.dir, sizeof(w.dir));
 	for (size_t i = 0; i <= P_TRANSFERS; i++)
 		snprintf(w.path[i], sizeof(w.path[i]), "%s/%s", w.dir, names[i]);
 	uv_loop_init(&w.loop);
@@ -438,7 +438,7 @@ static int tear_down(void **state)
 	assert_int_equal(uv_loop_close(&w.loop), 0);
 	for (size_t i = 0; i < w.n_held; i++)
 		buf_free(&w.held[i].packed);
-	temp_folder_remove(w.dir);
+	temp_dir_remove(w.dir);
 	tls_context_free(w.host_a);
 	tls_context_free(w.host_z);
 	buf_free(&w.ca);

@@ -40,7 +40,7 @@ static void close_log(void)
 static int set_up_audit(void **state)
 {
 	set_up(state);
-	chmod(getenv(TEMP_FOLDER_MARK), 0711);
+	chmod(getenv(TEMP_DIR_MARK), 0711);
 	chmod(w.dir, 0711);
 	snprintf(db_path, sizeof(db_path), "%s/audit.db", w.dir);
 	snprintf(syslog_at.sun_path, sizeof(syslog_at.sun_path), "%s/log", w.dir);
@@ -75,7 +75,7 @@ static int read_log(void)
 
 	gantry__audit_page__free_unpacked(page, NULL);
 	page = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
-	audit_log_job(audit, query, on_queried, &rc);
+	audit_log_queue_job(audit, query, on_queried, &rc);
 	UNTIL(rc <= 0);
 	audit_log_missing(audit, &page->missing, &page->n_missing);
 	return rc;

@@ -9,14 +9,14 @@
 #include "lib/base/buf.h"
 
 /* Each batch and each own snapshot is answered, in order. Only from within go_on(). */
-typedef void (*disk_side_answer)(void *data, bool snapshot, uint64_t serial_or_index, int rc);
+typedef void (*disk_side_done_fn)(void *data, bool snapshot, uint64_t serial_or_index, int rc);
 
 struct disk_side {
 	const char *name;
 	uint64_t kept;	/* entries kept behind an own snapshot */
 	unsigned seeds; /* of the random runs */
 	/* A disk with nothing on it; no process uses it yet. */
-	void *(*make)(uint64_t seed, disk_side_answer answer, void *data);
+	void *(*make)(uint64_t seed, disk_side_done_fn reply, void *data);
 	void (*free)(void *disk);
 	/* A process begins: what is there, as for clog_new(). Negative: it is not sound, and no process runs. */
 	int (*begin)(void *disk, struct clog_disk_state *ret, struct buf *ret_snapshot, bool *ret_forgetful);
@@ -29,7 +29,7 @@ struct disk_side {
 	void (*mark_forgetful)(void *disk);
 	/* A little while, or until nothing is under way. */
 	void (*go_on)(void *disk, bool until_quiet);
-	/* What would need more room fails. */
+	/* What would need more capacity fails. */
 	void (*set_full)(void *disk, bool full);
 };
 

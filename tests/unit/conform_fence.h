@@ -12,16 +12,16 @@
 enum fence_side_mood { DEVICE_WORKS, DEVICE_SLOW, DEVICE_FAILS, DEVICE_LIES };
 
 /* rc 0: text is the confirmation, else the failure. Only from within pass(). */
-typedef void (*fence_side_answer)(void *data, const char *target, int rc, const char *text);
+typedef void (*fence_side_done_fn)(void *data, const char *target, int rc, const char *text);
 
 struct fence_side {
 	const char *name;
-	void *(*make)(fence_side_answer answer, void *data);
+	void *(*make)(fence_side_done_fn reply, void *data);
 	void (*free)(void *side);
 	void (*set_mood)(void *side, enum fence_side_mood mood);
 	void (*set_power)(void *side, bool on);
 	bool (*has_power)(void *side);
-	void (*start)(void *side, const char *target, bool look);
+	void (*start)(void *side, const char *target, bool check_only);
 	void (*cancel)(void *side);
 	/* For so long, or until there is an answer. A slow device takes less than patience_ms, any other less than
 	 * quick_ms. */

@@ -190,9 +190,9 @@ static inline int faulty_device(sqlite3_file *f)
 	return FAULTY_REAL(f)->pMethods->xDeviceCharacteristics(FAULTY_REAL(f));
 }
 
-static inline int faulty_delete(sqlite3_vfs *vfs, const char *name, int sync_folder)
+static inline int faulty_delete(sqlite3_vfs *vfs, const char *name, int sync_directory)
 {
-	return faulty.dead ? SQLITE_IOERR : faulty.real->xDelete(faulty.real, name, sync_folder);
+	return faulty.dead ? SQLITE_IOERR : faulty.real->xDelete(faulty.real, name, sync_directory);
 }
 
 static inline int faulty_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *f, int flags, int *ret_flags)

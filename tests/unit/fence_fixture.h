@@ -1,5 +1,5 @@
-/* Fence runs over agents that are scripts in a folder of the test's own, first in PATH; each notes that it was called,
- * and its input. Included by one test program. */
+/* Fence runs over agents that are scripts in a directory of the test's own, first in PATH; each notes that it was
+ * called, and its input. Included by one test program. */
 #pragma once
 
 #include <errno.h>
@@ -19,7 +19,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/deadlines.h"
 #include "lib/pb/pb.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 #define DEVICES_MAX 4
 #define OFF "case $A in off) exit 0;; status) exit 2;; esac\n"
@@ -44,7 +44,7 @@ static int bench_new(void **state)
 	struct bench *b = mem_alloc(sizeof(*b));
 	_cleanup_free_ char *path = NULL;
 
-	temp_folder_make(b->dir, sizeof(b->dir));
+	temp_dir_make(b->dir, sizeof(b->dir));
 	b->old_path = str_dup(getenv("PATH"));
 	path = str_printf("%s:%s", b->dir, b->old_path);
 	setenv("PATH", path, 1);
@@ -67,13 +67,13 @@ static int bench_free(void **state)
 	assert_int_equal(uv_loop_close(&b->loop), 0);
 	setenv("PATH", b->old_path, 1);
 	free(b->old_path);
-	temp_folder_remove(b->dir);
+	temp_dir_remove(b->dir);
 	free(b);
 	return 0;
 }
 
-/* D: the folder, N: the agent's name, A: the action. As with Debian's agents blanks around a line do not count and the
- * last of two actions does. */
+/* D: the directory, N: the agent's name, A: the action. As with Debian's agents blanks around a line do not count and
+ * the last of two actions does. */
 static void agent(struct bench *b, const char *name, const char *body)
 {
 	_cleanup_free_ char *path = str_printf("%s/%s", b->dir, name);
@@ -186,14 +186,14 @@ static void assert_file(struct bench *b, const char *name, const char *expected)
 	assert_string_equal(text, expected);
 }
 
-static void assert_has(const char *text, const char *words)
+static void assert_has(const char *text, const char *expected)
 {
-	if (!strstr(text, words))
-		fail_msg("'%s' is not in: %s", words, text);
+	if (!strstr(text, expected))
+		fail_msg("'%s' is not in: %s", expected, text);
 }
 
-static void assert_has_not(const char *text, const char *words)
+static void assert_has_not(const char *text, const char *expected)
 {
-	if (strstr(text, words))
-		fail_msg("'%s' is in: %s", words, text);
+	if (strstr(text, expected))
+		fail_msg("'%s' is in: %s", expected, text);
 }

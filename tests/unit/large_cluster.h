@@ -211,7 +211,7 @@ static inline void large_start(struct large *l, size_t hosts, size_t domains)
 	large_first(&l->f);
 	large_multiply(l->f.m.state, hosts, domains);
 	model_snapshot(&l->f.m, &snapshot);
-	assert_int_equal(model_install(&l->f.m, snapshot.data, snapshot.len, NULL), 0);
+	assert_int_equal(model_load_snapshot(&l->f.m, snapshot.data, snapshot.len, NULL), 0);
 	buf_free(&snapshot);
 	if (model_check_state(&l->f.m, &faults))
 		fail_msg("%s", buf_str(&faults));
@@ -224,6 +224,6 @@ static inline void large_end(struct large *l)
 {
 	large_settle(l);
 	manager_free(l->mgr);
-	goals_sent_forget(&l->goals);
+	goals_sent_clear(&l->goals);
 	fixture_end(&l->f);
 }

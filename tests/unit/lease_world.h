@@ -133,13 +133,13 @@ static int host_effect(struct host *h, enum effect kind, const char *name, const
 				     : "remove",
 	      name, len ? (const char *)data + 24 : "");
 	if (w->faults && choose(w, 12) == 0) {
-		unsigned fate = choose(w, 3);
+		unsigned outcome = choose(w, 3);
 
-		TRACE(h, "  no answer: %s\n", fate == 0 ? "done" : fate == 1 ? "done later" : "not done");
+		TRACE(h, "  no answer: %s\n", outcome == 0 ? "done" : outcome == 1 ? "done later" : "not done");
 
-		if (fate == 0)
+		if (outcome == 0)
 			world_apply(w, kind, &f);
-		else if (fate == 1 && w->n_late < WORLD_LATE)
+		else if (outcome == 1 && w->n_late < WORLD_LATE)
 			w->late[w->n_late++] = (struct late){.kind = kind, .file = f};
 		return -ETIMEDOUT;
 	}
@@ -147,7 +147,7 @@ static int host_effect(struct host *h, enum effect kind, const char *name, const
 }
 
 /* A step that only looks. False: no answer. */
-static bool host_look(struct host *h)
+static bool host_read_step(struct host *h)
 {
 	host_yield(h);
 	return !h->dead && !(h->world->faults && choose(h->world, 24) == 0);
@@ -176,7 +176,7 @@ static int fake_read(struct pool_fs *fs, const char *name, size_t max, struct bu
 	struct host *h = (struct host *)fs;
 	const struct file *f;
 
-	if (!host_look(h))
+	if (!host_read_step(h))
 		return -ETIMEDOUT;
 	f = world_find(h->world, name);
 	TRACE(h, "read %s: %.60s\n", name, f ? f->len ? f->data + 24 : "empty" : "not there");
@@ -186,23 +186,23 @@ static int fake_read(struct pool_fs *fs, const char *name, size_t max, struct bu
 	return 0;
 }
 
-static int fake_list(struct pool_fs *fs, const char *folder, int (*add)(void *data, const char *name), void *data,
+static int fake_list(struct pool_fs *fs, const char *directory, int (*add)(void *data, const char *name), void *data,
 		     struct err *err)
 {
 	struct host *h = (struct host *)fs;
-	size_t len = strlen(folder);
+	size_t len = strlen(directory);
 
-	if (!host_look(h))
+	if (!host_read_step(h))
 		return -ETIMEDOUT;
 	for (size_t i = 0; i < h->world->n_files; i++)
-		if (strncmp(h->world->files[i].name, folder, len) == 0 && h->world->files[i].name[len] == '/')
+		if (strncmp(h->world->files[i].name, directory, len) == 0 && h->world->files[i].name[len] == '/')
 			add(data, h->world->files[i].name + len + 1);
 	return 0;
 }
 
-static int fake_folder(struct pool_fs *fs, const char *name, struct err *err)
+static int fake_directory(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return 0; /* folders are always there */
+	return 0; /* directories are always there */
 }
 
 static void fake_close(struct pool_fs *fs)
@@ -216,8 +216,8 @@ static const struct pool_fs_ops fake_ops = {
 	.overwrite = fake_overwrite,
 	.remove = fake_remove,
 	.list = fake_list,
-	.mkdir = fake_folder,
-	.rmdir = fake_folder,
+	.mkdir = fake_directory,
+	.rmdir = fake_directory,
 };
 
 static void run_script(void *data)

@@ -13,7 +13,7 @@ struct queued {
 	struct queued *next;
 	size_t from;   /* its sender, or whose disk it is */
 	unsigned part; /* the sender's, when it sent */
-	bool disk, ask;
+	bool disk, request;
 	uint64_t serial; /* of the disk's batch; who is asked */
 	struct buf data;
 };
@@ -44,23 +44,23 @@ static inline void act(void *data, const struct node_action *a)
 	struct queued *q;
 
 	if (a->type == NODE_ACTION_FENCE)
-		buf_printf(&m->w->fences, "%c%c%s ", (int)('A' + m->id - 1), a->u.fence.look ? '?' : ':',
+		buf_printf(&m->w->fences, "%c%c%s ", (int)('A' + m->id - 1), a->u.fence.check ? '?' : ':',
 			   a->u.fence.host->name);
 	if (a->type == NODE_ACTION_OUT)
 		m->w->out[m->id] = true;
-	if (a->type != NODE_ACTION_SEND && a->type != NODE_ACTION_DISK && a->type != NODE_ACTION_ASK)
+	if (a->type != NODE_ACTION_SEND && a->type != NODE_ACTION_DISK && a->type != NODE_ACTION_REQUEST)
 		return;
 	q = mem_alloc(sizeof(*q));
 	q->from = m->id;
 	q->part = m->w->part[m->id];
 	q->disk = a->type == NODE_ACTION_DISK;
-	q->ask = a->type == NODE_ACTION_ASK;
+	q->request = a->type == NODE_ACTION_REQUEST;
 	if (q->disk)
 		q->serial = a->u.disk->serial;
-	else if (q->ask)
-		q->serial = a->u.ask.host->node_id;
-	if (q->ask)
-		pb_pack(a->u.ask.question, &q->data);
+	else if (q->request)
+		q->serial = a->u.request.host->node_id;
+	if (q->request)
+		pb_pack(a->u.request.query, &q->data);
 	else if (!q->disk)
 		buf_append(&q->data, a->u.send.data, a->u.send.len);
 	*m->w->tail = q;
@@ -75,20 +75,20 @@ static inline void step(struct world *w, size_t id, struct node_event *e)
 }
 
 /* Another host's clusterd is asked beside the group, whatever the ring is. */
-static inline void answer(struct world *w, const struct queued *q)
+static inline void serve_membership_check(struct world *w, const struct queued *q)
 {
-	struct node_event e = {.type = NODE_EVENT_ANSWER,
-			       .u.answer = {.node_id = (uint32_t)q->serial, .rc = -ECONNREFUSED, .text = "nobody"}};
-	Gantry__CtlMembershipCheck *ask = gantry__ctl_membership_check__unpack(NULL, q->data.len, q->data.data);
+	struct node_event e = {.type = NODE_EVENT_REPLY,
+			       .u.reply = {.node_id = (uint32_t)q->serial, .rc = -ECONNREFUSED, .text = "nobody"}};
+	Gantry__CtlMembershipCheck *request = gantry__ctl_membership_check__unpack(NULL, q->data.len, q->data.data);
 	struct buf why = {0};
 
 	if (w->node[q->serial] && !w->no_tls) {
-		e.u.answer.rc = 0;
-		e.u.answer.out = node_membership_of(w->node[q->serial], ask, &why);
-		e.u.answer.text = buf_str(&why);
+		e.u.reply.rc = 0;
+		e.u.reply.out = node_is_host_expelled(w->node[q->serial], request, &why);
+		e.u.reply.text = buf_str(&why);
 	}
 	step(w, q->from, &e);
-	gantry__ctl_membership_check__free_unpacked(ask, NULL);
+	gantry__ctl_membership_check__free_unpacked(request, NULL);
 	buf_free(&why);
 }
 
@@ -106,9 +106,9 @@ static inline void run(struct world *w)
 			w->tail = &w->head;
 		if (q->disk)
 			step(w, q->from, &disk);
-		if (q->ask)
-			answer(w, q);
-		for (size_t i = 1; i <= w->n && !q->disk && !q->ask; i++)
+		if (q->request)
+			serve_membership_check(w, q);
+		for (size_t i = 1; i <= w->n && !q->disk && !q->request; i++)
 			if (q->part == w->part[i])
 				step(w, i, &message);
 		buf_free(&q->data);
@@ -148,7 +148,7 @@ static inline void view(struct world *w, const char *members, const char *more)
 	pass(w, 500);
 }
 
-static inline void corosync_says(struct world *w, size_t id, bool device, bool votes)
+static inline void inject_quorum_event(struct world *w, size_t id, bool device, bool votes)
 {
 	step(w, id,
 	     &(struct node_event){
@@ -191,11 +191,11 @@ static inline void begin(struct world *w, size_t id)
 		disk.voters[i] = (uint32_t)i + 1;
 	model_snapshot(&w->f.m, &snapshot);
 	w->node[id] = node_new(&o);
-	assert_int_equal(node_install(w->node[id], snapshot.data, snapshot.len, NULL), 0);
+	assert_int_equal(node_load_snapshot(w->node[id], snapshot.data, snapshot.len, NULL), 0);
 	buf_free(&snapshot);
 	node_begin(w->node[id], (uint32_t)id, &disk, false, w->now_ms);
 	step(w, id, &(struct node_event){.type = NODE_EVENT_CONNECTED});
-	corosync_says(w, id, false, false);
+	inject_quorum_event(w, id, false, false);
 }
 
 static inline void make_world_of(struct world *w, size_t n, size_t voters, bool devices)
@@ -247,13 +247,13 @@ static inline void assert_fences(struct world *w, const char *want)
 	assert_string_equal(buf_str(&w->fences), want);
 }
 
-static inline void assert_words(struct world *w, size_t id, const char *words)
+static inline void assert_state_text(struct world *w, size_t id, const char *expected)
 {
 	struct buf text = {0};
 
 	node_state_text(w->node[id], &text);
-	if (!strstr(buf_str(&text), words))
-		fail_msg("'%s' is not in: %s", words, buf_str(&text));
+	if (!strstr(buf_str(&text), expected))
+		fail_msg("'%s' is not in: %s", expected, buf_str(&text));
 	buf_free(&text);
 }
 

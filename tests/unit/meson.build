@@ -1,4 +1,4 @@
-# One cmocka program a topic, in the folder of what it tests. FOLDER/test_x.c is built and run as test_x.
+# One cmocka program a topic, in the directory of what it tests. DIRECTORY/test_x.c is built and run as test_x.
 here = meson.current_source_dir()
 root = meson.project_source_root()
 dep_xlcfg_corpus = declare_dependency(dependencies : [dep_libvirt_xml, dep_pbjson],
@@ -263,7 +263,7 @@ endforeach
 test('includes', find_program('../../tools/check-includes'), args : [meson.project_source_root()], suite : 'tree')
 test('style', find_program('../../tools/check-style'), args : [meson.project_source_root()], suite : 'tree',
   timeout : 120)
-pure_libraries = [lib_base, lib_words, lib_cluster, lib_agent_core, lib_migrate_sums, lib_rfb_words,
+pure_libraries = [lib_base, lib_messages, lib_cluster, lib_agent_core, lib_migrate_sums, lib_rfb_messages,
   lib_clusterd_core, lib_spec_rules,
   lib_replica_core, lib_xenstore_wire, lib_xenstore_core, lib_xenstore_relay]
 test('apparmor', find_program('sh'), suite : 'tree', args : ['-c', '''PATH=$PATH:/usr/sbin:/sbin

@@ -23,7 +23,7 @@
 #include "migrate/engine_internal.h"
 #include "lib/pb/pb.h"
 #include "lib/rpc/tls.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 /* No program needs all of it. */
 #pragma GCC diagnostic ignored "-Wunused-function"
@@ -46,7 +46,7 @@ struct side {
 	int readies, exits, settled, settle_rc, hand_overs, reserves;
 	bool ready_reported, failed_reported, follow;
 	Gantry__MigrationStage stage;
-	char reason[600], last_words[600];
+	char reason[600], log_tail[600];
 	struct err settle_err;
 };
 
@@ -103,7 +103,7 @@ static struct tls_context *fixture_tls(const char *dir, const char *host)
 	char paths[3][128];
 	struct err err;
 
-	assert_int_equal(pki_make_request(host, &csr, &key, &err), 0);
+	assert_int_equal(pki_make_csr(host, &csr, &key, &err), 0);
 	assert_int_equal(pki_sign(&fixture_ca, &fixture_ca_key, &csr, host, FIXTURE_CLUSTER, &cert, &err), 0);
 	for (int i = 0; i < 3; i++) {
 		snprintf(paths[i], sizeof(paths[i]), "%s/%s.%d.pem", dir, host, i);
@@ -142,7 +142,7 @@ static void side_on_exit(void *data, struct qemu_process *qp, int exit_status, c
 	struct side *s = data;
 
 	s->exits++;
-	snprintf(s->last_words, sizeof(s->last_words), "%s", log_tail);
+	snprintf(s->log_tail, sizeof(s->log_tail), "%s", log_tail);
 	if (s->engine)
 		engine_qemu_died(s->engine, log_tail);
 }
@@ -194,7 +194,7 @@ static void side_start_qemu(struct side *s, bool incoming)
 	assert_int_equal(s->exits, 0);
 }
 
-struct answer {
+struct reply {
 	bool come;
 	int rc;
 	char text[64];
@@ -203,7 +203,7 @@ struct answer {
 
 static void on_status(void *data, int rc, json_t *ret, const struct err *err)
 {
-	struct answer *a = data;
+	struct reply *a = data;
 
 	a->come = true;
 	a->rc = rc;
@@ -213,9 +213,9 @@ static void on_status(void *data, int rc, json_t *ret, const struct err *err)
 }
 
 /* One command to the side's QEMU, waited for. */
-static struct answer side_ask(struct side *s, const char *command, json_t *args)
+static struct reply side_run_qmp(struct side *s, const char *command, json_t *args)
 {
-	struct answer a = {0};
+	struct reply a = {0};
 
 	assert_int_equal(qmp_execute(qemu_process_qmp(s->qemu), command, args, on_status, &a), 0);
 	RUN_UNTIL(s->pair, a.come);
@@ -224,7 +224,7 @@ static struct answer side_ask(struct side *s, const char *command, json_t *args)
 
 static bool side_runs(struct side *s)
 {
-	return side_ask(s, "query-status", NULL).running;
+	return side_run_qmp(s, "query-status", NULL).running;
 }
 
 static void side_kill(struct side *s)
@@ -267,7 +267,7 @@ static void side_on_hand_over(void *data, struct engine *en)
 	if (p->hold_hand_over)
 		return;
 	err_set(&err, EIO, "the pool is away");
-	engine_leases_handed(en, p->lease_rc, &err);
+	engine_on_leases_handed_over(en, p->lease_rc, &err);
 }
 
 static void side_on_reserve(void *data, struct engine *en)
@@ -375,13 +375,13 @@ static void side_open(struct pair *p, struct side *s, const char *name, bool inc
 static void fixture_make_blob(void)
 {
 	uint64_t x = 88172645463325252u, *block;
-	char folder[sizeof(fixture_blob) - 5];
+	char directory[sizeof(fixture_blob) - 5];
 	FILE *f;
 
 	if (*fixture_blob)
 		return;
-	temp_folder_make(folder, sizeof(folder));
-	snprintf(fixture_blob, sizeof(fixture_blob), "%s/blob", folder);
+	temp_dir_make(directory, sizeof(directory));
+	snprintf(fixture_blob, sizeof(fixture_blob), "%s/blob", directory);
 	f = fopen(fixture_blob, "w");
 	assert_non_null(f);
 	block = mem_alloc(1 << 20);
@@ -404,7 +404,7 @@ static struct pair *pair_open(void)
 	struct pair *p = mem_alloc(sizeof(*p));
 	struct err err;
 
-	temp_folder_make(p->dir, sizeof(p->dir));
+	temp_dir_make(p->dir, sizeof(p->dir));
 	fixture_make_blob();
 	/* The port is fixed: an address of its own keeps this test apart from all others on loopback. */
 	static int nth;
@@ -419,7 +419,7 @@ static struct pair *pair_open(void)
 	side_open(p, &p->source, "hostA", false);
 	side_open(p, &p->destination, "hostB", true);
 	side_start_qemu(&p->source, false);
-	side_ask(&p->source, "cont", NULL);
+	side_run_qmp(&p->source, "cont", NULL);
 	if (rpc_listen_tls(&p->loop, p->address, PORT_MIGRATION, p->destination.tls, true, 1u << FRAME_MIGRATION,
 			   pair_on_accept, p, &p->listener, &err) < 0)
 		fail_msg("%s", err.text);
@@ -427,7 +427,7 @@ static struct pair *pair_open(void)
 	return p;
 }
 
-/* What the destination's agent does when it is asked for room. */
+/* What the destination's agent does when it is asked for capacity. */
 static void pair_reserve(struct pair *p)
 {
 	struct side *d = &p->destination;
@@ -437,12 +437,12 @@ static void pair_reserve(struct pair *p)
 	if (!d->reserves)
 		return;
 	if (p->reserve_rc < 0) {
-		err_set(&err, ENOMEM, "there is no room for domain 'web1'");
-		engine_reserved(d->engine, p->reserve_rc, NULL, &err);
+		err_set(&err, ENOMEM, "there is no capacity for domain 'web1'");
+		engine_on_destination_reserved(d->engine, p->reserve_rc, NULL, &err);
 		return;
 	}
 	side_start_qemu(d, true);
-	engine_reserved(d->engine, 0, d->qemu, NULL);
+	engine_on_destination_reserved(d->engine, 0, d->qemu, NULL);
 }
 
 static void pair_start(struct pair *p)
@@ -453,7 +453,7 @@ static void pair_start(struct pair *p)
 
 static void side_decide(struct side *s, bool commit)
 {
-	engine_decide(s->engine, commit);
+	engine_commit_or_abort(s->engine, commit);
 	RUN_UNTIL(s->pair, s->settled);
 	assert_int_equal(s->settled, 1);
 }
@@ -530,9 +530,9 @@ static void run_for(struct pair *p, uint64_t ms)
 
 static void save_memory(struct side *s, const char *path)
 {
-	struct answer a = side_ask(s, "pmemsave",
-				   json_pack("{s:I, s:I, s:s}", "val", (json_int_t)(1 << 20), "size",
-					     (json_int_t)(FIXTURE_DATA_MIB + 20) << 20, "filename", path));
+	struct reply a = side_run_qmp(s, "pmemsave",
+				      json_pack("{s:I, s:I, s:s}", "val", (json_int_t)(1 << 20), "size",
+						(json_int_t)(FIXTURE_DATA_MIB + 20) << 20, "filename", path));
 
 	assert_int_equal(a.rc, 0);
 }
@@ -609,7 +609,7 @@ static void rescue(struct side *s)
 {
 	struct err err;
 
-	assert_int_equal(engine_rescue_source(&s->pair->loop, s->qemu, on_rescued, s, &err), 0);
+	assert_int_equal(engine_recover_source(&s->pair->loop, s->qemu, on_rescued, s, &err), 0);
 	RUN_UNTIL(s->pair, s->settled);
 	if (s->settle_rc < 0)
 		fail_msg("%s", s->settle_err.text);

@@ -61,7 +61,7 @@ static inline bool fixture_choose(struct fixture *f, Gantry__Command *c)
 	bool leaves = d && c->migrate_start->options && *c->migrate_start->options->cluster;
 	struct planner *planner = d ? planner_new(&f->m) : NULL;
 	struct buf refusal = {0};
-	bool found = !d || leaves || planner_complete(planner, d, c->migrate_start, &refusal);
+	bool found = !d || leaves || planner_fill_destination(planner, d, c->migrate_start, &refusal);
 
 	planner_free(planner);
 	if (!found) {
@@ -139,7 +139,7 @@ __attribute__((format(printf, 2, 3))) static inline void fixture_okf(struct fixt
 }
 
 /* Must be refused with this status and a text that has `words`. */
-static inline void fixture_refused(struct fixture *f, int status, const char *words, const char *text)
+static inline void fixture_refused(struct fixture *f, int status, const char *expected, const char *text)
 {
 	char *copy = str_dup(text);
 	struct buf before = {0}, after = {0};
@@ -152,8 +152,8 @@ static inline void fixture_refused(struct fixture *f, int status, const char *wo
 	json = fixture_json(copy);
 	model_snapshot(&f->m, &before);
 	assert_int_equal(fixture_apply_json(f, json), status);
-	if (!strstr(f->result->text, words))
-		fail_msg("'%s' is not in: %s", words, f->result->text);
+	if (!strstr(f->result->text, expected))
+		fail_msg("'%s' is not in: %s", expected, f->result->text);
 	/* A refusal leaves no trace but its place in the log. */
 	f->m.state->applied_index = index;
 	f->m.state->applied_epoch = epoch;

@@ -30,7 +30,7 @@ struct member {
 	uint32_t id;
 	char host[8];
 	bool in_group, hung, stopped, disk_fails, disk_is_slow;
-	uint32_t speaks; /* an older program; 0: this one */
+	uint32_t max_level; /* an older program; 0: this one */
 	uint64_t serials[256];
 	size_t n_serials;
 	uint64_t durable_commit; /* up to where its disk knows the log to be committed */
@@ -51,7 +51,7 @@ static struct {
 	uint32_t n;
 	struct message *head, **tail;
 	uint64_t now_ms, view;
-	unsigned answers, to_group; /* messages */
+	unsigned replies, to_group; /* messages */
 	unsigned direct, may_wait;  /* messages over the connections that must leave at once; the others */
 	size_t queued, most_queued; /* bytes of the messages that are not delivered yet */
 	Gantry__Status status;
@@ -131,7 +131,7 @@ static inline void give(struct member *m, struct node_event e)
 		node_step(m->node, &e);
 }
 
-static inline void disk_answers(struct member *m)
+static inline void complete_disk_writes(struct member *m)
 {
 	while (m->n_serials && !m->disk_is_slow) {
 		struct node_event e = {.type = NODE_EVENT_DISK_DONE};
@@ -218,7 +218,7 @@ static inline void settle(void)
 		}
 		for (uint32_t i = 1; i <= w.n; i++) {
 			busy = busy || (w.m[i].n_serials && !w.m[i].disk_is_slow);
-			disk_answers(&w.m[i]);
+			complete_disk_writes(&w.m[i]);
 		}
 	}
 }
@@ -228,7 +228,7 @@ static inline void goes_on(struct member *m)
 	m->hung = m->group_is_late = false;
 	for (size_t i = 0; i < m->n_missed; i++) {
 		deliver(m, m->missed[i]);
-		disk_answers(m);
+		complete_disk_writes(m);
 		message_free(m->missed[i]);
 	}
 	m->n_missed = 0;
@@ -270,13 +270,14 @@ static inline void pass_time(uint64_t ms)
 
 static inline void begin_with(struct member *m, struct clog_disk_state *disk, bool forgetful)
 {
-	struct node_options o = {.host = m->host, .act = act, .data = m, .checksum_every = 10, .speaks = m->speaks};
+	struct node_options o = {
+		.host = m->host, .act = act, .data = m, .checksum_every = 10, .max_level = m->max_level};
 
 	m->node = node_new(&o);
 	m->stopped = false;
 	m->n_serials = 0;
 	node_begin(m->node, m->id, disk, forgetful, w.now_ms);
-	disk_answers(m);
+	complete_disk_writes(m);
 }
 
 static inline void begin(struct member *m, struct clog_disk_state *disk)
@@ -284,9 +285,9 @@ static inline void begin(struct member *m, struct clog_disk_state *disk)
 	begin_with(m, disk, false);
 }
 
-static inline void on_answer(void *data, const Gantry__CommandResult *result)
+static inline void on_reply(void *data, const Gantry__CommandResult *result)
 {
-	w.answers++;
+	w.replies++;
 	w.status = result->status;
 	snprintf(w.text, sizeof(w.text), "%s", result->text);
 }
@@ -294,7 +295,7 @@ static inline void on_answer(void *data, const Gantry__CommandResult *result)
 static inline void propose(struct member *m, Gantry__Command *c)
 {
 	give(m, (struct node_event){.type = NODE_EVENT_PROPOSE,
-				    .u.propose = {.command = c, .patient = true, .cb = on_answer}});
+				    .u.propose = {.command = c, .patient = true, .cb = on_reply}});
 	gantry__command__free_unpacked(c, NULL);
 	settle();
 }
@@ -344,7 +345,7 @@ static inline void fence_set(uint32_t id)
 	assert_int_equal(w.status, GANTRY__STATUS__STATUS_OK);
 }
 
-static inline void make_cluster_of(uint32_t n, uint32_t speaks)
+static inline void make_cluster_of(uint32_t n, uint32_t max_level)
 {
 	Gantry__Command *c = command(GANTRY__COMMAND__BODY_CLUSTER_INIT);
 
@@ -355,7 +356,7 @@ static inline void make_cluster_of(uint32_t n, uint32_t speaks)
 	for (uint32_t i = 1; i <= n; i++) {
 		w.m[i].id = i;
 		snprintf(w.m[i].host, sizeof(w.m[i].host), "host%u", i);
-		w.m[i].speaks = speaks;
+		w.m[i].max_level = max_level;
 	}
 	w.m[1].in_group = true;
 	begin(&w.m[1], &(struct clog_disk_state){0});

@@ -36,16 +36,16 @@ static inline void peer_domain_create(struct fixture *f)
 }
 
 /* Does what the destination's clusterd does with a request. The caller owns the answer. */
-static inline Gantry__PeerAnswer *peer_take(struct fixture *f, Gantry__PeerAsk *ask)
+static inline Gantry__PeerReply *peer_take(struct fixture *f, Gantry__PeerRequest *request)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdPeerAsk body = GANTRY__CMD_PEER_ASK__INIT;
+	Gantry__CmdPeerRequest body = GANTRY__CMD_PEER_REQUEST__INIT;
 
 	body.secret_hash = (char *)PEER_HASH;
-	body.ask = ask;
-	command.body_case = GANTRY__COMMAND__BODY_PEER_ASK;
-	command.peer_ask = &body;
+	body.request = request;
+	command.body_case = GANTRY__COMMAND__BODY_PEER_REQUEST;
+	command.peer_request = &body;
 	if (fixture_apply(f, &command))
-		return peer_refusal(&f->m, ask, f->result->text);
-	return peer_answer(&f->m, model_peer(&f->m, "other"), ask->id);
+		return peer_refusal(&f->m, request, f->result->text);
+	return peer_reply(&f->m, model_peer(&f->m, "other"), request->id);
 }

@@ -11,7 +11,7 @@
 
 #include "lib/base/atomic_file.h"
 #include "lib/rpc/tls.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 #define UUID_ONE "11111111-1111-1111-1111-111111111111"
 #define UUID_TWO "22222222-2222-2222-2222-222222222222"
@@ -20,9 +20,9 @@
 static struct pki {
 	char dir[64];
 	struct buf ca1, ca1_key, ca2, ca2_key;
-	struct tls_context *a, *b;    /* hosts of cluster one */
-	struct tls_context *stranger; /* host of another cluster, of another CA */
-	struct tls_context *moved;    /* signed by cluster one's CA, but for another cluster */
+	struct tls_context *a, *b;   /* hosts of cluster one */
+	struct tls_context *foreign; /* host of another cluster, of another CA */
+	struct tls_context *moved;   /* signed by cluster one's CA, but for another cluster */
 	char fingerprint1[65], fingerprint2[65];
 } pki;
 
@@ -44,7 +44,7 @@ static inline struct tls_context *host_context(const struct buf *ca, const struc
 	struct tls_context *tls = NULL;
 	struct err err = {0};
 
-	assert_int_equal(pki_make_request(host, &csr, &key, &err), 0);
+	assert_int_equal(pki_make_csr(host, &csr, &key, &err), 0);
 	assert_int_equal(pki_sign(ca, ca_key, &csr, host, uuid, &cert, &err), 0);
 	if (tls_context_load(put("ca.crt", ca), put("host.crt", &cert), put("host.key", &key), &tls, &err) < 0)
 		fail_msg("%s", err.text);
@@ -57,7 +57,7 @@ static inline struct tls_context *host_context(const struct buf *ca, const struc
 
 static inline int pki_set_up(void **state)
 {
-	temp_folder_make(pki.dir, sizeof(pki.dir));
+	temp_dir_make(pki.dir, sizeof(pki.dir));
 	assert_int_equal(pki_make_ca("one", UUID_ONE, &pki.ca1, &pki.ca1_key, NULL), 0);
 	assert_int_equal(pki_make_ca("two", UUID_TWO, &pki.ca2, &pki.ca2_key, NULL), 0);
 	assert_int_equal(pki_fingerprint(&pki.ca1, pki.fingerprint1, NULL), 0);
@@ -65,20 +65,20 @@ static inline int pki_set_up(void **state)
 	pki.a = host_context(&pki.ca1, &pki.ca1_key, "hostA", UUID_ONE);
 	pki.b = host_context(&pki.ca1, &pki.ca1_key, "hostB", UUID_ONE);
 	pki.moved = host_context(&pki.ca1, &pki.ca1_key, "hostM", UUID_TWO);
-	pki.stranger = host_context(&pki.ca2, &pki.ca2_key, "hostA", UUID_TWO);
+	pki.foreign = host_context(&pki.ca2, &pki.ca2_key, "hostA", UUID_TWO);
 	return 0;
 }
 
 static inline int pki_tear_down(void **state)
 {
-	temp_folder_remove(pki.dir);
+	temp_dir_remove(pki.dir);
 	buf_free(&pki.ca1);
 	buf_free(&pki.ca1_key);
 	buf_free(&pki.ca2);
 	buf_free(&pki.ca2_key);
 	tls_context_free(pki.a);
 	tls_context_free(pki.b);
-	tls_context_free(pki.stranger);
+	tls_context_free(pki.foreign);
 	tls_context_free(pki.moved);
 	return 0;
 }

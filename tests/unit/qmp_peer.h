@@ -22,12 +22,12 @@ enum fake_fault {
 	FAKE_UNKNOWN_ID, /* answers what nobody asked */
 	FAKE_HALF_REPLY, /* dies within an answer */
 	FAKE_ENDLESS,	 /* a line without end */
-	FAKE_NO_ANSWER,	 /* reads commands after the negotiation and answers none */
+	FAKE_NO_REPLY,	 /* reads commands after the negotiation and answers none */
 	FAKE_TWO_GREETINGS,
 	FAKE_LATE_SOCKET, /* listens after 200 ms */
 };
 
-static inline void fake_say(int fd, enum fake_fault fault, const char *text)
+static inline void fake_send(int fd, enum fake_fault fault, const char *text)
 {
 	size_t len = strlen(text), step = fault == FAKE_DRIP ? 1 : len;
 
@@ -36,7 +36,7 @@ static inline void fake_say(int fd, enum fake_fault fault, const char *text)
 			_exit(1);
 }
 
-static inline void fake_answer(int fd, enum fake_fault fault, const char *line, bool got_fd)
+static inline void fake_reply(int fd, enum fake_fault fault, const char *line, bool got_fd)
 {
 	json_t *in = json_loads(line, 0, NULL);
 	const char *command = json_string_value(json_object_get(in, "execute"));
@@ -49,7 +49,7 @@ static inline void fake_answer(int fd, enum fake_fault fault, const char *line, 
 		_exit(2);
 	if (fault == FAKE_UNKNOWN_ID && strcmp(command, "qmp_capabilities"))
 		id += 1000;
-	if (fault == FAKE_NO_ANSWER && strcmp(command, "qmp_capabilities"))
+	if (fault == FAKE_NO_REPLY && strcmp(command, "qmp_capabilities"))
 		goto out;
 	if (!strcmp(command, "query-version"))
 		snprintf(out, sizeof(out),
@@ -71,10 +71,10 @@ static inline void fake_answer(int fd, enum fake_fault fault, const char *line, 
 			 id, command);
 	if (fault == FAKE_HALF_REPLY && strcmp(command, "qmp_capabilities")) {
 		out[10] = '\0';
-		fake_say(fd, fault, out);
+		fake_send(fd, fault, out);
 		_exit(0);
 	}
-	fake_say(fd, fault, out);
+	fake_send(fd, fault, out);
 	if (!strcmp(command, "quit"))
 		_exit(0);
 out:
@@ -90,11 +90,11 @@ static inline void fake_serve(int fd, enum fake_fault fault)
 	char *end;
 
 	if (fault == FAKE_GARBAGE)
-		fake_say(fd, fault, "SSH-2.0-OpenSSH_9.2\r\n");
+		fake_send(fd, fault, "SSH-2.0-OpenSSH_9.2\r\n");
 	else if (fault != FAKE_SILENT)
-		fake_say(fd, fault, greeting);
+		fake_send(fd, fault, greeting);
 	if (fault == FAKE_TWO_GREETINGS)
-		fake_say(fd, fault, greeting);
+		fake_send(fd, fault, greeting);
 	for (;;) {
 		char control[64];
 		struct iovec iov = {in + have, sizeof(in) - have - 1};
@@ -111,7 +111,7 @@ static inline void fake_serve(int fd, enum fake_fault fault)
 				_exit(0);
 		while ((end = strchr(in, '\n'))) {
 			*end = '\0';
-			fake_answer(fd, fault, in, CMSG_FIRSTHDR(&msg) != NULL);
+			fake_reply(fd, fault, in, CMSG_FIRSTHDR(&msg) != NULL);
 			have -= (size_t)(end + 1 - in);
 			memmove(in, end + 1, have + 1);
 		}

@@ -110,7 +110,7 @@ static void world_apply(struct world *w, const struct object *o)
 		*old = w->objects[--w->n];
 	}
 	if (o->data) {
-		w->objects = mem_realloc(w->objects, mem_room(w->n + 1) * sizeof(*w->objects));
+		w->objects = mem_realloc(w->objects, mem_grow_array(w->n + 1) * sizeof(*w->objects));
 		w->objects[w->n++] = *o;
 		if (old)
 			w->replaced(w, o->path);
@@ -160,24 +160,24 @@ static int host_change(struct host *h, const char *path, const void *data, size_
 {
 	struct world *w = h->world;
 	struct object o = {.len = len, .since_ms = w->now_ms, .lock_until_s = h->store.lock_until_s, .by = h};
-	unsigned fate = 0;
+	unsigned outcome = 0;
 
 	if (h->dead)
 		return -ETIMEDOUT;
 	o.data = data ? mem_dup(data, len) : NULL;
 	snprintf(o.path, sizeof(o.path), "%s", path);
 	if (!host_step(h, data ? "puts" : "removes", path) || (!w->quiet && choose(w, 40) == 0)) {
-		fate = 1 + choose(w, 3);
+		outcome = 1 + choose(w, 3);
 		if (world_trace)
-			printf("  no answer: %s\n", fate == 1 ? "done" : fate == 2 ? "done later" : "not done");
+			printf("  no answer: %s\n", outcome == 1 ? "done" : outcome == 2 ? "done later" : "not done");
 	}
-	if (fate < 2)
+	if (outcome < 2)
 		world_apply(w, &o);
-	else if (fate == 2 && w->n_late < WORLD_LATE)
+	else if (outcome == 2 && w->n_late < WORLD_LATE)
 		w->late[w->n_late++] = o;
 	else
 		free(o.data);
-	return fate ? -ETIMEDOUT : 0;
+	return outcome ? -ETIMEDOUT : 0;
 }
 
 static void world_store_close(struct store *s)
@@ -221,18 +221,18 @@ static int world_store_exists(struct store *s, const char *name, uint64_t *ret_s
 	return o ? 0 : -ENOENT;
 }
 
-static int world_store_list(struct store *s, const char *folder,
+static int world_store_list(struct store *s, const char *directory,
 			    int (*add)(void *data, const char *name, uint64_t size), void *data, struct err *err)
 {
 	struct host *h = (struct host *)s;
-	size_t len = strlen(folder);
+	size_t len = strlen(directory);
 
-	if (!host_step(h, "lists", folder))
+	if (!host_step(h, "lists", directory))
 		return -ETIMEDOUT;
 	for (size_t i = 0; i < h->world->n; i++) {
 		const struct object *o = &h->world->objects[i];
 
-		if (strncmp(o->path, folder, len) == 0 && o->path[len] == '/')
+		if (strncmp(o->path, directory, len) == 0 && o->path[len] == '/')
 			add(data, o->path, o->len);
 	}
 	return 0;
@@ -297,12 +297,12 @@ static int far_add(void *data, const char *name, uint64_t size)
 	return list->add(list->data, name + strlen(FAR), size);
 }
 
-static int far_list(struct store *s, const char *folder, int (*add)(void *data, const char *name, uint64_t size),
+static int far_list(struct store *s, const char *directory, int (*add)(void *data, const char *name, uint64_t size),
 		    void *data, struct err *err)
 {
 	struct far_list list = {add, data};
 
-	return world_store_list(&far_host(s)->store, far_path(folder).name, far_add, &list, err);
+	return world_store_list(&far_host(s)->store, far_path(directory).name, far_add, &list, err);
 }
 
 static const struct store_ops far_store_ops = {

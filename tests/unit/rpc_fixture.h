@@ -17,7 +17,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/limits.h"
 #include "lib/rpc/rpc.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 enum { FIXTURE_KINDS = 1u << FRAME_CTL | 1u << FRAME_DATA, FIXTURE_ENDS = 1600, FIXTURE_DEADLINE_MS = 15000 };
 
@@ -120,7 +120,7 @@ static struct fixture *fixture_new(void)
 	uv_loop_init(&f->loop);
 	uv_timer_init(&f->loop, &f->watchdog);
 	f->watchdog.data = f;
-	temp_folder_make(f->dir, sizeof(f->dir));
+	temp_dir_make(f->dir, sizeof(f->dir));
 	snprintf(f->path, sizeof(f->path), "%s/test.sock", f->dir);
 	return f;
 }
@@ -162,6 +162,6 @@ static void fixture_free(struct fixture *f)
 		assert_int_equal(f->accepted[i].closes, 1);
 		buf_free(&f->accepted[i].got);
 	}
-	temp_folder_remove(f->dir);
+	temp_dir_remove(f->dir);
 	free(f);
 }

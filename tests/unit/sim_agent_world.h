@@ -20,7 +20,7 @@ struct world {
 	bool holds_commit; /* COMMITs wait here instead of being applied */
 	Gantry__Command *held;
 	bool places; /* the leader */
-	unsigned fences_answered;
+	unsigned fences_replied;
 	int fence_rc;
 };
 static struct world *world;
@@ -60,9 +60,9 @@ void host_power_on(struct sim *s, struct sim_host *h)
 	agent_connected(s, h, true);
 }
 
-void host_fence_answer(struct sim *s, struct sim_host *by, const char *target, int rc, const char *text, bool by_time)
+void host_fence_reply(struct sim *s, struct sim_host *by, const char *target, int rc, const char *text, bool by_time)
 {
-	world->fences_answered++;
+	world->fences_replied++;
 	world->fence_rc = rc;
 }
 
@@ -83,11 +83,11 @@ static void world_goals(void)
 
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		if (s->host[i].powered && !world->out_of_quorum[i])
-			sim_after(s, 1 * MS, &s->host[i], LIFE_CLUSTERD, goals_go, 0, NULL, NULL);
+			sim_schedule(s, 1 * MS, &s->host[i], LIFE_CLUSTERD, goals_go, 0, NULL, NULL);
 }
 
 /* What the simulator's clusterd tells the checkers when it is the first to apply something. */
-static void tell_checkers(const Gantry__Command *c, const uint64_t *before, size_t n)
+static void notify_checkers(const Gantry__Command *c, const uint64_t *before, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__Task *j = model_task(&world->f.m, before[i]);
@@ -96,7 +96,7 @@ static void tell_checkers(const Gantry__Command *c, const uint64_t *before, size
 		    j->committed)
 			check_committed(&world->s, j->id, j->domain_uuid, j->generation);
 		if (j && j->state != GANTRY__TASK_STATE__TASK_STATE_RUNNING && j->post_copy)
-			check_memory_over(&world->s, j->id, j->state == GANTRY__TASK_STATE__TASK_STATE_DONE);
+			check_post_copy_ended(&world->s, j->id, j->state == GANTRY__TASK_STATE__TASK_STATE_DONE);
 		if (j && j->state != GANTRY__TASK_STATE__TASK_STATE_RUNNING && !j->committed)
 			check_aborted(&world->s, j->id, j->domain_uuid, j->generation);
 	}
@@ -116,7 +116,7 @@ static void world_apply(Gantry__Command *c)
 	c->time_ms = 0;
 	if (fixture_apply(&world->f, c))
 		sim_trace(&world->s, "refused: %s", world->f.result->text);
-	tell_checkers(c, running, n);
+	notify_checkers(c, running, n);
 	world_goals();
 }
 
@@ -150,7 +150,7 @@ void host_agent_report(struct sim *s, struct sim_host *h, Gantry__AgentReport *r
 		model_commands_for_report(&world->f.m, h->name, report, &commands, &n);
 	gantry__agent_report__free_unpacked(report, NULL);
 	for (size_t i = 0; i < n; i++)
-		sim_after(s, 2 * MS, NULL, LIFE_POWER, command_applied, 0, commands[i], command_drop);
+		sim_schedule(s, 2 * MS, NULL, LIFE_POWER, command_applied, 0, commands[i], command_drop);
 	free(commands);
 }
 
@@ -180,7 +180,7 @@ static void world_do(const char *fmt, ...)
 /* ---- the leader, as far as it is needed: everything that waits goes to a host that is online and not out of quorum
  * ---- */
 
-static void leader_looks(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+static void leader_reconcile(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
 	const Gantry__ClusterModel *m = world->f.m.state;
 
@@ -193,12 +193,12 @@ static void leader_looks(struct sim *s, struct sim_host *none, uint64_t arg, voi
 			if (m->hosts[k]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE &&
 			    m->hosts[k]->agent_connected && strcmp(m->hosts[k]->name, d->failed_on) != 0) {
 				world_do("{'domain_place': {'uuid': '%s', 'host': '%s', 'generation': %llu, 'reason': "
-					 "'room'}}",
+					 "'capacity'}}",
 					 d->spec->uuid, m->hosts[k]->name, (unsigned long long)d->generation + 1);
 				break;
 			}
 	}
-	sim_after(s, 200 * MS, NULL, LIFE_POWER, leader_looks, 0, NULL, NULL);
+	sim_schedule(s, 200 * MS, NULL, LIFE_POWER, leader_reconcile, 0, NULL, NULL);
 }
 
 static void heartbeats(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
@@ -206,7 +206,7 @@ static void heartbeats(struct sim *s, struct sim_host *none, uint64_t arg, void 
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		if (s->host[i].powered && !s->host[i].frozen)
 			agent_take_quorum(s, &s->host[i], !world->out_of_quorum[i], world->f.m.state->applied_epoch);
-	sim_after(s, 500 * MS, NULL, LIFE_POWER, heartbeats, 0, NULL, NULL);
+	sim_schedule(s, 500 * MS, NULL, LIFE_POWER, heartbeats, 0, NULL, NULL);
 }
 
 /* ---- life ---- */
@@ -245,8 +245,8 @@ static void world_new(unsigned hosts, uint64_t seed)
 		agent_connected(&w->s, h, true);
 	}
 	world_do("{'pool_add': {'pool': {'name': 'p', 'type': 'dir', 'target': '/p', 'shared': true}}}");
-	sim_after(&w->s, 0, NULL, LIFE_POWER, heartbeats, 0, NULL, NULL);
-	sim_after(&w->s, 0, NULL, LIFE_POWER, leader_looks, 0, NULL, NULL);
+	sim_schedule(&w->s, 0, NULL, LIFE_POWER, heartbeats, 0, NULL, NULL);
+	sim_schedule(&w->s, 0, NULL, LIFE_POWER, leader_reconcile, 0, NULL, NULL);
 	world_ms(2000);
 }
 
@@ -304,7 +304,7 @@ static struct sim_vm *vm_at(unsigned host, unsigned n)
 {
 	for (struct sim_qemu *q = qemu_first(&world->s.host[host]); q; q = q->next)
 		if (!strcmp(q->uuid, uuid_of(n)))
-			return vm_of(q);
+			return vm_from_qemu(q);
 	return NULL;
 }
 

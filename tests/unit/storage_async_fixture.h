@@ -1,4 +1,5 @@
-/* Two storages in one loop, which are two hosts, over real folders: what the tests of volumes and of leases begin with.
+/* Two storages in one loop, which are two hosts, over real directories: what the tests of volumes and of leases begin
+ * with.
  */
 #pragma once
 
@@ -22,24 +23,24 @@
 #include "storage/storage_async.h"
 #include "storage/storage_internal.h"
 #include "storage/volume.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
-struct answer {
+struct reply {
 	unsigned calls;
 	int rc;
 	struct err err;
 };
 
 static uv_loop_t loop;
-static char folder[64];
+static char directory[64];
 static struct storage *host_a, *host_b;
 static Gantry__Pool *pools[2];
-static struct answer answers[8];
+static struct reply replies[8];
 static struct err err;
 
-static void on_answer(void *data, int rc, const struct err *e)
+static void on_reply(void *data, int rc, const struct err *e)
 {
-	struct answer *a = data;
+	struct reply *a = data;
 
 	a->calls++;
 	a->rc = rc;
@@ -48,7 +49,7 @@ static void on_answer(void *data, int rc, const struct err *e)
 }
 
 /* Runs the loop until the answer has come. */
-static int wait_answer(struct answer *a, unsigned seconds)
+static int wait_reply(struct reply *a, unsigned seconds)
 {
 	for (unsigned turns = 0; a->calls == 0 && turns < seconds * 1000; turns++) {
 		uv_run(&loop, UV_RUN_NOWAIT);
@@ -73,13 +74,13 @@ static int setup(void **state)
 {
 	char path[100];
 
-	memset(answers, 0, sizeof(answers));
-	temp_folder_make(folder, sizeof(folder));
+	memset(replies, 0, sizeof(replies));
+	temp_dir_make(directory, sizeof(directory));
 	uv_loop_init(&loop);
-	snprintf(path, sizeof(path), "%s/one", folder);
+	snprintf(path, sizeof(path), "%s/one", directory);
 	mkdir(path, 0755);
 	pools[0] = pool_new("one", path);
-	snprintf(path, sizeof(path), "%s/two", folder);
+	snprintf(path, sizeof(path), "%s/two", directory);
 	mkdir(path, 0755);
 	pools[1] = pool_new("two", path);
 	storage_new(&loop, "hostA", &host_a);
@@ -97,7 +98,7 @@ static int teardown(void **state)
 	assert_int_equal(uv_loop_close(&loop), 0);
 	gantry__pool__free_unpacked(pools[0], NULL);
 	gantry__pool__free_unpacked(pools[1], NULL);
-	temp_folder_remove(folder);
+	temp_dir_remove(directory);
 	return 0;
 }
 
@@ -115,11 +116,11 @@ static Gantry__Volume *volume_new(const char *pool, const char *name, Gantry__Di
 static inline int delete_volume(const char *pool, const char *name, Gantry__DiskFormat format)
 {
 	Gantry__Volume *v = volume_new(pool, name, format, 0);
-	struct answer a = {0};
-	int rc = storage_volume_do(host_a, volume_delete, v, on_answer, &a, &err);
+	struct reply a = {0};
+	int rc = storage_volume_run_op(host_a, volume_delete, v, on_reply, &a, &err);
 
 	if (rc == 0) {
-		rc = wait_answer(&a, 60);
+		rc = wait_reply(&a, 60);
 		err = a.err;
 	}
 	gantry__volume__free_unpacked(v, NULL);
@@ -152,7 +153,7 @@ static inline off_t file_size(const char *name)
 	char path[200];
 	struct stat st;
 
-	snprintf(path, sizeof(path), "%s/%s", folder, name);
+	snprintf(path, sizeof(path), "%s/%s", directory, name);
 	return stat(path, &st) < 0 ? -1 : st.st_size;
 }
 

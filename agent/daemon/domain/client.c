@@ -24,7 +24,7 @@ void client_begin_check(struct client *c, struct check *check, enum check_kind k
 	c->checks[kind] = check;
 }
 
-void client_end_check(struct check *check, const Gantry__AgentMessage *message)
+void client_send_check_result(struct check *check, const Gantry__AgentMessage *message)
 {
 	if (!check->client)
 		return;

@@ -8,7 +8,7 @@
 #include "lib/rpc/rpc.h"
 
 struct guest_command;
-struct image_question;
+struct image_query;
 struct vnc_relay;
 
 /* A check that a client has requested, and whose result comes later; one of each kind at a time. */
@@ -29,7 +29,7 @@ struct client {
 	struct check *checks[CHECK_KINDS];
 	Gantry__MigrationHello *hello; /* a migration channel that waits until the goals name its task */
 	uint64_t hello_until_ms;
-	struct image_question *question;     /* image_task.h */
+	struct image_query *query;	     /* image_task.h */
 	struct guest_command *guest_command; /* guest_command.h */
 	struct vnc_relay *vnc;		     /* vnc_relay.h */
 };
@@ -38,6 +38,6 @@ void client_send(struct client *c, const Gantry__AgentMessage *message);
 void client_send_error(struct client *c, Gantry__Status status, const char *text);
 void client_begin_check(struct client *c, struct check *check, enum check_kind kind);
 /* Sends the result, if the client is still there. */
-void client_end_check(struct check *check, const Gantry__AgentMessage *message);
+void client_send_check_result(struct check *check, const Gantry__AgentMessage *message);
 /* Sends to every connected clusterd. */
 void client_broadcast(struct host *h, const Gantry__AgentMessage *message);

@@ -29,7 +29,7 @@ struct domain *host_find_domain(const struct host *h, const char *uuid)
 struct domain *host_find_domain_named(const struct host *h, const char *name_or_uuid)
 {
 	/* The uuid is tried first: a domain may have another one's uuid as its name. */
-	if (uuid_is(name_or_uuid))
+	if (uuid_is_valid(name_or_uuid))
 		return host_find_domain(h, name_or_uuid);
 	for (struct domain *d = h->domains; d; d = d->next)
 		if (strcmp(d->name, name_or_uuid) == 0)
@@ -37,7 +37,7 @@ struct domain *host_find_domain_named(const struct host *h, const char *name_or_
 	return NULL;
 }
 
-void domain_parts_forget(struct domain *d)
+void domain_reset_subsystems(struct domain *d)
 {
 	for (size_t i = 0; i < N_DOMAIN_PARTS; i++) {
 		if (d->host->parts[i]->forget)
@@ -46,7 +46,7 @@ void domain_parts_forget(struct domain *d)
 	}
 }
 
-int host_get_domain(struct host *h, const char *uuid, const char *name, struct domain **ret, struct err *err)
+int host_find_or_add_domain(struct host *h, const char *uuid, const char *name, struct domain **ret, struct err *err)
 {
 	struct domain *d = host_find_domain(h, uuid);
 	size_t n = 0;
@@ -63,7 +63,7 @@ int host_get_domain(struct host *h, const char *uuid, const char *name, struct d
 			d->parts[i] = mem_alloc(d->host->parts[i]->size);
 		d->uuid = str_dup(uuid);
 		d->name = str_dup(name);
-		d->life.goal = host_goal(h, uuid);
+		d->life.goal = host_find_domain_goal(h, uuid);
 		d->next = h->domains;
 		h->domains = d;
 	} else if (d->life.actual == ACTUAL_ABSENT && strcmp(d->name, name) != 0) {
@@ -73,7 +73,7 @@ int host_get_domain(struct host *h, const char *uuid, const char *name, struct d
 	return 0;
 }
 
-const Gantry__DomainGoal *host_goal(const struct host *h, const char *uuid)
+const Gantry__DomainGoal *host_find_domain_goal(const struct host *h, const char *uuid)
 {
 	if (!h->goals)
 		return NULL;
@@ -93,14 +93,14 @@ const Gantry__MigrationGoal *host_migration_goal(const struct host *h, const cha
 	return NULL;
 }
 
-bool domain_is_from_peer(const struct domain *d)
+bool domain_is_from_peer_cluster(const struct domain *d)
 {
 	const Gantry__MigrationGoal *migration = host_migration_goal(d->host, d->uuid);
 
 	return d->life.run.incoming && migration && migration->task->remote;
 }
 
-static const Gantry__Volume *volume_of(Gantry__Volume *const *list, size_t n, const Gantry__Disk *disk)
+static const Gantry__Volume *find_disk_volume(Gantry__Volume *const *list, size_t n, const Gantry__Disk *disk)
 {
 	for (size_t i = 0; i < n; i++)
 		if (strcmp(list[i]->name, disk->volume) == 0 && strcmp(list[i]->pool, disk->pool) == 0)
@@ -108,9 +108,9 @@ static const Gantry__Volume *volume_of(Gantry__Volume *const *list, size_t n, co
 	return NULL;
 }
 
-const Gantry__Volume *host_fill_goal(const struct host *h, const Gantry__Disk *disk)
+const Gantry__Volume *host_live_restore_goal(const struct host *h, const Gantry__Disk *disk)
 {
-	return h->goals ? volume_of(h->goals->fills, h->goals->n_fills, disk) : NULL;
+	return h->goals ? find_disk_volume(h->goals->fills, h->goals->n_fills, disk) : NULL;
 }
 
 char *volume_replica_socket(const char *pool, const char *volume)
@@ -123,7 +123,7 @@ int domain_disk_uri(const struct domain *d, const Gantry__Disk *disk, char **ret
 	const Gantry__AgentGoals *goals = d->host->goals;
 	_cleanup_free_ char *socket = NULL;
 
-	if (!goals || !volume_of(goals->replicas, goals->n_replicas, disk))
+	if (!goals || !find_disk_volume(goals->replicas, goals->n_replicas, disk))
 		return storage_disk_uri(d->host->storage, disk, ret, err);
 	socket = volume_replica_socket(disk->pool, disk->volume);
 	if (chown(socket, d->uid, (gid_t)-1) < 0)
@@ -143,7 +143,7 @@ static uint64_t host_memory_used(const struct host *h, Gantry__HugePages pages)
 	return used;
 }
 
-int host_accel_for(const struct host *h, const Gantry__DomainSpec *spec, const char **ret, struct err *err)
+int host_choose_accel(const struct host *h, const Gantry__DomainSpec *spec, const char **ret, struct err *err)
 {
 	const char *wanted = spec->accel ? spec->accel : "";
 
@@ -173,7 +173,7 @@ char *domain_console_log_path(const char *name)
 	return str_printf(PATH_LOG "/console-%s.log", name);
 }
 
-uint64_t host_memory(const struct host *h)
+uint64_t host_get_memory_usage(const struct host *h)
 {
 	uint64_t reserve = (uint64_t)h->conf.memory_reserve_mib << 20;
 
@@ -186,7 +186,8 @@ uint64_t host_memory(const struct host *h)
 
 uint64_t host_memory_free(const struct host *h, Gantry__HugePages pages)
 {
-	uint64_t total = pages ? h->size.huge_bytes[pages] : host_memory(h), used = host_memory_used(h, pages);
+	uint64_t total = pages ? h->size.huge_bytes[pages] : host_get_memory_usage(h),
+		 used = host_memory_used(h, pages);
 
 	return total > used ? total - used : 0;
 }

@@ -1,9 +1,9 @@
 /* The domains of this host, and the parts of the host that they share.
  *
- * Everything runs on one loop. Callbacks only record what happened and call host_wake(); the pass (agent_pass.h) then
- * compares goals and reality. Ownership: `struct host` owns the list; a domain stays in it while it has a QEMU, a
- * pending call (domain_call.h), a goal or an end to report, so that callbacks may hold a pointer to it. Limits:
- * LIMIT_DOMAINS. Only functions that say so can fail. */
+ * Everything runs on one loop. Callbacks only record what happened and call host_schedule_reconcile(); the pass
+ * (agent_reconcile.h) then compares goals and reality. Ownership: `struct host` owns the list; a domain stays in it
+ * while it has a QEMU, a pending call (domain_call.h), a goal or an end to report, so that callbacks may hold a pointer
+ * to it. Limits: LIMIT_DOMAINS. Only functions that say so can fail. */
 #pragma once
 
 #include <jansson.h>
@@ -44,12 +44,12 @@ struct save;
 	PART(domain_save)                                                                                              \
 	PART(domain_restore)                                                                                           \
 	PART(domain_snapshot)                                                                                          \
-	PART(agent_pass)                                                                                               \
+	PART(agent_reconcile)                                                                                          \
 	/* In the order of their reasons; the first one is reported: guest, storage, QEMU, what is missing. */         \
 	PART(domain_last)                                                                                              \
 	PART(domain_fill) /* before domain_io, because it knows why a disk cannot be read */                           \
 	PART(domain_io)                                                                                                \
-	PART(domain_growth) /* after domain_io, whose error it resolves once there is room */                          \
+	PART(domain_growth) /* after domain_io, whose error it resolves once there is capacity */                      \
 	PART(domain_hotplug)                                                                                           \
 	PART(domain_shares)                                                                                            \
 	PART(domain_qemu)                                                                                              \
@@ -64,11 +64,11 @@ struct save;
 	PART(domain_devices)                                                                                           \
 	PART(domain_round)                                                                                             \
 	PART(core_file)                                                                                                \
-	PART(domain_plugs)                                                                                             \
+	PART(hotplug_devs)                                                                                             \
 	PART(domain_store)                                                                                             \
 	PART(guest_agent)                                                                                              \
 	PART(guest_disks)                                                                                              \
-	PART(guest_measure)                                                                                            \
+	PART(dirty_rate_measure)                                                                                       \
 	PART(store_shutdown)                                                                                           \
 	PART(usage_meter)                                                                                              \
 	PART(reporter)
@@ -85,7 +85,7 @@ struct domain_part {
 		void (*fn)(struct domain *d, json_t *data);
 	} * events;
 	/* Called in each pass (host/agent_pass.c) once the agent has goals. */
-	void (*tend)(struct domain *d);
+	void (*reconcile)(struct domain *d);
 	/* Returns why the domain does not match its goal, for people; NULL: this part knows no reason. */
 	const char *(*reason)(const struct domain *d);
 	/* Adds to the report about a QEMU of the goal's generation. */
@@ -102,13 +102,13 @@ DOMAIN_PARTS(DOMAIN_PART_EXTERN)
 	{                                                                                                              \
 		return d->parts[PART_##name];                                                                          \
 	}
-void domain_parts_forget(struct domain *d);
+void domain_reset_subsystems(struct domain *d);
 
 struct domain {
 	struct domain *next;
 	struct host *host;
 	char *uuid, *name;
-	struct domain_life life;	       /* changed only by domain_event(), domain_call.h and job_slot.h */
+	struct domain_life life;	       /* changed only by domain_handle_event(), domain_call.h and job_slot.h */
 	struct domain_call *calls;	       /* the pending ones */
 	enum job_kind awaited_jobs[JOB_KINDS]; /* job_slot.c: what each job was last logged to wait for */
 
@@ -121,7 +121,7 @@ struct domain {
 	uint64_t nodes; /* domain_resources.h: bit i: memory and vCPUs are on NUMA node i; 0: on any node */
 	char **taps;	/* NULL-terminated */
 	struct storage_lease_set *leases, *leases_new; /* leases_new: being acquired */
-	uint64_t leases_asked_ms;		       /* monotonic */
+	uint64_t leases_requested_ms;		       /* monotonic */
 	uint64_t running_since_ms;		       /* wall clock */
 	uint64_t status_at_ms;			       /* monotonic: the last request for its status */
 	uint64_t run_at_ms;			       /* monotonic: when a pass first saw it running; 0: not yet */
@@ -136,7 +136,7 @@ struct domain {
 	struct domain_backup *backup; /* domain_backup.h */
 	uint64_t mirrored_task; /* on record: only the cluster decides which of two volumes is the disk; 0: none */
 	int backup_tries;	/* domain_backup.c: backups in a row whose firmware store has changed */
-	size_t discs_checked;	/* domain_launch.c: the first ones of the spec are checked */
+	size_t cdroms_checked;	/* domain_launch.c: the first ones of the spec are checked */
 
 	void *parts[N_DOMAIN_PARTS]; /* the data of each part: DOMAIN_PART_DATA() */
 };
@@ -161,7 +161,7 @@ struct host {
 
 	struct nft_table ports, ovs_rules; /* domain_ports.h */
 	struct ovs_ports *ovs;
-	uint64_t ports_look_ms; /* when the rules are checked next */
+	uint64_t ports_check_ms; /* when the rules are checked next */
 
 	struct hostconf conf;
 	struct host_size size;
@@ -170,7 +170,7 @@ struct host {
 	char *accel_error;
 	bool no_profile_logged;		  /* domain_launch.c: the missing AppArmor profile was logged */
 	struct host_resources *resources; /* domain_resources.h */
-	struct host_store *store;	  /* domain_store.h */
+	struct host_store *store;	  /* domain_xenstore.h */
 	struct host_devices *devices;	  /* domain_devices.h */
 	struct host_firewall *firewall;	  /* domain_firewall.h */
 	struct storage *storage;
@@ -181,11 +181,11 @@ struct host {
 	struct domain *domains;
 	struct client *clients;
 	struct migration *migrations;
-	uint64_t measure_at_ms; /* guest_measure.h: when to look for the next guest to measure */
+	uint64_t measure_at_ms; /* dirty_rate.h: when to look for the next guest to measure */
 	unsigned n_checks;	/* migration_facts.h: checks in progress */
 };
 
-static inline void host_wake(struct host *h)
+static inline void host_schedule_reconcile(struct host *h)
 {
 	h->wake(h);
 }
@@ -196,7 +196,7 @@ struct domain *host_find_domain(const struct host *h, const char *uuid);
 /* The same by name or UUID. */
 struct domain *host_find_domain_named(const struct host *h, const char *name_or_uuid);
 /* Finds the domain, or creates it (absent). -ENOSPC at LIMIT_DOMAINS. */
-int host_get_domain(struct host *h, const char *uuid, const char *name, struct domain **ret, struct err *err);
+int host_find_or_add_domain(struct host *h, const char *uuid, const char *name, struct domain **ret, struct err *err);
 /* Whether the domain has a QEMU that is alive, as far as is known. d may be NULL. */
 static inline bool domain_has_qemu(const struct domain *d)
 {
@@ -215,7 +215,7 @@ static inline struct qmp *domain_qmp(const struct domain *d)
 
 /* Whether a paused guest is still without its disks, after it arrived or was about to leave: no operation that needs
  * them may begin until DO_TAKE_DISKS is done. */
-static inline bool domain_lacks_disks(const struct domain *d)
+static inline bool domain_has_inactive_disks(const struct domain *d)
 {
 	return d->life.actual == ACTUAL_PAUSED && d->life.run.disks_away;
 }
@@ -226,12 +226,12 @@ static inline bool domain_lacks_disks(const struct domain *d)
 	"first"
 
 /* The goal in force for this uuid; borrowed, NULL: none. */
-const Gantry__DomainGoal *host_goal(const struct host *h, const char *uuid);
+const Gantry__DomainGoal *host_find_domain_goal(const struct host *h, const char *uuid);
 const Gantry__MigrationGoal *host_migration_goal(const struct host *h, const char *uuid);
 /* Whether the domain is the destination of a guest that comes from another cluster. */
-bool domain_is_from_peer(const struct domain *d);
+bool domain_is_from_peer_cluster(const struct domain *d);
 /* Returns the volume of a disk that is filled from a backup while its domain runs, or NULL. */
-const Gantry__Volume *host_fill_goal(const struct host *h, const Gantry__Disk *disk);
+const Gantry__Volume *host_live_restore_goal(const struct host *h, const Gantry__Disk *disk);
 
 /* Returns the socket on which gantry-replica serves a volume that exists on two hosts to QEMU. Owner: caller. */
 char *volume_replica_socket(const char *pool, const char *volume);
@@ -242,11 +242,11 @@ int domain_disk_uri(const struct domain *d, const Gantry__Disk *disk, char **ret
 /* Free memory for more domains, in pages of this kind, in bytes. */
 uint64_t host_memory_free(const struct host *h, Gantry__HugePages pages);
 /* Memory for domains in ordinary pages, in bytes: free and used. */
-uint64_t host_memory(const struct host *h);
+uint64_t host_get_memory_usage(const struct host *h);
 /* Chooses kvm or tcg for this domain on this host. -EAGAIN until the host knows what works; -ENOTSUP: the domain
  * requires KVM, which does not work here. */
-int host_accel_for(const struct host *h, const Gantry__DomainSpec *spec, const char **ret, struct err *err);
-/* Paths of a domain's folder and logs. Owner: caller. */
+int host_choose_accel(const struct host *h, const Gantry__DomainSpec *spec, const char **ret, struct err *err);
+/* Paths of a domain's directory and logs. Owner: caller. */
 char *domain_run_dir(const char *uuid);
 char *domain_log_path(const char *name);
 char *domain_console_log_path(const char *name);

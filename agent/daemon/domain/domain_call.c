@@ -58,7 +58,7 @@ struct domain *domain_call_end(struct domain_call *call)
 	bool skipped = call->abandoned || (call->needs_qemu && !domain_is_alive(d));
 
 	if (call->job != JOB_NONE || !call->qmp_cb || !domain_is_alive(d))
-		host_wake(d->host);
+		host_schedule_reconcile(d->host);
 	call_free(call);
 	return skipped ? NULL : d;
 }
@@ -81,8 +81,7 @@ void domain_call_done_qmp(void *call, int rc, json_t *ret, const struct err *err
 		cb(d, rc, ret, err);
 }
 
-int domain_job_execute_fd(struct domain *d, enum job_kind job, const char *command, json_t *args, int fd,
-			  qmp_reply_cb cb)
+int domain_job_qmp_fd(struct domain *d, enum job_kind job, const char *command, json_t *args, int fd, qmp_reply_cb cb)
 {
 	struct qmp *qmp = domain_qmp(d);
 	struct domain_call *call;
@@ -97,17 +96,17 @@ int domain_job_execute_fd(struct domain *d, enum job_kind job, const char *comma
 					  : qmp_execute_with_fd(qmp, command, args, fd, domain_call_done_qmp, call));
 }
 
-int domain_job_execute(struct domain *d, enum job_kind job, const char *command, json_t *args, qmp_reply_cb cb)
+int domain_job_qmp(struct domain *d, enum job_kind job, const char *command, json_t *args, qmp_reply_cb cb)
 {
-	return domain_job_execute_fd(d, job, command, args, -1, cb);
+	return domain_job_qmp_fd(d, job, command, args, -1, cb);
 }
 
-int domain_ask(struct domain *d, const char *command, json_t *args, qmp_reply_cb cb)
+int domain_qmp_execute(struct domain *d, const char *command, json_t *args, qmp_reply_cb cb)
 {
-	return domain_job_execute(d, JOB_NONE, command, args, cb);
+	return domain_job_qmp(d, JOB_NONE, command, args, cb);
 }
 
-void domain_minor_done(void *data, int rc, json_t *ret, const struct err *err)
+void domain_log_qmp_failure(void *data, int rc, json_t *ret, const struct err *err)
 {
 	const struct domain *d = data;
 

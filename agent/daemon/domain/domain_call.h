@@ -24,15 +24,14 @@ struct domain *domain_call_end(struct domain_call *call);
 
 /* Sends a QMP command for a job. args: taken over. cb may be NULL. -ENOTCONN: there is no QMP session; -ENOBUFS: too
  * many commands are pending. cb is not called then. */
-int domain_job_execute(struct domain *d, enum job_kind job, const char *command, json_t *args, qmp_reply_cb cb);
-/* The same with a file descriptor, which stays the caller's; -1: none. Fails like domain_job_execute(). */
-int domain_job_execute_fd(struct domain *d, enum job_kind job, const char *command, json_t *args, int fd,
-			  qmp_reply_cb cb);
+int domain_job_qmp(struct domain *d, enum job_kind job, const char *command, json_t *args, qmp_reply_cb cb);
+/* The same with a file descriptor, which stays the caller's; -1: none. Fails like domain_job_qmp(). */
+int domain_job_qmp_fd(struct domain *d, enum job_kind job, const char *command, json_t *args, int fd, qmp_reply_cb cb);
 /* Sends a QMP command outside of any job. The reply requests a pass only if the domain is ending, because many
- * domains poll. Fails like domain_job_execute(). */
-int domain_ask(struct domain *d, const char *command, json_t *args, qmp_reply_cb cb);
+ * domains poll. Fails like domain_job_qmp(). */
+int domain_qmp_execute(struct domain *d, const char *command, json_t *args, qmp_reply_cb cb);
 /* The callback for commands on which nothing depends: it only logs a failure. */
-void domain_minor_done(void *data, int rc, json_t *ret, const struct err *err);
+void domain_log_qmp_failure(void *data, int rc, json_t *ret, const struct err *err);
 
 /* Returns whether a call of this job is pending. */
 bool domain_job_is_busy(const struct domain *d, enum job_kind job);

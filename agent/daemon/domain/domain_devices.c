@@ -18,7 +18,7 @@
 #define UEVENT_COUNT "/sys/kernel/uevent_seqnum"
 #define UEVENT_COUNT_BYTES 32
 #define COUNT_EVERY_MS 5000
-#define LOOK_EVERY_MS 60000
+#define POLL_MS 60000
 #define COMMAND_MS 60000
 #define OPEN_MS 180000
 #define OPEN_MS_PER_GIB 2000
@@ -37,32 +37,32 @@ struct job {
 	struct domain_call *call;
 	struct owners take, keep;
 	bool gives_back;
-	char **cards; /* of the SR-IOV networks */
-	size_t n_cards;
+	char **nics; /* of the SR-IOV networks */
+	size_t n_nics;
 	int rc;
-	struct err err, trouble;
+	struct err err, problem;
 	Gantry__HostFacts *found;
 };
 
 struct host_devices {
 	struct job *waiting;
 	bool busy, changed;
-	uint64_t look_ms, count_ms, events;
+	uint64_t check_ms, count_ms, events;
 	ssize_t networks;	  /* in the goals; -1: no goals yet */
 	Gantry__HostFacts *found; /* NULL: not listed yet */
-	char *trouble;		  /* that was logged last */
+	char *problem;		  /* that was logged last */
 };
 
-static int run(const char *const *argv, struct err *err)
+static int run_helper_command(const char *const *argv, struct err *err)
 {
 	struct err ignored;
 
-	return command_line(argv, COMMAND_MS, NULL, NULL, err ? err : &ignored);
+	return command_run_first_line(argv, COMMAND_MS, NULL, NULL, err ? err : &ignored);
 }
 
-static const struct device_tree tree = {.root = "", .run = run};
+static const struct device_tree tree = {.root = "", .run = run_helper_command};
 
-static struct host_devices *state_of(struct host *h)
+static struct host_devices *get_hostdev_state(struct host *h)
 {
 	if (!h->devices)
 		h->devices = mem_alloc(sizeof(*h->devices));
@@ -90,47 +90,47 @@ static void owners_free(struct owners *all)
 
 /* ---- a job ---- */
 
-static void work(uv_work_t *w)
+static void hostdev_job_work(uv_work_t *w)
 {
 	struct job *j = w->data;
 
 	if (j->gives_back)
-		host_devices_give_back(&tree, j->keep.v, j->keep.n, &j->trouble);
+		host_devices_release(&tree, j->keep.v, j->keep.n, &j->problem);
 	for (size_t i = 0; i < j->keep.n; i++)
-		host_devices_follow(&tree, &j->keep.v[i]);
-	for (size_t i = 0; i < j->n_cards; i++)
-		host_devices_split_card(&tree, j->cards[i], &j->trouble);
+		host_devices_track_usb_replug(&tree, &j->keep.v[i]);
+	for (size_t i = 0; i < j->n_nics; i++)
+		host_devices_create_vfs(&tree, j->nics[i], &j->problem);
 	for (size_t i = 0; j->rc == 0 && i < j->take.n; i++)
-		j->rc = host_devices_take(&tree, &j->take.v[i], &j->err);
+		j->rc = host_devices_acquire(&tree, &j->take.v[i], &j->err);
 	j->found = host_devices_scan(&tree);
 }
 
-static void worked(uv_work_t *w, int status)
+static void on_hostdev_job_done(uv_work_t *w, int status)
 {
 	struct job *j = w->data;
 	struct host_devices *s = j->host->devices;
 
 	s->busy = false;
-	if (*j->trouble.text && (!s->trouble || strcmp(s->trouble, j->trouble.text)))
-		log_error("%s", j->trouble.text);
-	str_set(&s->trouble, j->trouble.text);
+	if (*j->problem.text && (!s->problem || strcmp(s->problem, j->problem.text)))
+		log_error("%s", j->problem.text);
+	str_set(&s->problem, j->problem.text);
 	s->changed |= !s->found || !pb_equal(s->found, j->found);
 	gantry__host_facts__free_unpacked(s->found, NULL);
 	s->found = j->found;
 	if (j->domain)
 		domain_call_done(j->call, j->rc, &j->err);
-	if (j->domain || s->changed || s->waiting || !s->look_ms)
-		host_wake(j->host);
+	if (j->domain || s->changed || s->waiting || !s->check_ms)
+		host_schedule_reconcile(j->host);
 	owners_free(&j->take);
 	owners_free(&j->keep);
-	pb_strings_set(&j->cards, &j->n_cards, NULL, 0);
-	free(j->cards);
+	pb_strings_set(&j->nics, &j->n_nics, NULL, 0);
+	free(j->nics);
 	free(j);
 }
 
 /* The goal counts, too: an agent that was killed while it attached a device has not recorded that. For the same reason
  * nothing is given back before there are goals. */
-static void begin(struct host *h, struct job *j)
+static void start_hostdev_job(struct host *h, struct job *j)
 {
 	for (const struct domain *d = h->domains; d; d = d->next) {
 		if (!d->qemu && d->life.actual != ACTUAL_STARTING)
@@ -141,17 +141,17 @@ static void begin(struct host *h, struct job *j)
 	}
 	for (size_t i = 0; h->goals && i < h->goals->n_networks; i++)
 		if (network_is_sriov(h->goals->networks[i]))
-			pb_string_append(&j->cards, &j->n_cards, h->goals->networks[i]->bridge);
+			pb_string_append(&j->nics, &j->n_nics, h->goals->networks[i]->bridge);
 	j->gives_back = h->goals;
 	j->host = h;
 	j->work.data = j;
 	h->devices->busy = true;
-	h->devices->look_ms = host_now_ms(h) + LOOK_EVERY_MS;
-	uv_queue_work(h->loop, &j->work, work, worked);
+	h->devices->check_ms = host_now_ms(h) + POLL_MS;
+	uv_queue_work(h->loop, &j->work, hostdev_job_work, on_hostdev_job_done);
 }
 
 /* The first goals say what can be given back, and a new network may need virtual functions. */
-static void notice_changes(const struct host *h, struct host_devices *s)
+static void detect_goal_changes(const struct host *h, struct host_devices *s)
 {
 	ssize_t networks = h->goals ? (ssize_t)h->goals->n_networks : -1;
 	uint64_t events = s->events;
@@ -164,27 +164,27 @@ static void notice_changes(const struct host *h, struct host_devices *s)
 		buf_free(&text);
 	}
 	if (events != s->events || networks != s->networks)
-		s->look_ms = 0;
+		s->check_ms = 0;
 	s->events = events;
 	s->networks = networks;
 }
 
 void domain_devices_update(struct host *h)
 {
-	struct host_devices *s = state_of(h);
+	struct host_devices *s = get_hostdev_state(h);
 	struct job *j = s->waiting;
 
-	notice_changes(h, s);
-	if (s->busy || (!j && host_now_ms(h) < s->look_ms))
+	detect_goal_changes(h, s);
+	if (s->busy || (!j && host_now_ms(h) < s->check_ms))
 		return;
 	if (j)
 		s->waiting = j->next;
-	begin(h, j ? j : mem_alloc(sizeof(*j)));
+	start_hostdev_job(h, j ? j : mem_alloc(sizeof(*j)));
 }
 
-void domain_devices_take(struct domain *d, enum job_kind job, const Gantry__DomainSpec *spec, storage_cb cb)
+void domain_devices_acquire(struct domain *d, enum job_kind job, const Gantry__DomainSpec *spec, storage_cb cb)
 {
-	struct job *j = mem_alloc(sizeof(*j)), **end = &state_of(d->host)->waiting;
+	struct job *j = mem_alloc(sizeof(*j)), **end = &get_hostdev_state(d->host)->waiting;
 
 	j->domain = d;
 	j->call = domain_call_new(d, job, cb);
@@ -192,18 +192,18 @@ void domain_devices_take(struct domain *d, enum job_kind job, const Gantry__Doma
 	while (*end)
 		end = &(*end)->next;
 	*end = j;
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 }
 
-void domain_devices_look(struct host *h)
+void domain_devices_request_rescan(struct host *h)
 {
-	state_of(h)->look_ms = 0;
+	get_hostdev_state(h)->check_ms = 0;
 }
 
 /* ---- the rest ---- */
 
 /* The service has no limit (LimitMEMLOCK); an agent that was started otherwise may have one. */
-void domain_devices_allow_locking(const struct domain *d)
+void domain_devices_raise_memlock(const struct domain *d)
 {
 	const struct rlimit none = {RLIM_INFINITY, RLIM_INFINITY};
 
@@ -211,12 +211,12 @@ void domain_devices_allow_locking(const struct domain *d)
 		prlimit(qemu_process_pid(d->qemu), RLIMIT_MEMLOCK, &none, NULL);
 }
 
-uint64_t domain_devices_open_ms(const struct domain *d)
+uint64_t domain_devices_open_timeout_ms(const struct domain *d)
 {
 	return OPEN_MS + (d->spec->memory_bytes >> 30) * OPEN_MS_PER_GIB;
 }
 
-bool domain_devices_listed(const struct host *h)
+bool domain_devices_are_scanned(const struct host *h)
 {
 	return h->devices && h->devices->found;
 }
@@ -228,22 +228,22 @@ bool domain_devices_changed(const struct host *h)
 
 void domain_devices_report(struct host *h, Gantry__HostFacts *facts)
 {
-	struct host_devices *s = state_of(h);
+	struct host_devices *s = get_hostdev_state(h);
 
 	s->changed = false;
 	for (size_t i = 0; s->found && i < s->found->n_devices; i++)
 		PB_APPEND(facts, devices, pb_clone(s->found->devices[i]));
 }
 
-int domain_devices_check_card(const char *card, struct err *err)
+int domain_devices_check_sriov_nic(const char *nic, struct err *err)
 {
-	return host_devices_check_card(&tree, card, err);
+	return host_devices_check_sriov_nic(&tree, nic, err);
 }
 
-static void forget(struct domain *d)
+static void clear_hostdevs_state(struct domain *d)
 {
 	if (d->spec && d->spec->n_held)
-		domain_devices_look(d->host);
+		domain_devices_request_rescan(d->host);
 }
 
-const struct domain_part domain_devices_part = {.forget = forget};
+const struct domain_part domain_devices_part = {.forget = clear_hostdevs_state};

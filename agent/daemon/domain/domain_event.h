@@ -1,19 +1,19 @@
-/* Everything that happens to a domain goes through domain_event(): agent/core/domain_life.h decides what follows, and
- * the actions are performed at once. */
+/* Everything that happens to a domain goes through domain_handle_event(): agent/core/domain_life.h decides what
+ * follows, and the actions are performed at once. */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
 
 /* Handles an event; now_ms and answers are filled in here. Texts are only read. Returns -errno with err if the record
  * could not be written; all other errors are events of their own. err may be NULL. */
-int domain_event(struct domain *d, struct life_event e, struct err *err);
+int domain_handle_event(struct domain *d, struct life_event e, struct err *err);
 /* Takes one step towards the goal. */
-void domain_pass(struct domain *d, const struct life_host *host);
+void domain_reconcile(struct domain *d, const struct life_host *host);
 
 /* Ends the domain for the most common reasons. They kill the current QEMU; the first reason given is kept. */
-void domain_end(struct domain *d, enum domain_end end, const char *reason);
+void domain_terminate(struct domain *d, enum domain_end end, const char *reason);
 /* Ends a domain whose guest hangs: crashed, with `hung` in the report. */
-void domain_end_hung(struct domain *d, const char *reason);
+void domain_terminate_hung(struct domain *d, const char *reason);
 #define DOMAIN_END_WATCHDOG_FIRED "hung: its watchdog fired"
 /* Ends the domain, and gives QEMU a moment to write its caches. */
 void domain_quit(struct domain *d, const char *reason);

@@ -17,17 +17,17 @@ struct host_firewall {
 	Gantry__FirewallGoals *goals; /* of the last domain_firewall_set() */
 	uint64_t goals_count;	      /* host.goals_count when they were last compared */
 	bool removed;		      /* no tap has a program, not even that of an earlier agent */
-	char *trouble;
+	char *problem;
 };
 
-static struct host_firewall *firewall_of(struct host *h)
+static struct host_firewall *get_firewall_state(struct host *h)
 {
 	if (!h->firewall)
 		h->firewall = mem_alloc(sizeof(*h->firewall));
 	return h->firewall;
 }
 
-bool domain_firewall_protects(const struct domain *d)
+bool domain_firewall_is_enabled(const struct domain *d)
 {
 	const Gantry__FirewallGoals *goals = d->host->goals ? d->host->goals->firewall : NULL;
 
@@ -39,7 +39,7 @@ bool domain_firewall_protects(const struct domain *d)
 
 bool domain_firewall_is_stale(struct host *h)
 {
-	struct host_firewall *fw = firewall_of(h);
+	struct host_firewall *fw = get_firewall_state(h);
 	const Gantry__FirewallGoals *goals = h->goals->firewall;
 
 	if (fw->goals_count == h->goals_count)
@@ -50,14 +50,14 @@ bool domain_firewall_is_stale(struct host *h)
 	return false;
 }
 
-static void set_trouble(struct host_firewall *fw, const char *text)
+static void set_error(struct host_firewall *fw, const char *text)
 {
-	if (text && (!fw->trouble || strcmp(fw->trouble, text) != 0))
+	if (text && (!fw->problem || strcmp(fw->problem, text) != 0))
 		log_error("the guests' firewall is not in force: %s", text);
-	str_set(&fw->trouble, text);
+	str_set(&fw->problem, text);
 }
 
-static void switch_off(struct host_firewall *fw, const struct filter_port *ports, size_t n)
+static void disable_firewall(struct host_firewall *fw, const struct filter_port *ports, size_t n)
 {
 	if (!fw->removed)
 		port_filter_remove(ports, n);
@@ -65,23 +65,23 @@ static void switch_off(struct host_firewall *fw, const struct filter_port *ports
 	flow_log_free(&fw->log);
 }
 
-static int apply(struct host_firewall *fw, const struct filter_port *ports, size_t n, struct err *err)
+static int apply_firewall_rules(struct host_firewall *fw, const struct filter_port *ports, size_t n, struct err *err)
 {
 	int rc = fw->filter ? 0 : port_filter_new(ports, n, &fw->filter, err);
 
 	if (rc < 0)
 		return rc;
-	port_filter_collect(fw->filter, &fw->log, clock_wall_ms());
-	rc = port_filter_set(fw->filter, fw->goals, ports, n, err);
+	port_filter_collect_flows(fw->filter, &fw->log, clock_wall_ms());
+	rc = port_filter_set_rules(fw->filter, fw->goals, ports, n, err);
 	for (size_t i = 0; rc == 0 && i < n; i++)
-		flow_log_watch(&fw->log, ports[i].uuid, clock_wall_ms());
+		flow_log_track_domain(&fw->log, ports[i].uuid, clock_wall_ms());
 	return rc;
 }
 
 int domain_firewall_set(struct host *h, const struct filter_port *ports, size_t n, const char *unfiltered,
 			struct err *err)
 {
-	struct host_firewall *fw = firewall_of(h);
+	struct host_firewall *fw = get_firewall_state(h);
 	int rc = 0;
 
 	if (!h->goals) /* the rules of the previous agent stay */
@@ -93,67 +93,68 @@ int domain_firewall_set(struct host *h, const struct filter_port *ports, size_t 
 		fw->goals_count = h->goals_count;
 	}
 	if (fw->goals)
-		rc = apply(fw, ports, n, err);
+		rc = apply_firewall_rules(fw, ports, n, err);
 	else
-		switch_off(fw, ports, n);
+		disable_firewall(fw, ports, n);
 	fw->removed = !fw->goals;
-	set_trouble(fw, rc < 0 ? err->text : unfiltered);
+	set_error(fw, rc < 0 ? err->text : unfiltered);
 	return rc < 0 && (fw->goals->n_sets != 0 || fw->goals->n_groups != 0) ? rc : 0;
 }
 
-void domain_firewall_keep(struct host *h)
+void domain_firewall_reattach(struct host *h)
 {
-	struct host_firewall *fw = firewall_of(h);
+	struct host_firewall *fw = get_firewall_state(h);
 	struct err err;
 	bool mended = false;
 
-	if (fw->filter && port_filter_keep(fw->filter, &mended, &err) < 0)
-		set_trouble(fw, err.text);
+	if (fw->filter && port_filter_reattach(fw->filter, &mended, &err) < 0)
+		set_error(fw, err.text);
 	else if (mended)
 		log_warning("the guests' firewall was removed from a tap externally; restored");
 }
 
 void domain_firewall_report(const struct host *h, Gantry__AgentReport *report)
 {
-	Gantry__HostTrouble *trouble;
+	Gantry__HostProblem *problem;
 
-	if (!h->firewall || !h->firewall->trouble)
+	if (!h->firewall || !h->firewall->problem)
 		return;
-	trouble = PB_NEW(Gantry__HostTrouble, gantry__host_trouble__init);
-	pb_set_string(&trouble->kind, "firewall");
-	trouble->text = str_printf("the guests' firewall is not in force: %s", h->firewall->trouble);
-	pb_set_string(&trouble->remedy, "remove the cause; until then migrate or shut down its protected domains");
-	PB_APPEND(report, troubles, trouble);
+	problem = PB_NEW(Gantry__HostProblem, gantry__host_problem__init);
+	pb_set_string(&problem->kind, "firewall");
+	problem->text = str_printf("the guests' firewall is not in force: %s", h->firewall->problem);
+	pb_set_string(&problem->remedy, "remove the cause; until then migrate or shut down its protected domains");
+	PB_APPEND(report, problems, problem);
 }
 
-void domain_firewall_answer(struct client *c, const Gantry__FirewallAsk *ask)
+void domain_firewall_handle_query(struct client *c, const Gantry__FirewallRequest *request)
 {
-	struct host_firewall *fw = firewall_of(c->host);
-	Gantry__AgentMessage answer = GANTRY__AGENT_MESSAGE__INIT;
+	struct host_firewall *fw = get_firewall_state(c->host);
+	Gantry__AgentMessage reply = GANTRY__AGENT_MESSAGE__INIT;
 
 	if (fw->filter)
-		port_filter_collect(fw->filter, &fw->log, clock_wall_ms());
-	answer.body_case = GANTRY__AGENT_MESSAGE__BODY_FIREWALL_FACTS;
-	answer.firewall_facts = flow_log_answer(&fw->log, ask, clock_wall_ms());
-	client_send(c, &answer);
-	gantry__firewall_facts__free_unpacked(answer.firewall_facts, NULL);
+		port_filter_collect_flows(fw->filter, &fw->log, clock_wall_ms());
+	reply.body_case = GANTRY__AGENT_MESSAGE__BODY_FIREWALL_FACTS;
+	reply.firewall_facts = flow_log_query(&fw->log, request, clock_wall_ms());
+	client_send(c, &reply);
+	gantry__firewall_facts__free_unpacked(reply.firewall_facts, NULL);
 }
 
 /* ---- migrations ---- */
 
-Gantry__MigrationConnections *domain_firewall_export(const struct domain *d, char *const *taps)
+Gantry__MigrationConnections *domain_firewall_export_conntrack(const struct domain *d, char *const *taps)
 {
-	struct port_filter *filter = firewall_of(d->host)->filter;
+	struct port_filter *filter = get_firewall_state(d->host)->filter;
 
-	if (!filter || !domain_firewall_protects(d))
+	if (!filter || !domain_firewall_is_enabled(d))
 		return NULL;
-	return port_filter_export(filter, taps, d->spec->n_nics, MIGRATING_CONNECTIONS);
+	return port_filter_export_conntrack(filter, taps, d->spec->n_nics, MIGRATING_CONNECTIONS);
 }
 
-void domain_firewall_import(const struct domain *d, char *const *taps, const Gantry__MigrationConnections *list)
+void domain_firewall_import_conntrack(const struct domain *d, char *const *taps,
+				      const Gantry__MigrationConnections *list)
 {
-	struct port_filter *filter = firewall_of(d->host)->filter;
+	struct port_filter *filter = get_firewall_state(d->host)->filter;
 
 	if (filter)
-		port_filter_import(filter, taps, d->spec->n_nics, list);
+		port_filter_import_conntrack(filter, taps, d->spec->n_nics, list);
 }

@@ -6,20 +6,21 @@
 #include "hypervisor/network/firewall/port_filter.h"
 
 /* Whether the goals have a rule set for the domain. */
-bool domain_firewall_protects(const struct domain *d);
+bool domain_firewall_is_enabled(const struct domain *d);
 /* Whether the goals have other rules than those of the last domain_firewall_set(). */
 bool domain_firewall_is_stale(struct host *h);
 /* Sets the rules for all taps of the host. unfiltered: why a protected domain is not; NULL: all are. A failure is
  * logged and reported, and is returned unless no rule set is in use. No guest may get a new tap then. Fails like
- * port_filter_new() or port_filter_set(). */
+ * port_filter_new() or port_filter_set_rules(). */
 int domain_firewall_set(struct host *h, const struct filter_port *ports, size_t n, const char *unfiltered,
 			struct err *err);
 /* Attaches the filter again where somebody has removed it. */
-void domain_firewall_keep(struct host *h);
+void domain_firewall_reattach(struct host *h);
 void domain_firewall_report(const struct host *h, Gantry__AgentReport *report);
-void domain_firewall_answer(struct client *c, const Gantry__FirewallAsk *ask);
+void domain_firewall_handle_query(struct client *c, const Gantry__FirewallRequest *request);
 
 /* Returns the open connections of a guest that is paused to migrate; NULL: it needs none. Owner: caller. taps: of all
  * NICs, in the order of the specification, which is the same on both hosts. */
-Gantry__MigrationConnections *domain_firewall_export(const struct domain *d, char *const *taps);
-void domain_firewall_import(const struct domain *d, char *const *taps, const Gantry__MigrationConnections *list);
+Gantry__MigrationConnections *domain_firewall_export_conntrack(const struct domain *d, char *const *taps);
+void domain_firewall_import_conntrack(const struct domain *d, char *const *taps,
+				      const Gantry__MigrationConnections *list);

@@ -40,7 +40,7 @@ char *domain_firmware_uri(const struct domain *d)
 	return pool[0] != '\0' ? storage_file_uri(d->host->storage, pool, name) : str_printf(PATH_UEFI "/%s", name);
 }
 
-char *domain_firmware_uri_in(const struct domain *d, const char *pool)
+char *domain_firmware_uri_in_pool(const struct domain *d, const char *pool)
 {
 	_cleanup_free_ char *name = domain_firmware_name(d);
 
@@ -55,8 +55,8 @@ int domain_firmware_copy(struct domain *d, const char *from, const char *to, sto
 				 &(struct storage_file){to, name, true}, FIRMWARE_STORE_BYTES, cb, data, err);
 }
 
-int domain_firmware_keep(struct domain *d, const char *tag, const struct buf *content, storage_cb cb, void *data,
-			 struct err *err)
+int domain_firmware_save_snapshot(struct domain *d, const char *tag, const struct buf *content, storage_cb cb,
+				  void *data, struct err *err)
 {
 	_cleanup_free_ char *kept = firmware_store_of_snapshot(d->uuid, tag);
 
@@ -73,7 +73,7 @@ int domain_firmware_revert(struct domain *d, const char *tag, storage_cb cb, voi
 				 &(struct storage_file){pool, name, true}, FIRMWARE_STORE_BYTES, cb, data, err);
 }
 
-static json_t *hexadecimal(const uint8_t *bytes, size_t n)
+static json_t *to_hex_json(const uint8_t *bytes, size_t n)
 {
 	_cleanup_free_ char *digits = mem_alloc(2 * n + 1);
 
@@ -84,7 +84,7 @@ static json_t *hexadecimal(const uint8_t *bytes, size_t n)
 
 json_t *domain_firmware_tpm_key(const struct domain *d)
 {
-	return hexadecimal(d->spec->tpm_key.data, d->spec->tpm_key.len);
+	return to_hex_json(d->spec->tpm_key.data, d->spec->tpm_key.len);
 }
 
 int domain_firmware_write_job(const struct domain *d, struct err *err)
@@ -95,26 +95,26 @@ int domain_firmware_write_job(const struct domain *d, struct err *err)
 	if (!spec->secure_boot && !spec->tpm)
 		return 0;
 	_cleanup_free_ char *path = str_printf(PATH_DOMAINS "/%s/" QEMU_FIRMWARE_JOB, d->uuid);
-	_cleanup_free_ char *uri = domain_firmware_uri(d), *store = uri ? qemu_args_store_name(uri) : NULL;
+	_cleanup_free_ char *uri = domain_firmware_uri(d), *store = uri ? qemu_args_firmware_image_name(uri) : NULL;
 	if (!store)
 		return err_set(err, ENOENT, "domain '%s': the pool of its UEFI variables is not available", d->name);
 	if (spec->tpm && !firmware_tpm_has_keys(spec))
 		return err_set(err, EINVAL, "domain '%s': the cluster has sent no key for its TPM", d->name);
 	json_t *job = json_pack("{s:s, s:o, s:I, s:b, s:b}", "store", store, "tpm_key",
-				hexadecimal(spec->tpm_key.data, spec->tpm ? FIRMWARE_TPM_KEY_BYTES : 0), "uid",
+				to_hex_json(spec->tpm_key.data, spec->tpm ? FIRMWARE_TPM_KEY_BYTES : 0), "uid",
 				(json_int_t)d->uid, "boots", boots, "enroll",
 				spec->secure_boot && (spec->enroll_keys || spec->uefi_vars[0] == '\0'));
 	if (spec->tpm)
 		json_object_update_new(job,
 				       json_pack("{s:o, s:b}", "tpm_stream_key",
-						 hexadecimal(firmware_tpm_stream_key(spec), FIRMWARE_TPM_KEY_BYTES),
-						 "arrives", domain_is_from_peer(d)));
+						 to_hex_json(firmware_tpm_stream_key(spec), FIRMWARE_TPM_KEY_BYTES),
+						 "arrives", domain_is_from_peer_cluster(d)));
 	_cleanup_free_ char *text = json_dumps(job, 0);
 	json_decref(job);
 	return atomic_file_write(path, text, strlen(text), 0600, err);
 }
 
-static int domain_firmware_template(const struct domain *d, struct buf *ret, struct err *err)
+static int read_nvram_template(const struct domain *d, struct buf *ret, struct err *err)
 {
 	const char *path = d->spec->uefi_vars[0] != '\0' ? d->spec->uefi_vars : FIRMWARE_VARS_TEMPLATE;
 	const char *code = d->spec->secure_boot ? QEMU_UEFI_SECURE_CODE : QEMU_UEFI_CODE;
@@ -131,7 +131,7 @@ static int domain_firmware_template(const struct domain *d, struct buf *ret, str
 	return rc;
 }
 
-static void domain_firmware_closed(uv_handle_t *handle)
+static void on_timer_closed(uv_handle_t *handle)
 {
 	struct local_store *store = handle->data;
 
@@ -139,7 +139,7 @@ static void domain_firmware_closed(uv_handle_t *handle)
 	free(store);
 }
 
-static void domain_firmware_made(uv_timer_t *timer)
+static void on_firmware_store_ready(uv_timer_t *timer)
 {
 	struct local_store *store = timer->data;
 
@@ -147,22 +147,21 @@ static void domain_firmware_made(uv_timer_t *timer)
 		store->read(store->data, store->rc, &store->content, store->rc < 0 ? &store->err : NULL);
 	else
 		store->cb(store->data, 0, NULL);
-	uv_close((uv_handle_t *)timer, domain_firmware_closed);
+	uv_close((uv_handle_t *)timer, on_timer_closed);
 }
 
-static struct local_store *domain_firmware_later(struct domain *d, void *data)
+static struct local_store *defer_callback(struct domain *d, void *data)
 {
 	struct local_store *store = mem_alloc(sizeof(*store));
 
 	store->data = data;
 	uv_timer_init(d->host->loop, &store->turn);
 	store->turn.data = store;
-	uv_timer_start(&store->turn, domain_firmware_made, 0, 0);
+	uv_timer_start(&store->turn, on_firmware_store_ready, 0, 0);
 	return store;
 }
 
-static int domain_firmware_local(struct domain *d, const struct buf *content, storage_cb cb, void *data,
-				 struct err *err)
+static int ensure_local_nvram(struct domain *d, const struct buf *content, storage_cb cb, void *data, struct err *err)
 {
 	_cleanup_free_ char *path = domain_firmware_uri(d);
 	int rc = path_make_dirs(PATH_UEFI, 0700, err);
@@ -171,23 +170,23 @@ static int domain_firmware_local(struct domain *d, const struct buf *content, st
 		rc = atomic_file_write(path, content->data, content->len, 0600, err);
 	if (rc < 0)
 		return rc;
-	domain_firmware_later(d, data)->cb = cb;
+	defer_callback(d, data)->cb = cb;
 	return 0;
 }
 
-int domain_firmware_provide(struct domain *d, storage_cb cb, void *data, struct err *err)
+int domain_firmware_ensure(struct domain *d, storage_cb cb, void *data, struct err *err)
 {
 	const char *pool = firmware_store_pool(d->spec);
 	_cleanup_free_ char *name = domain_firmware_name(d);
 	_cleanup_free_ char *like =
 		d->spec->uefi_vars_of[0] != '\0' ? str_printf("%s" FIRMWARE_STORE_END, d->spec->uefi_vars_of) : NULL;
 	struct buf content = {0};
-	int rc = domain_firmware_template(d, &content, err);
+	int rc = read_nvram_template(d, &content, err);
 
 	if (rc == 0 && pool[0] != '\0')
-		rc = storage_file_provide(d->host->storage, pool, name, like, content.data, content.len, cb, data, err);
+		rc = storage_file_ensure(d->host->storage, pool, name, like, content.data, content.len, cb, data, err);
 	else if (rc == 0)
-		rc = domain_firmware_local(d, &content, cb, data, err);
+		rc = ensure_local_nvram(d, &content, cb, data, err);
 	buf_free(&content);
 	return rc;
 }
@@ -201,10 +200,10 @@ int domain_firmware_read(struct domain *d, storage_read_cb cb, void *data, struc
 	if (pool[0] != '\0')
 		return storage_file_read(d->host->storage, pool, name, FIRMWARE_STORE_BYTES, domain_has_qemu(d), cb,
 					 data, err);
-	store = domain_firmware_later(d, data);
+	store = defer_callback(d, data);
 	store->read = cb;
 	store->rc = atomic_file_read(path, FIRMWARE_STORE_BYTES, &store->content, &store->err);
-	if (store->rc == 0 && !firmware_store_is_length(store->content.len))
+	if (store->rc == 0 && !firmware_store_is_valid_size(store->content.len))
 		store->rc = err_set(&store->err, EBADMSG, "%s is damaged", path);
 	return 0;
 }

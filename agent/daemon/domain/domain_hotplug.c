@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "agent/daemon/domain/domain_call.h"
-#include "agent/daemon/domain/domain_plugs.h"
-#include "agent/daemon/domain/domain_store.h"
+#include "agent/daemon/domain/hotplug_devs.h"
+#include "agent/daemon/domain/domain_xenstore.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/log.h"
@@ -41,90 +41,90 @@ struct work {
 
 DOMAIN_PART_DATA(struct work, work_of, domain_hotplug)
 
-static void go_on(struct domain *d);
+static void run_next_script(struct domain *d);
 
 /* ---- the backend in XenStore ---- */
 
-static const char *kind_of(const struct plug *p)
+static const char *backend_type(const struct plug *p)
 {
-	return plug_is_disk(p) ? "vbd" : "vif";
+	return hotplug_dev_is_disk(p) ? "vbd" : "vif";
 }
 
-static char *backend_of(const struct plug *p)
+static char *backend_path(const struct plug *p)
 {
-	return xen_tree_backend(p->domid, kind_of(p), p->number);
+	return xen_tree_backend_path(p->domid, backend_type(p), p->number);
 }
 
-static void put(const struct domain *d, const struct plug *p, const char *key, const char *text)
+static void write_backend_key(const struct domain *d, const struct plug *p, const char *key, const char *text)
 {
-	_cleanup_free_ char *folder = backend_of(p), *path = str_printf("%s/%s", folder, key);
+	_cleanup_free_ char *directory = backend_path(p), *path = str_printf("%s/%s", directory, key);
 
-	xs_client_write(domain_store_client(d->host), 0, path, text, strlen(text), NULL, NULL);
+	xs_client_write(domain_xenstore_client(d->host), 0, path, text, strlen(text), NULL, NULL);
 }
 
-static void put_all(const struct domain *d, const struct plug *p, json_t *nodes)
+static void write_backend_keys(const struct domain *d, const struct plug *p, json_t *nodes)
 {
-	_cleanup_free_ char *folder = backend_of(p), *readable = str_printf("n0 r%u", p->domid);
+	_cleanup_free_ char *directory = backend_path(p), *readable = str_printf("n0 r%u", p->domid);
 	const char *key;
 	json_t *node;
 
-	xs_client_mkdir(domain_store_client(d->host), 0, folder, NULL, NULL);
-	xs_client_set_permissions(domain_store_client(d->host), 0, folder, readable, NULL, NULL);
+	xs_client_mkdir(domain_xenstore_client(d->host), 0, directory, NULL, NULL);
+	xs_client_set_permissions(domain_xenstore_client(d->host), 0, directory, readable, NULL, NULL);
 	json_object_foreach (nodes, key, node)
-		put(d, p, key, plug_node(nodes, key));
+		write_backend_key(d, p, key, hotplug_node_value(nodes, key));
 }
 
 /* A new daemon has an empty store, and the domain's tree does not have what scripts wrote. */
-static void on_connected(void *data, const char *path)
+static void on_xenstore_connected(void *data, const char *path)
 {
 	const struct domain *d = data;
 
-	for (const struct plug *p = domain_plugs(d); p; p = p->next)
+	for (const struct plug *p = hotplug_devs(d); p; p = p->next)
 		if (p->state == PLUG_ADDED)
-			put_all(d, p, p->left);
+			write_backend_keys(d, p, p->left);
 }
 
 /* ---- the end of a script ---- */
 
 /* Returns 0 if the script has done its work. What it wrote about a failure says more than how it ended. */
-static int judge(const struct domain *d, struct err *err)
+static int check_script_result(const struct domain *d, struct err *err)
 {
 	const struct work *w = work_of(d);
-	const char *status = plug_node(w->read, "hotplug-status");
-	_cleanup_free_ char *said = str_dup(plug_node(w->read, "hotplug-error")), *device = NULL;
+	const char *status = hotplug_node_value(w->read, "hotplug-status");
+	_cleanup_free_ char *output = str_dup(hotplug_node_value(w->read, "hotplug-error")), *device = NULL;
 
-	for (char *c = said; *c; c++)
+	for (char *c = output; *c; c++)
 		if ((unsigned char)*c < ' ' || (unsigned char)*c > '~')
 			*c = ' ';
-	if (w->script_rc < 0 && (!*said || w->script_rc != -EIO))
+	if (w->script_rc < 0 && (!*output || w->script_rc != -EIO))
 		return err_set(err, EPROTO, "%s; see " LOGS "/xen-hotplug.log on host '%s'", w->script_err.text,
 			       d->host->conf.name);
 	if (w->script_rc < 0 || !strcmp(status, "error") || !strcmp(status, "busy"))
-		return err_set(err, EPROTO, "%s", *said ? said : status);
-	if (!w->adds || !plug_is_disk(w->plug))
+		return err_set(err, EPROTO, "%s", *output ? output : status);
+	if (!w->adds || !hotplug_dev_is_disk(w->plug))
 		return 0;
-	device = domain_plugs_device(d, w->plug->key);
+	device = hotplug_devs_block_device(d, w->plug->key);
 	return device ? 0 : err_set(err, EPROTO, "it wrote neither physical-device-path nor a valid physical-device");
 }
 
-static void record(const struct domain *d)
+static void persist_hotplug_state(const struct domain *d)
 {
 	struct err err;
 
-	if (domain_plugs_record(d, &err) < 0)
+	if (hotplug_devs_save(d, &err) < 0)
 		log_error("domain %s: %s", d->name, err.text);
 }
 
-static void add_no_more(struct domain *d)
+static void drop_pending_adds(struct domain *d)
 {
-	for (struct plug *p = domain_plugs(d), *next; p; p = next) {
+	for (struct plug *p = hotplug_devs(d), *next; p; p = next) {
 		next = p->next;
 		if (p->state == PLUG_NEW)
-			domain_plugs_remove(d, p);
+			hotplug_devs_remove(d, p);
 	}
 }
 
-static void added(struct domain *d, int rc, const struct err *err)
+static void on_device_added(struct domain *d, int rc, const struct err *err)
 {
 	struct work *w = work_of(d);
 
@@ -135,22 +135,22 @@ static void added(struct domain *d, int rc, const struct err *err)
 	w->rc = rc;
 	w->err = *err;
 	w->plug->wanted = false;
-	add_no_more(d);
+	drop_pending_adds(d);
 }
 
-static void removed(struct domain *d, int rc, const struct err *err)
+static void on_device_removed(struct domain *d, int rc, const struct err *err)
 {
 	struct plug *p = work_of(d)->plug;
-	_cleanup_free_ char *backend = backend_of(p);
+	_cleanup_free_ char *backend = backend_path(p);
 
 	if (rc < 0)
 		log_warning("domain %s: %s", d->name, err->text);
-	xs_client_rm(domain_store_client(d->host), 0, backend, NULL, NULL);
-	xs_client_rm(domain_store_client(d->host), 0, plug_node(p->given, "frontend"), NULL, NULL);
-	domain_plugs_remove(d, p);
+	xs_client_rm(domain_xenstore_client(d->host), 0, backend, NULL, NULL);
+	xs_client_rm(domain_xenstore_client(d->host), 0, hotplug_node_value(p->given, "frontend"), NULL, NULL);
+	hotplug_devs_remove(d, p);
 }
 
-static void script_over(struct domain *d)
+static void finish_script(struct domain *d)
 {
 	struct work *w = work_of(d);
 	struct err err;
@@ -165,90 +165,91 @@ static void script_over(struct domain *d)
 			if (strcmp(key, "state") != 0 && !json_object_get(w->plug->given, key))
 				json_object_set(w->plug->left, key, node);
 	}
-	rc = judge(d, &err);
+	rc = check_script_result(d, &err);
 	if (rc < 0)
 		err_prefix(&err, rc, "%s failed", w->doing);
-	(w->adds ? added : removed)(d, rc, &err);
+	(w->adds ? on_device_added : on_device_removed)(d, rc, &err);
 	json_decref(TAKE_PTR(w->unread));
 	json_decref(TAKE_PTR(w->read));
 	w->plug = NULL;
-	record(d);
-	go_on(d);
+	persist_hotplug_state(d);
+	run_next_script(d);
 }
 
-static void on_node(void *data, int rc, const char *answer, size_t len)
+static void on_backend_value(void *data, int rc, const char *reply, size_t len)
 {
 	struct work *w = work_of(data);
 
 	if (rc == 0)
-		json_object_set_new(w->read, json_string_value(json_array_get(w->unread, 0)), json_string(answer));
+		json_object_set_new(w->read, json_string_value(json_array_get(w->unread, 0)), json_string(reply));
 	json_array_remove(w->unread, 0);
 	if (json_array_size(w->unread) == 0)
-		script_over(data);
+		finish_script(data);
 }
 
-static void on_keys(void *data, int rc, const char *keys, size_t len)
+static void on_backend_keys(void *data, int rc, const char *keys, size_t len)
 {
 	struct domain *d = data;
 	struct work *w = work_of(d);
-	_cleanup_free_ char *folder = backend_of(w->plug);
+	_cleanup_free_ char *directory = backend_path(w->plug);
 
 	w->unread = json_array();
 	w->read = json_object();
 	for (const char *key = keys; key < keys + len && json_array_size(w->unread) < NODES_MAX;
 	     key += strlen(key) + 1) {
-		_cleanup_free_ char *path = str_printf("%s/%s", folder, key);
+		_cleanup_free_ char *path = str_printf("%s/%s", directory, key);
 
 		json_array_append_new(w->unread, json_string(key));
-		xs_client_read(domain_store_client(d->host), 0, path, on_node, d);
+		xs_client_read(domain_xenstore_client(d->host), 0, path, on_backend_value, d);
 	}
 	if (json_array_size(w->unread) == 0)
-		script_over(d);
+		finish_script(d);
 }
 
 static void read_backend(struct domain *d)
 {
-	_cleanup_free_ char *folder = backend_of(work_of(d)->plug);
+	_cleanup_free_ char *directory = backend_path(work_of(d)->plug);
 
-	xs_client_directory(domain_store_client(d->host), 0, folder, on_keys, d);
+	xs_client_directory(domain_xenstore_client(d->host), 0, directory, on_backend_keys, d);
 }
 
-static void on_ended(void *data, const struct subprocess_result *result)
+static void on_script_exit(void *data, const struct subprocess_result *result)
 {
 	struct work *w = work_of(data);
 
 	w->process = NULL;
-	w->script_rc = subprocess_check(result, "it", &w->script_err);
+	w->script_rc = subprocess_check_exit(result, "it", &w->script_err);
 	read_backend(data);
 }
 
 /* ---- the start of a script ---- */
 
-static const char *verb_of(const struct work *w)
+static const char *script_action_arg(const struct work *w)
 {
-	if (plug_is_disk(w->plug))
+	if (hotplug_dev_is_disk(w->plug))
 		return w->adds ? "add" : "remove";
 	return w->adds ? "online" : "offline";
 }
 
 /* The lock on the run directory makes a script wait for one that an earlier agent has left running. */
-static int spawn(struct domain *d, struct err *err)
+static int spawn_hotplug_script(struct domain *d, struct err *err)
 {
 	struct work *w = work_of(d);
 	const struct plug *p = w->plug;
-	const char *socket = getenv("XENSTORED_PATH"), *netdev = plug_node(p->given, "gatewaydev");
-	const char *type = plug_is_disk(p) ? NULL : "type_if=vif";
+	const char *socket = getenv("XENSTORED_PATH"), *netdev = hotplug_node_value(p->given, "gatewaydev");
+	const char *type = hotplug_dev_is_disk(p) ? NULL : "type_if=vif";
 	_cleanup_free_ char *lock = domain_run_dir(d->uuid);
-	const char *argv[] = {"timeout", "-sKILL", ORPHAN_S, "flock", "-o", lock, p->script, verb_of(w), type, NULL};
+	const char *argv[] = {"timeout", "-sKILL", ORPHAN_S, "flock", "-o", lock, p->script, script_action_arg(w),
+			      type,	 NULL};
 	char **env = mem_alloc(9 * sizeof(*env)), **e = env;
 	int rc;
 
 	*e++ = str_dup("PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
 	*e++ = str_printf("script=%s", p->script);
 	*e++ = str_dup("XENBUS_BASE_PATH=backend");
-	*e++ = str_printf("XENBUS_TYPE=%s", kind_of(p));
-	*e++ = str_printf("XENBUS_PATH=backend/%s/%u/%u", kind_of(p), p->domid, p->number);
-	if (!plug_is_disk(p)) {
+	*e++ = str_printf("XENBUS_TYPE=%s", backend_type(p));
+	*e++ = str_printf("XENBUS_PATH=backend/%s/%u/%u", backend_type(p), p->domid, p->number);
+	if (!hotplug_dev_is_disk(p)) {
 		*e++ = str_printf("vif=%s", p->tap);
 		*e++ = str_printf("netdev=%s", netdev);
 	}
@@ -257,12 +258,12 @@ static int spawn(struct domain *d, struct err *err)
 	rc = subprocess_run(
 		d->host->loop,
 		&(struct subprocess_options){.argv = argv, .env = (const char *const *)env, .timeout_ms = SCRIPT_MS},
-		on_ended, d, &w->process, err);
+		on_script_exit, d, &w->process, err);
 	strv_free(env);
 	return rc;
 }
 
-static void on_written(void *data, int rc, const char *answer, size_t len)
+static void on_backend_written(void *data, int rc, const char *reply, size_t len)
 {
 	struct domain *d = data;
 	struct work *w = work_of(d);
@@ -271,47 +272,47 @@ static void on_written(void *data, int rc, const char *answer, size_t len)
 	if (rc == -ENOTCONN)
 		rc = err_set(err, ENOTCONN, "XenStore does not answer: start gantry-xenstored");
 	else
-		rc = domain_plugs_check_script(d, w->plug->script, err);
+		rc = hotplug_devs_check_script(d, w->plug->script, err);
 	if (rc == 0)
-		rc = domain_plugs_record(d, err);
+		rc = hotplug_devs_save(d, err);
 	if (rc == 0)
 		rc = path_make_dirs(LOGS, 0755, err);
 	if (rc == 0)
-		rc = spawn(d, err);
+		rc = spawn_hotplug_script(d, err);
 	w->script_rc = rc;
 	if (rc < 0)
 		read_backend(d);
 }
 
-static void begin(struct domain *d, struct plug *p)
+static void begin_hotplug_script(struct domain *d, struct plug *p)
 {
 	struct work *w = work_of(d);
-	_cleanup_free_ char *folder = backend_of(p), *error = str_printf("%s/hotplug-error", folder);
+	_cleanup_free_ char *directory = backend_path(p), *error = str_printf("%s/hotplug-error", directory);
 
 	w->plug = p;
 	w->adds = p->wanted;
 	p->state = PLUG_BEGUN;
-	snprintf(w->doing, sizeof(w->doing), "%s %s: '%s %s'", plug_is_disk(p) ? "disk" : "vif", p->key, p->script,
-		 verb_of(w));
+	snprintf(w->doing, sizeof(w->doing), "%s %s: '%s %s'", hotplug_dev_is_disk(p) ? "disk" : "vif", p->key,
+		 p->script, script_action_arg(w));
 	log_info("domain %s: %s", d->name, w->doing);
-	put_all(d, p, p->given);
-	put_all(d, p, p->left);
-	put(d, p, "state", w->adds ? INIT_WAIT : CLOSED);
+	write_backend_keys(d, p, p->given);
+	write_backend_keys(d, p, p->left);
+	write_backend_key(d, p, "state", w->adds ? INIT_WAIT : CLOSED);
 	if (!w->adds) {
-		put(d, p, "online", "0");
-		put(d, p, "hotplug-status", "");
+		write_backend_key(d, p, "online", "0");
+		write_backend_key(d, p, "hotplug-status", "");
 	}
-	xs_client_rm(domain_store_client(d->host), 0, error, on_written, d);
+	xs_client_rm(domain_xenstore_client(d->host), 0, error, on_backend_written, d);
 }
 
 /* ---- the work ---- */
 
 /* Returns the plug whose script comes next. What was added last is removed first. */
-static struct plug *next_of(const struct domain *d)
+static struct plug *next_pending_device(const struct domain *d)
 {
 	struct plug *unwanted = NULL, *new = NULL;
 
-	for (struct plug *p = domain_plugs(d); p; p = p->next)
+	for (struct plug *p = hotplug_devs(d); p; p = p->next)
 		if (!p->wanted)
 			unwanted = p;
 		else if (p->state == PLUG_NEW && !new)
@@ -319,71 +320,74 @@ static struct plug *next_of(const struct domain *d)
 	return unwanted ? unwanted : new;
 }
 
-static void go_on(struct domain *d)
+static void run_next_script(struct domain *d)
 {
 	struct work *w = work_of(d);
-	struct plug *p = next_of(d);
+	struct plug *p = next_pending_device(d);
 	struct err err;
 
 	if (p && p->wanted && d->life.actual == ACTUAL_STOPPING) {
 		w->rc = err_set(&w->err, ECANCELED, "the domain ends");
-		add_no_more(d);
+		drop_pending_adds(d);
 	} else if (p) {
-		begin(d, p);
+		begin_hotplug_script(d, p);
 		return;
 	}
 	err = w->err;
 	domain_call_done(TAKE_PTR(w->call), w->rc, &err);
 }
 
-bool domain_hotplug_run(struct domain *d, enum job_kind job, storage_cb cb)
+bool domain_hotplug_run_scripts(struct domain *d, enum job_kind job, storage_cb cb)
 {
 	struct work *w = work_of(d);
 
-	if (!next_of(d))
+	if (!next_pending_device(d))
 		return false;
 	*w = (struct work){
 		.call = domain_call_new(d, job, cb), .until_ms = host_now_ms(d->host) + STORE_MS, .watch = w->watch};
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 	return true;
 }
 
 /* Scripts read other parts of the domain's tree, too. A domain that ends may get none any more. */
-static bool has_store(const struct domain *d)
+static bool is_xenstore_ready(const struct domain *d)
 {
-	return xs_client_is_connected(domain_store_client(d->host)) &&
-	       (domain_store_has_tree(d) || d->life.actual == ACTUAL_STOPPING);
+	return xs_client_is_connected(domain_xenstore_client(d->host)) &&
+	       (domain_xenstore_has_tree(d) || d->life.actual == ACTUAL_STOPPING);
 }
 
-static void tend(struct domain *d)
+static void reconcile_hotplug(struct domain *d)
 {
 	struct work *w = work_of(d);
 
 	/* Nobody writes this node: the watch fires once for each connection. */
-	if (domain_plugs(d) && !w->watch)
-		w->watch = xs_client_watch(domain_store_client(d->host), "/tool/gantry-hotplug", on_connected, d);
-	if (w->until_ms && (has_store(d) || host_now_ms(d->host) >= w->until_ms)) {
+	if (hotplug_devs(d) && !w->watch)
+		w->watch = xs_client_watch(domain_xenstore_client(d->host), "/tool/gantry-hotplug",
+					   on_xenstore_connected, d);
+	if (w->until_ms && (is_xenstore_ready(d) || host_now_ms(d->host) >= w->until_ms)) {
 		w->until_ms = 0;
-		go_on(d);
+		run_next_script(d);
 	}
 	if (w->process && w->adds && d->life.actual == ACTUAL_STOPPING)
 		subprocess_cancel(TAKE_PTR(w->process));
 }
 
-static const char *reason(const struct domain *d)
+static const char *hotplug_status_reason(const struct domain *d)
 {
 	const struct work *w = work_of(d);
 
-	if (w->until_ms && !xs_client_is_connected(domain_store_client(d->host)))
+	if (w->until_ms && !xs_client_is_connected(domain_xenstore_client(d->host)))
 		return "its scripts wait for gantry-xenstored";
 	return w->plug ? w->doing : NULL;
 }
 
-static void forget(struct domain *d)
+static void clear_hotplug_state(struct domain *d)
 {
 	if (work_of(d)->watch)
-		xs_client_unwatch(domain_store_client(d->host), work_of(d)->watch);
+		xs_client_unwatch(domain_xenstore_client(d->host), work_of(d)->watch);
 }
 
-const struct domain_part domain_hotplug_part = {
-	.size = sizeof(struct work), .tend = tend, .reason = reason, .forget = forget};
+const struct domain_part domain_hotplug_part = {.size = sizeof(struct work),
+						.reconcile = reconcile_hotplug,
+						.reason = hotplug_status_reason,
+						.forget = clear_hotplug_state};

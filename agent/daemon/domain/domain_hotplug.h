@@ -1,4 +1,4 @@
-/* Runs Xen's hotplug scripts for a domain's plugs (domain_plugs.h) as xl does, one at a time, and without blocking. */
+/* Runs Xen's hotplug scripts for a domain's plugs (hotplug_devs.h) as xl does, one at a time, and without blocking. */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
@@ -8,4 +8,4 @@
  *
  * If a script cannot add its device, it is told to remove it, the other new plugs are dropped, and cb gets the reason:
  * an error that does not pass. A failure to remove a device is only logged. */
-bool domain_hotplug_run(struct domain *d, enum job_kind job, storage_cb cb);
+bool domain_hotplug_run_scripts(struct domain *d, enum job_kind job, storage_cb cb);

@@ -10,17 +10,17 @@
 
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/domain_devices.h"
-#include "agent/daemon/domain/domain_discs.h"
+#include "agent/daemon/domain/domain_cdrom.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/domain/domain_hotplug.h"
-#include "agent/daemon/domain/domain_plugs.h"
+#include "agent/daemon/domain/hotplug_devs.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/domain_resources.h"
 #include "agent/daemon/domain/domain_seed.h"
 #include "agent/daemon/domain/domain_shares.h"
-#include "agent/daemon/domain/domain_speed.h"
+#include "agent/daemon/domain/domain_tuning.h"
 #include "lib/cluster/device_kind.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/base/atomic_file.h"
@@ -33,7 +33,7 @@
 #include "hypervisor/network/bridge.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_args.h"
-#include "hypervisor/qemu/qemu_fill.h"
+#include "hypervisor/qemu/qemu_live_restore.h"
 #include "hypervisor/qemu/qemu_profile.h"
 #include "lib/spec/spec.h"
 
@@ -77,7 +77,7 @@ int domain_launch_check_disk(const struct domain *d, const Gantry__Disk *disk, s
 /* Checks what QEMU would only complain about in its log. */
 static int check_files(const struct domain *d, struct err *err)
 {
-	bool direct = spec_boots_kernel(d->spec);
+	bool direct = spec_is_direct_kernel_boot(d->spec);
 	int rc = direct ? check_file(d, "kernel", d->spec->kernel, R_OK, err) : 0;
 
 	if (rc == 0 && direct)
@@ -87,16 +87,16 @@ static int check_files(const struct domain *d, struct err *err)
 	return rc;
 }
 
-static int taps(struct domain *d, struct err *err)
+static int create_taps(struct domain *d, struct err *err)
 {
 	int rc = 0;
 
 	d->taps = mem_alloc((d->spec->n_nics + 1) * sizeof(char *));
 	for (size_t i = 0, n = 0; i < d->spec->n_nics && !d->spec->isolated && rc == 0; i++)
 		if (!device_of_nic(d->spec, d->spec->nics[i]->mac))
-			rc = domain_port_add(d, d->spec, i, &d->taps[n++], err);
+			rc = domain_tap_create(d, d->spec, i, &d->taps[n++], err);
 	if (rc == 0)
-		rc = domain_ports_guard(d->host, err);
+		rc = domain_ports_update_rules(d->host, err);
 	return rc < 0 ? err_prefix(err, rc, "domain '%s'", d->name) : 0;
 }
 
@@ -108,11 +108,11 @@ static void free_uris(char **uris, size_t n)
 }
 
 /* Returns the AppArmor profile for QEMU; NULL: this host has none, which is logged once. */
-static const char *profile(struct host *h)
+static const char *apparmor_profile(struct host *h)
 {
 	struct err err;
 
-	if (qemu_profile_check(QEMU_PROFILES_LOADED, &err) == 0)
+	if (qemu_apparmor_profile_check(QEMU_PROFILES_LOADED, &err) == 0)
 		return QEMU_PROFILE;
 	if (!h->no_profile_logged)
 		log_notice("domains run without AppArmor's protection of the host: %s", err.text);
@@ -120,7 +120,7 @@ static const char *profile(struct host *h)
 	return NULL;
 }
 
-static int args(struct domain *d, const char *accel, const char *run_dir, char ***ret, struct err *err)
+static int build_qemu_args(struct domain *d, const char *accel, const char *run_dir, char ***ret, struct err *err)
 {
 	size_t n_disks = d->spec->n_disks, n_nics = d->spec->n_nics;
 	char **uris = mem_alloc((n_disks + 1) * sizeof(*uris)), **filled = mem_alloc((n_disks + 1) * sizeof(*filled));
@@ -131,21 +131,21 @@ static int args(struct domain *d, const char *accel, const char *run_dir, char *
 
 	for (size_t i = 0; rc == 0 && i < n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
-		if (host_fill_goal(d->host, disk))
-			disks[i].filled = filled[i] = qemu_fill_socket(run_dir, disk);
+		if (host_live_restore_goal(d->host, disk))
+			disks[i].filled = filled[i] = qemu_live_restore_socket(run_dir, disk);
 		if (*disk->script)
-			uris[i] = domain_plugs_device(d, disk->vdev);
+			uris[i] = hotplug_devs_block_device(d, disk->vdev);
 		else if (disk->pool[0] != '\0' && !disk->empty)
 			rc = domain_disk_uri(d, disk, &uris[i], err);
 		else
 			uris[i] = str_dup(disk->path);
 		disks[i].uri = uris[i];
-		domain_speed_disk(d, disk, &disks[i]);
+		domain_tuning_for_disk(d, disk, &disks[i]);
 	}
 	for (size_t i = 0, n = 0, last = 0; i < n_nics && !d->spec->isolated; i++) {
 		if (device_of_nic(d->spec, d->spec->nics[i]->mac))
 			continue;
-		nics[i] = n ? nics[last] : domain_speed_nic(d);
+		nics[i] = n ? nics[last] : domain_tuning_for_nic(d);
 		nics[i].ifname = d->taps[n++];
 		last = i;
 	}
@@ -153,7 +153,7 @@ static int args(struct domain *d, const char *accel, const char *run_dir, char *
 		rc = qemu_args_build(d->spec,
 				     &(struct qemu_args_host){
 					     .binary = d->host->conf.qemu_binary,
-					     .profile = profile(d->host),
+					     .profile = apparmor_profile(d->host),
 					     .accel = accel,
 					     .qemu_version = d->host->accel.qemu_version,
 					     .run_dir = run_dir,
@@ -175,7 +175,7 @@ static int args(struct domain *d, const char *accel, const char *run_dir, char *
 
 /* Only root may receive memory by post-copy, unless the host allows it to all users. Kernels without this switch allow
  * it. */
-static bool post_copy_for_all(void)
+static bool has_unprivileged_userfaultfd(void)
 {
 	FILE *f = fopen("/proc/sys/vm/unprivileged_userfaultfd", "re");
 	int allowed = f ? fgetc(f) : '1';
@@ -189,24 +189,25 @@ bool domain_launch_disk_needs_root(const struct domain *d, const Gantry__Disk *d
 {
 	if (disk->empty || *disk->script)
 		return false;
-	return disk->pool[0] != '\0' ? !storage_takes_any_port(d->host->storage, disk->pool) : disk->path[0] != '/';
+	return disk->pool[0] != '\0' ? !storage_allows_insecure_port(d->host->storage, disk->pool)
+				     : disk->path[0] != '/';
 }
 
 /* Whether QEMU can run as another user: that user must be able to reconnect to a disk's server, and to receive memory
  * by post-copy. */
-static bool can_change_user(const struct domain *d)
+static bool can_drop_root(const struct domain *d)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++)
 		if (domain_launch_disk_needs_root(d, d->spec->disks[i]))
 			return false;
 	/* What another cluster sends is not for root to read, and needs no post-copy. */
-	return !d->life.run.incoming || post_copy_for_all() || domain_is_from_peer(d);
+	return !d->life.run.incoming || has_unprivileged_userfaultfd() || domain_is_from_peer_cluster(d);
 }
 
 /* Usually the same on every host, and never a uid that another QEMU here has. */
-static uint32_t uid(const struct domain *d)
+static uint32_t choose_qemu_uid(const struct domain *d)
 {
-	uint32_t first = can_change_user(d) ? d->host->conf.qemu_uid_first : 0, place = 0;
+	uint32_t first = can_drop_root(d) ? d->host->conf.qemu_uid_first : 0, place = 0;
 	bool taken = true;
 
 	for (const char *c = d->uuid; *c != '\0'; c++)
@@ -221,9 +222,9 @@ static uint32_t uid(const struct domain *d)
 	return first != 0 ? first + place : 0;
 }
 
-/* The guest's console log is for root only. QEMU would create the file readable for all; its sockets are in a folder
+/* The guest's console log is for root only. QEMU would create the file readable for all; its sockets are in a directory
  * that is closed to others. */
-static int console_log(const struct domain *d, struct err *err)
+static int create_console_log(const struct domain *d, struct err *err)
 {
 	_cleanup_free_ char *path = domain_console_log_path(d->name);
 	_cleanup_close_ int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
@@ -232,16 +233,16 @@ static int console_log(const struct domain *d, struct err *err)
 }
 
 /* All files are available and the leases are held: starts the process. */
-static int make(struct domain *d, struct err *err)
+static int spawn_qemu(struct domain *d, struct err *err)
 {
 	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid), *log_path = domain_log_path(d->name);
 	const char *accel;
 	char **argv = NULL;
-	int rc = host_accel_for(d->host, d->spec, &accel, err);
+	int rc = host_choose_accel(d->host, d->spec, &accel, err);
 
 	if (!d->spec->n_held)
-		d->uid = uid(d);
-	domain_resources_place(d);
+		d->uid = choose_qemu_uid(d);
+	domain_resources_set_numa(d);
 	if (rc == 0)
 		rc = domain_record_make_dir(d->uuid, d->uid, err);
 	if (rc == 0)
@@ -251,29 +252,29 @@ static int make(struct domain *d, struct err *err)
 	if (rc == 0)
 		rc = path_make_dirs(PATH_LOG, 0755, err);
 	if (rc == 0)
-		rc = console_log(d, err);
+		rc = create_console_log(d, err);
 	if (rc == 0)
-		rc = args(d, accel, run_dir, &argv, err);
+		rc = build_qemu_args(d, accel, run_dir, &argv, err);
 	if (rc == 0)
 		rc = domain_shares_start(d, err);
 	if (rc == 0)
 		rc = qemu_process_start(d->host->loop, argv, run_dir, log_path, d->host->qemu_callbacks, d, &d->qemu,
 					err);
-	domain_resources_placed(d);
+	domain_resources_reset_numa(d);
 	if (rc == 0 && d->spec->n_held) {
-		domain_devices_allow_locking(d);
-		qemu_process_allow_ms(d->qemu, domain_devices_open_ms(d));
+		domain_devices_raise_memlock(d);
+		qemu_process_extend_timeout(d->qemu, domain_devices_open_timeout_ms(d));
 	}
 	strv_free(argv);
 	return rc;
 }
 
-static void answer(struct domain *d, enum life_event_kind kind, int rc, const struct err *err)
+static void post_result_event(struct domain *d, enum life_event_kind kind, int rc, const struct err *err)
 {
-	domain_event(d, (struct life_event){.kind = kind, .rc = rc, .text = rc < 0 ? err->text : ""}, NULL);
+	domain_handle_event(d, (struct life_event){.kind = kind, .rc = rc, .text = rc < 0 ? err->text : ""}, NULL);
 }
 
-static void on_ready(void *data, int rc, const struct err *err)
+static void on_hostdevs_ready(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct err local;
@@ -282,64 +283,65 @@ static void on_ready(void *data, int rc, const struct err *err)
 		return;
 	if (rc < 0)
 		err_set(&local, -rc, "domain '%s': %s", d->name, err->text);
-	answer(d, LIFE_LAUNCHED, rc < 0 ? rc : make(d, &local), &local);
+	post_result_event(d, LIFE_LAUNCHED, rc < 0 ? rc : spawn_qemu(d, &local), &local);
 }
 
 /* The devices of the host are given to the user of its QEMU. */
-static void on_plugged(void *data, int rc, const struct err *err)
+static void on_hotplug_scripts_done(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
 	if (rc < 0 || d->life.actual != ACTUAL_STARTING || !d->spec->n_held) {
-		on_ready(d, rc, err);
+		on_hostdevs_ready(d, rc, err);
 		return;
 	}
-	d->uid = uid(d);
-	domain_devices_take(d, JOB_NONE, d->spec, on_ready);
+	d->uid = choose_qemu_uid(d);
+	domain_devices_acquire(d, JOB_NONE, d->spec, on_hostdevs_ready);
 }
 
-static int want_plugs(struct domain *d, struct err *err)
+static int register_scripted_devices(struct domain *d, struct err *err)
 {
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < d->spec->n_disks; i++)
 		if (*d->spec->disks[i]->script)
-			rc = domain_plugs_want_disk(d, d->spec, i, err);
+			rc = hotplug_devs_add_disk(d, d->spec, i, err);
 	if (rc < 0)
 		return err_prefix(err, rc, "domain '%s'", d->name);
-	rc = taps(d, err);
+	rc = create_taps(d, err);
 	/* If the agent is killed while a script runs, the next one finds the domain. */
-	if (rc == 0 && domain_plugs(d))
+	if (rc == 0 && hotplug_devs(d))
 		rc = domain_record_make_dir(d->uuid, 0, err);
-	return rc == 0 && domain_plugs(d) ? domain_record_write(d, err) : rc;
+	return rc == 0 && hotplug_devs(d) ? domain_record_write(d, err) : rc;
 }
 
 /* Creates the taps, and has scripts provide their devices. */
-static void plug(struct domain *d)
+static void set_up_backends(struct domain *d)
 {
 	struct err err;
-	int rc = want_plugs(d, &err);
+	int rc = register_scripted_devices(d, &err);
 
 	if (rc < 0)
-		answer(d, LIFE_LAUNCHED, rc, &err);
-	else if (!domain_hotplug_run(d, JOB_NONE, on_plugged))
-		on_plugged(d, 0, NULL);
+		post_result_event(d, LIFE_LAUNCHED, rc, &err);
+	else if (!domain_hotplug_run_scripts(d, JOB_NONE, on_hotplug_scripts_done))
+		on_hotplug_scripts_done(d, 0, NULL);
 }
 
-static void on_provided(void *data, int rc, const struct err *err)
+static void on_boot_files_ready(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
 	if (rc == 0 && d->life.actual == ACTUAL_STARTING)
-		plug(d);
+		set_up_backends(d);
 	else if (d->life.actual == ACTUAL_STARTING)
-		answer(d, LIFE_LAUNCHED, rc, err);
-	host_wake(d->host);
+		post_result_event(d, LIFE_LAUNCHED, rc, err);
+	host_schedule_reconcile(d->host);
 }
 
 /* Creates the files that QEMU opens, then calls `then`. */
-static void provide(struct domain *d, int (*begin)(struct domain *d, storage_cb cb, void *data, struct err *err),
-		    storage_cb then)
+static void create_boot_files(struct domain *d,
+			      int (*begin)(struct domain *d, storage_cb cb, void *data, struct err *err),
+			      storage_cb then)
 {
 	struct domain_call *call;
 	struct err err;
@@ -350,32 +352,32 @@ static void provide(struct domain *d, int (*begin)(struct domain *d, storage_cb 
 	if (rc == 0)
 		return;
 	err_prefix(&err, rc, "domain '%s'", d->name);
-	answer(d, LIFE_LAUNCHED, rc, &err);
+	post_result_event(d, LIFE_LAUNCHED, rc, &err);
 }
 
-static void on_seed(void *data, int rc, const struct err *err)
+static void on_cloud_init_seed_ready(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
 	if (rc < 0 || d->life.actual != ACTUAL_STARTING || !firmware_has_store(d->spec)) {
-		on_provided(data, rc, err);
+		on_boot_files_ready(data, rc, err);
 		return;
 	}
-	provide(d, domain_firmware_provide, on_provided);
-	host_wake(d->host);
+	create_boot_files(d, domain_firmware_ensure, on_boot_files_ready);
+	host_schedule_reconcile(d->host);
 }
 
 void domain_launch(struct domain *d)
 {
 	if (d->spec->cloud_init)
-		provide(d, domain_seed_provide, on_seed);
+		create_boot_files(d, domain_seed_create_iso, on_cloud_init_seed_ready);
 	else if (firmware_has_store(d->spec))
-		provide(d, domain_firmware_provide, on_provided);
+		create_boot_files(d, domain_firmware_ensure, on_boot_files_ready);
 	else
-		plug(d);
+		set_up_backends(d);
 }
 
-void domain_launch_remove(struct domain *d)
+void domain_launch_cleanup(struct domain *d)
 {
 	struct err err;
 
@@ -384,24 +386,24 @@ void domain_launch_remove(struct domain *d)
 			log_warning("domain %s: %s", d->name, err.text);
 	strv_free(d->taps);
 	d->taps = NULL;
-	domain_shares_end(d);
+	domain_shares_stop(d);
 	domain_record_remove_dir(d->uuid);
 }
 
 /* An ISO image that stayed on the previous host, or was deleted there, must not prevent a restart. A first start
  * reports that the image is missing. */
-static void leave_discs(struct domain *d)
+static void eject_missing_isos(struct domain *d)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		Gantry__Disk *disk = d->spec->disks[i];
 		if (!disk->cdrom || disk->empty || disk->path[0] != '/' || access(disk->path, R_OK) == 0)
 			continue;
 		_cleanup_free_ char *why = str_printf("there is no %s here", disk->path);
-		domain_discs_leave(d, disk, true, why);
+		domain_cdrom_start_empty(d, disk, true, why);
 	}
 }
 
-void domain_launch_plan(struct domain *d, const Gantry__DomainSpec *spec)
+void domain_launch_set_spec(struct domain *d, const Gantry__DomainSpec *spec)
 {
 	if (d->spec)
 		gantry__domain_spec__free_unpacked(d->spec, NULL);
@@ -409,11 +411,11 @@ void domain_launch_plan(struct domain *d, const Gantry__DomainSpec *spec)
 	str_set(&d->name, spec->name);
 }
 
-static void on_checked(void *data, int rc, const struct err *err)
+static void on_disks_checked(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	answer(d, LIFE_CHECKED, rc, err);
+	post_result_event(d, LIFE_CHECKED, rc, err);
 }
 
 /* Files that QEMU needs. */
@@ -426,52 +428,53 @@ static void check_disks(struct domain *d)
 	int rc = check_files(d, &err);
 
 	/* Its firmware store is created later, as for a first start. */
-	if (domain_is_from_peer(d))
+	if (domain_is_from_peer_cluster(d))
 		present.firmware = (char *)"";
 	if (rc == 0) {
-		call = domain_call_new(d, JOB_NONE, on_checked);
+		call = domain_call_new(d, JOB_NONE, on_disks_checked);
 		rc = domain_call_started(call, (incoming ? storage_check_incoming_volumes : storage_check_volumes)(
 						       d->host->storage, &present, domain_call_done, call, &err));
 		if (rc == 0)
 			return;
 	}
-	answer(d, LIFE_CHECKED, rc, &err);
+	post_result_event(d, LIFE_CHECKED, rc, &err);
 }
 
-static void check_discs(struct domain *d);
+static void check_cdroms(struct domain *d);
 
-static void on_disc(void *data, int rc, const struct err *err)
+static void on_cdrom_checked(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
 	if (rc < 0)
-		domain_discs_leave(d, d->spec->disks[d->discs_checked], rc == -ENOENT, err->text);
-	d->discs_checked++;
-	check_discs(d);
+		domain_cdrom_start_empty(d, d->spec->disks[d->cdroms_checked], rc == -ENOENT, err->text);
+	d->cdroms_checked++;
+	check_cdroms(d);
 }
 
 /* Checks one image after the other, because each may be missing. */
-static void check_discs(struct domain *d)
+static void check_cdroms(struct domain *d)
 {
-	for (; d->discs_checked < d->spec->n_disks; d->discs_checked++) {
+	for (; d->cdroms_checked < d->spec->n_disks; d->cdroms_checked++) {
 		Gantry__DomainSpec alone = GANTRY__DOMAIN_SPEC__INIT;
-		Gantry__Disk *disk = d->spec->disks[d->discs_checked];
+		Gantry__Disk *disk = d->spec->disks[d->cdroms_checked];
 		struct domain_call *call;
 		struct err err;
 
-		if (!domain_discs_is_one(disk))
+		if (!domain_cdrom_is_pool_iso(disk))
 			continue;
-		if (domain_discs_pool_lost(d->host, disk->pool)) {
-			domain_discs_leave(d, disk, false, "its ISO image is in a pool that this host cannot reach");
+		if (domain_cdrom_is_pool_lost(d->host, disk->pool)) {
+			domain_cdrom_start_empty(d, disk, false,
+						 "its ISO image is in a pool that this host cannot reach");
 			continue;
 		}
 		alone.disks = &disk;
 		alone.n_disks = 1;
-		call = domain_call_new(d, JOB_NONE, on_disc);
+		call = domain_call_new(d, JOB_NONE, on_cdrom_checked);
 		if (domain_call_started(
 			    call, storage_check_volumes(d->host->storage, &alone, domain_call_done, call, &err)) == 0)
 			return;
-		domain_discs_leave(d, disk, false, err.text);
+		domain_cdrom_start_empty(d, disk, false, err.text);
 	}
 	check_disks(d);
 }
@@ -483,15 +486,15 @@ void domain_launch_check(struct domain *d)
 	struct err err;
 
 	if (!incoming)
-		domain_launch_plan(d, goal->spec);
+		domain_launch_set_spec(d, goal->spec);
 	if (incoming || goal->lease_from[0] != '\0')
-		leave_discs(d);
-	log_notice("domain %s: %s generation %" PRIu64, d->name, incoming ? "room is made for" : "start of",
+		eject_missing_isos(d);
+	log_notice("domain %s: %s generation %" PRIu64, d->name, incoming ? "capacity is freed for" : "start of",
 		   d->life.generation);
 	if (spec_check_texts(d->spec, &err) < 0) {
-		answer(d, LIFE_CHECKED, err_prefix(&err, -EINVAL, "domain '%s'", d->name), &err);
+		post_result_event(d, LIFE_CHECKED, err_prefix(&err, -EINVAL, "domain '%s'", d->name), &err);
 		return;
 	}
-	d->discs_checked = 0;
-	check_discs(d);
+	d->cdroms_checked = 0;
+	check_cdroms(d);
 }

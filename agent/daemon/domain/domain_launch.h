@@ -1,17 +1,17 @@
 /* Starts a domain's QEMU, also for the destination of a migration: its files and volumes are checked, then (with
- * leases, which a destination QEMU gets at COMMIT) bridge, taps, folder, record and process are created. */
+ * leases, which a destination QEMU gets at COMMIT) bridge, taps, directory, record and process are created. */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
 
 /* Sets what the next QEMU is made from; a copy of spec is kept. */
-void domain_launch_plan(struct domain *d, const Gantry__DomainSpec *spec);
+void domain_launch_set_spec(struct domain *d, const Gantry__DomainSpec *spec);
 /* Results in LIFE_CHECKED. */
 void domain_launch_check(struct domain *d);
 /* Results in LIFE_LAUNCHED. */
 void domain_launch(struct domain *d);
 /* Removes what was created for a QEMU that has ended. */
-void domain_launch_remove(struct domain *d);
+void domain_launch_cleanup(struct domain *d);
 /* Whether the server of a disk accepts only ports below 1024, or may do so: a QEMU of another user could not reconnect
  * to it. */
 bool domain_launch_disk_needs_root(const struct domain *d, const Gantry__Disk *disk);

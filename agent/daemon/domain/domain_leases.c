@@ -9,22 +9,22 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/log.h"
 
-static void leased(struct domain *d, int rc, const struct err *err)
+static void post_lease_result(struct domain *d, int rc, const struct err *err)
 {
-	domain_event(d, (struct life_event){.kind = LIFE_LEASED, .rc = rc, .text = err ? err->text : ""}, NULL);
+	domain_handle_event(d, (struct life_event){.kind = LIFE_LEASED, .rc = rc, .text = err ? err->text : ""}, NULL);
 }
 
-static void on_lost(void *data, int rc, const struct err *err)
+static void on_leases_lost(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
 	if (rc == -ESTALE)
-		domain_event(d, (struct life_event){.kind = LIFE_LEASE_LOST, .text = err->text}, NULL);
+		domain_handle_event(d, (struct life_event){.kind = LIFE_LEASE_LOST, .text = err->text}, NULL);
 	else if (d->life.run.leases != LEASES_OFFERED)
 		log_warning("domain %s: %s", d->name, err->text);
 }
 
-static void on_taken(void *data, int rc, const struct err *err)
+static void on_leases_acquired(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
@@ -32,14 +32,14 @@ static void on_taken(void *data, int rc, const struct err *err)
 		d->leases = d->leases_new;
 	d->leases_new = NULL;
 	if (rc == 0 && d->leases)
-		storage_leases_on_lost(d->leases, on_lost, d);
+		storage_leases_on_lost(d->leases, on_leases_lost, d);
 	if (rc == 0)
 		log_info("domain %s: it has its volumes, after %" PRIu64 " ms", d->name,
-			 host_now_ms(d->host) - d->leases_asked_ms);
-	leased(d, rc, err);
+			 host_now_ms(d->host) - d->leases_requested_ms);
+	post_lease_result(d, rc, err);
 }
 
-void domain_leases_take(struct domain *d)
+void domain_leases_acquire(struct domain *d)
 {
 	struct domain_call *call;
 	const Gantry__DomainGoal *goal = d->life.goal;
@@ -53,56 +53,56 @@ void domain_leases_take(struct domain *d)
 		rq.break_generation = goal->lease_from_generation;
 		rq.break_confirmation = goal->lease_confirmation;
 	}
-	d->leases_asked_ms = host_now_ms(d->host);
-	call = domain_call_new(d, JOB_NONE, on_taken);
+	d->leases_requested_ms = host_now_ms(d->host);
+	call = domain_call_new(d, JOB_NONE, on_leases_acquired);
 	rc = domain_call_started(
 		call, storage_leases_acquire(d->host->storage, &rq, domain_call_done, call, &d->leases_new, &err));
 	if (rc == 0)
 		return;
 	d->leases_new = NULL;
 	err_prefix(&err, rc, "domain '%s'", d->name);
-	leased(d, rc, &err);
+	post_lease_result(d, rc, &err);
 }
 
-static void on_back(void *data, int rc, const struct err *err)
+static void on_leases_reclaimed(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	leased(d, rc, err);
+	post_lease_result(d, rc, err);
 }
 
-void domain_leases_take_back(struct domain *d)
+void domain_leases_reclaim(struct domain *d)
 {
 	struct domain_call *call;
 	struct err err;
 	int rc;
 
-	call = domain_call_new(d, JOB_NONE, on_back);
-	rc = domain_call_started(call, storage_leases_take_back(d->leases, domain_call_done, call));
+	call = domain_call_new(d, JOB_NONE, on_leases_reclaimed);
+	rc = domain_call_started(call, storage_leases_reclaim(d->leases, domain_call_done, call));
 	if (rc == 0)
 		return;
 	err_set(&err, -rc, "domain '%s': its leases cannot be taken back: %s", d->name, strerror(-rc));
-	leased(d, rc, &err);
+	post_lease_result(d, rc, &err);
 }
 
-static void on_released(void *data, int rc, const struct err *err)
+static void on_leases_released(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
 	if (rc < 0)
 		log_warning("domain %s: its leases could not be released: %s", d->name, err ? err->text : "");
-	domain_event(d, (struct life_event){.kind = LIFE_RELEASED}, NULL);
+	domain_handle_event(d, (struct life_event){.kind = LIFE_RELEASED}, NULL);
 }
 
 void domain_leases_release(struct domain *d, bool drop)
 {
 	if (d->leases && !drop) {
 		storage_leases_release(TAKE_PTR(d->leases), domain_call_done,
-				       domain_call_new(d, JOB_NONE, on_released));
+				       domain_call_new(d, JOB_NONE, on_leases_released));
 		return;
 	}
 	if (d->leases)
 		storage_leases_drop(d->leases);
 	d->leases = NULL;
-	domain_event(d, (struct life_event){.kind = LIFE_RELEASED}, NULL);
+	domain_handle_event(d, (struct life_event){.kind = LIFE_RELEASED}, NULL);
 }

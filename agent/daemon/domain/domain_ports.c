@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "agent/daemon/domain/domain_firewall.h"
-#include "agent/daemon/domain/domain_plugs.h"
+#include "agent/daemon/domain/hotplug_devs.h"
 #include "lib/cluster/network_kind.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -17,11 +17,11 @@
 #include "hypervisor/qemu/qemu_args.h"
 #include "lib/spec/hotplug_script.h"
 
-#define TEND_EVERY_MS 5000
+#define RECONCILE_EVERY_MS 5000
 
-char *domain_port_name(const struct domain *d, const Gantry__DomainSpec *spec, size_t nic)
+char *domain_tap_name(const struct domain *d, const Gantry__DomainSpec *spec, size_t nic)
 {
-	char *scripted = domain_plugs_tap(d, spec, nic);
+	char *scripted = hotplug_devs_tap_name(d, spec, nic);
 
 	if (scripted)
 		return scripted;
@@ -29,23 +29,24 @@ char *domain_port_name(const struct domain *d, const Gantry__DomainSpec *spec, s
 						  : tap_name(d->uuid, qemu_args_nic_number(spec, nic));
 }
 
-char **domain_port_names(const struct domain *d)
+char **domain_tap_names(const struct domain *d)
 {
 	char **names = mem_alloc((d->spec->n_nics + 1) * sizeof(*names));
 
 	for (size_t i = 0; i < d->spec->n_nics; i++)
-		names[i] = domain_port_name(d, d->spec, i);
+		names[i] = domain_tap_name(d, d->spec, i);
 	return names;
 }
 
 /* Turns a vif's own settings into a network of its own; `name` is its bridge here. */
-static Gantry__Network network_of(const struct host *h, const Gantry__Nic *nic, char name[NETWORK_IFNAME_BYTES])
+static Gantry__Network resolve_nic_network(const struct host *h, const Gantry__Nic *nic,
+					   char name[NETWORK_IFNAME_BYTES])
 {
 	Gantry__Network network = GANTRY__NETWORK__INIT;
 
 	snprintf(name, NETWORK_IFNAME_BYTES, "%s", nic->bridge[0] != '\0' ? nic->bridge : h->conf.bridge);
 	network.name = network.bridge = name;
-	network.vlan = vlan_without_tags(nic->vlan);
+	network.vlan = vlan_parse_untagged(nic->vlan);
 	for (size_t i = 0; h->goals && i < h->goals->n_networks; i++) {
 		const Gantry__Network *n = h->goals->networks[i];
 
@@ -64,10 +65,10 @@ static Gantry__Network network_of(const struct host *h, const Gantry__Nic *nic, 
 	return network;
 }
 
-bool host_bridge_of(const struct host *h, const Gantry__Nic *nic, char ret[NETWORK_IFNAME_BYTES])
+bool host_resolve_bridge(const struct host *h, const Gantry__Nic *nic, char ret[NETWORK_IFNAME_BYTES])
 {
 	char name[NETWORK_IFNAME_BYTES];
-	const Gantry__Network network = network_of(h, nic, name);
+	const Gantry__Network network = resolve_nic_network(h, nic, name);
 
 	network_bridge_name(&network, ret);
 	return !network_is_ovs(&network);
@@ -87,7 +88,7 @@ static int check_ovs(const Gantry__Network *network, const Gantry__Nic *nic, str
 
 static int check_firewall(const struct domain *d, const Gantry__Network *network, struct err *err)
 {
-	if (!network_is_ovs(network) || !domain_firewall_protects(d) || !ovs_is_userspace(network->bridge))
+	if (!network_is_ovs(network) || !domain_firewall_is_enabled(d) || !ovs_is_userspace(network->bridge))
 		return 0;
 	return err_set(
 		err, ENOTSUP,
@@ -96,13 +97,13 @@ static int check_firewall(const struct domain *d, const Gantry__Network *network
 		network->bridge, network->bridge);
 }
 
-int domain_port_add(struct domain *d, const Gantry__DomainSpec *spec, size_t nic, char **ret_name, struct err *err)
+int domain_tap_create(struct domain *d, const Gantry__DomainSpec *spec, size_t nic, char **ret_name, struct err *err)
 {
 	const struct hostconf *conf = &d->host->conf;
 	const struct net_place place = {.host = conf->name, .bridge = conf->bridge, .uplink = conf->uplink};
 	char on[NETWORK_IFNAME_BYTES], bridge[NETWORK_IFNAME_BYTES];
-	const Gantry__Network network = network_of(d->host, spec->nics[nic], on);
-	_cleanup_free_ char *name = domain_port_name(d, spec, nic), *scripted = domain_plugs_tap(d, spec, nic);
+	const Gantry__Network network = resolve_nic_network(d->host, spec->nics[nic], on);
+	_cleanup_free_ char *name = domain_tap_name(d, spec, nic), *scripted = hotplug_devs_tap_name(d, spec, nic);
 	int rc = 0;
 
 	network_bridge_name(&network, bridge);
@@ -115,7 +116,7 @@ int domain_port_add(struct domain *d, const Gantry__DomainSpec *spec, size_t nic
 	if (rc == 0)
 		rc = check_firewall(d, &network, err);
 	if (rc == 0 && scripted)
-		rc = domain_plugs_want_nic(d, spec, nic, name, bridge, err);
+		rc = hotplug_devs_add_nic(d, spec, nic, name, bridge, err);
 	if (rc == 0)
 		rc = tap_create(name, scripted || network_is_ovs(&network) ? NULL : bridge, spec->nics[nic]->mtu,
 				qemu_args_nic_queues(spec, nic), err);
@@ -126,13 +127,13 @@ int domain_port_add(struct domain *d, const Gantry__DomainSpec *spec, size_t nic
 }
 
 /* Returns the NIC behind a tap. One that is being attached is in the goal only. */
-static const Gantry__Nic *card_of(const struct domain *d, const char *tap)
+static const Gantry__Nic *find_nic_of_tap(const struct domain *d, const char *tap)
 {
 	const Gantry__DomainSpec *specs[] = {d->spec, d->life.goal ? d->life.goal->spec : NULL};
 
 	for (size_t s = 0; s < ARRAY_SIZE(specs); s++) {
 		for (size_t i = 0; specs[s] && i < specs[s]->n_nics; i++) {
-			_cleanup_free_ char *name = domain_port_name(d, specs[s], i);
+			_cleanup_free_ char *name = domain_tap_name(d, specs[s], i);
 
 			if (strcmp(name, tap) == 0)
 				return specs[s]->nics[i];
@@ -148,7 +149,7 @@ struct port_list {
 	size_t n, n_ovs;
 };
 
-static void list_add(struct port_list *list, const char *tap, const Gantry__Nic *nic)
+static void port_list_add(struct port_list *list, const char *tap, const Gantry__Nic *nic)
 {
 	list->ports = mem_realloc(list->ports, (list->n + 1) * sizeof(*list->ports));
 	list->ports[list->n++] = (struct port_guard){
@@ -161,10 +162,10 @@ static void list_add(struct port_list *list, const char *tap, const Gantry__Nic 
 	};
 }
 
-static int set_rules(struct nft_table *table, const char *family, const struct port_list *list,
-		     enum port_guard_family guard, struct err *err)
+static int set_nft_rules(struct nft_table *table, const char *family, const struct port_list *list,
+			 enum port_guard_family guard, struct err *err)
 {
-	_cleanup_free_ char *text = port_guard_text(list->ports, list->n, guard);
+	_cleanup_free_ char *text = port_guard_build_ruleset(list->ports, list->n, guard);
 
 	table->family = family;
 	table->name = "gantry";
@@ -172,17 +173,17 @@ static int set_rules(struct nft_table *table, const char *family, const struct p
 }
 
 /* Returns the Open vSwitch port of a tap. */
-static void list_add_ovs(struct port_list *list, const struct host *h, const char *tap, const Gantry__Nic *nic)
+static void port_list_add_ovs(struct port_list *list, const struct host *h, const char *tap, const Gantry__Nic *nic)
 {
 	char name[NETWORK_IFNAME_BYTES];
-	const Gantry__Network network = network_of(h, nic, name);
+	const Gantry__Network network = resolve_nic_network(h, nic, name);
 	struct ovs_port *port;
 
 	list->ovs = mem_realloc(list->ovs, (list->n_ovs + 1) * sizeof(*list->ovs));
 	port = &list->ovs[list->n_ovs++];
 	*port = (struct ovs_port){.tap = tap, .vlan = network.vlan, .trunk = network.trunk};
 	memcpy(port->bridge, name, sizeof(name));
-	list_add(list, tap, nic);
+	port_list_add(list, tap, nic);
 }
 
 static int set_firewall(struct host *h, struct err *err)
@@ -194,14 +195,14 @@ static int set_firewall(struct host *h, struct err *err)
 
 	for (const struct domain *d = h->domains; d; d = d->next) {
 		for (char **tap = d->taps; tap && *tap; tap++) {
-			const Gantry__Nic *nic = card_of(d, *tap);
+			const Gantry__Nic *nic = find_nic_of_tap(d, *tap);
 			Gantry__Network network;
 
-			ports = mem_realloc(ports, mem_room(n + 1) * sizeof(*ports));
+			ports = mem_realloc(ports, mem_grow_array(n + 1) * sizeof(*ports));
 			ports[n++] = (struct filter_port){*tap, d->uuid, nic ? nic->mac : "", nic ? nic->ip : ""};
 			if (!nic || unfiltered.text[0] != '\0')
 				continue;
-			network = network_of(h, nic, name);
+			network = resolve_nic_network(h, nic, name);
 			if (check_firewall(d, &network, &unfiltered) < 0)
 				err_prefix(&unfiltered, 0, "domain '%s'", d->name);
 		}
@@ -209,7 +210,7 @@ static int set_firewall(struct host *h, struct err *err)
 	return domain_firewall_set(h, ports, n, unfiltered.text[0] != '\0' ? unfiltered.text : NULL, err);
 }
 
-static int set_guards(struct host *h, struct err *err)
+static int apply_port_rules(struct host *h, struct err *err)
 {
 	struct port_list in_bridges = {0}, in_ovs = {0};
 	char bridge[NETWORK_IFNAME_BYTES];
@@ -217,21 +218,21 @@ static int set_guards(struct host *h, struct err *err)
 
 	for (const struct domain *d = h->domains; d; d = d->next) {
 		for (char **tap = d->taps; tap && *tap; tap++) {
-			const Gantry__Nic *nic = card_of(d, *tap);
+			const Gantry__Nic *nic = find_nic_of_tap(d, *tap);
 
 			/* The rules for Open vSwitch hold for any tap, wherever a script has put it. */
-			if (nic && domain_plugs_find(d, nic->mac) &&
+			if (nic && hotplug_devs_find(d, nic->mac) &&
 			    strcmp(hotplug_script_name(nic->script), "vif-bridge") != 0)
-				list_add(&in_ovs, *tap, nic);
-			else if (nic && host_bridge_of(h, nic, bridge))
-				list_add(&in_bridges, *tap, nic);
+				port_list_add(&in_ovs, *tap, nic);
+			else if (nic && host_resolve_bridge(h, nic, bridge))
+				port_list_add(&in_bridges, *tap, nic);
 			else if (nic)
-				list_add_ovs(&in_ovs, h, *tap, nic);
+				port_list_add_ovs(&in_ovs, h, *tap, nic);
 		}
 	}
-	rc = set_rules(&h->ports, "bridge", &in_bridges, GUARD_BRIDGE, err);
+	rc = set_nft_rules(&h->ports, "bridge", &in_bridges, GUARD_BRIDGE, err);
 	if (rc == 0)
-		rc = set_rules(&h->ovs_rules, "netdev", &in_ovs, GUARD_NETDEV, err);
+		rc = set_nft_rules(&h->ovs_rules, "netdev", &in_ovs, GUARD_NETDEV, err);
 	/* The port is added after its rules: what a guest sends before that goes nowhere. */
 	if (rc == 0) {
 		h->ovs = h->ovs ? h->ovs : ovs_ports_new(h->loop);
@@ -243,17 +244,17 @@ static int set_guards(struct host *h, struct err *err)
 	return rc;
 }
 
-int domain_ports_guard(struct host *h, struct err *err)
+int domain_ports_update_rules(struct host *h, struct err *err)
 {
 	int rc = set_firewall(h, err);
 
-	return rc < 0 ? rc : set_guards(h, err);
+	return rc < 0 ? rc : apply_port_rules(h, err);
 }
 
-static int keep(struct nft_table *table, struct err *err)
+static int repair_nft_table(struct nft_table *table, struct err *err)
 {
 	bool mended;
-	int rc = nft_table_keep(table, &mended, err);
+	int rc = nft_table_repair(table, &mended, err);
 
 	if (rc == 0 && mended)
 		log_warning("the nftables table '%s gantry', which limits what guests may send, was modified "
@@ -262,7 +263,7 @@ static int keep(struct nft_table *table, struct err *err)
 	return rc;
 }
 
-void domain_ports_tend(struct host *h)
+void domain_ports_reconcile(struct host *h)
 {
 	uint64_t now = host_now_ms(h);
 	struct err err;
@@ -270,12 +271,13 @@ void domain_ports_tend(struct host *h)
 	/* Without goals the networks are unknown: the rules and ports of the previous agent stay. */
 	if (!h->goals)
 		return;
-	if (now >= h->ports_look_ms || domain_firewall_is_stale(h))
+	if (now >= h->ports_check_ms || domain_firewall_is_stale(h))
 		(void)set_firewall(h, &err); /* reports a failure itself */
-	if (now < h->ports_look_ms)
+	if (now < h->ports_check_ms)
 		return;
-	h->ports_look_ms = now + TEND_EVERY_MS;
-	domain_firewall_keep(h);
-	if (set_guards(h, &err) < 0 || keep(&h->ports, &err) < 0 || keep(&h->ovs_rules, &err) < 0)
+	h->ports_check_ms = now + RECONCILE_EVERY_MS;
+	domain_firewall_reattach(h);
+	if (apply_port_rules(h, &err) < 0 || repair_nft_table(&h->ports, &err) < 0 ||
+	    repair_nft_table(&h->ovs_rules, &err) < 0)
 		log_error("guests are not restricted in what they may send: %s", err.text);
 }

@@ -19,29 +19,29 @@
 #include "lib/pb/pbjson.h"
 #include "hypervisor/qemu/qemu_args.h"
 
-static const char *const stage_words[] = {
+static const char *const stage_names[] = {
 	[RECORD_STARTING] = "starting", [RECORD_RUNNING] = "running",	[RECORD_INCOMING] = "incoming",
 	[RECORD_COMPLETE] = "complete", [RECORD_OUTGOING] = "outgoing", [RECORD_SERVING] = "serving",
 };
 
 int domain_record_make_dir(const char *uuid, uint32_t uid, struct err *err)
 {
-	_cleanup_free_ char *dir = domain_run_dir(uuid), *own = str_printf("%s/" QEMU_OWN_FOLDER, dir);
+	_cleanup_free_ char *dir = domain_run_dir(uuid), *own = str_printf("%s/" QEMU_OWN_DIRECTORY, dir);
 	int rc = path_make_dirs(dir, 0700, err);
 
 	if (rc < 0 || uid == 0)
 		return rc;
 	if ((mkdir(own, 0700) < 0 && errno != EEXIST) || lchown(own, uid, uid) < 0 || chown(dir, 0, uid) < 0 ||
 	    chmod(dir, 0710) < 0)
-		return err_set(err, errno, "folder %s cannot be given to user %" PRIu32 ": %s", own, uid,
+		return err_set(err, errno, "directory %s cannot be given to user %" PRIu32 ": %s", own, uid,
 			       strerror(errno));
 	return 0;
 }
 
-/* Removes the folder of QEMU or swtpm, with what they left in it. */
-static void domain_record_empty(int run_dir, const char *folder)
+/* Removes the directory of QEMU or swtpm, with what they left in it. */
+static void remove_run_subdirectory(int run_dir, const char *directory)
 {
-	int fd = openat(run_dir, folder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	int fd = openat(run_dir, directory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
 	struct dirent *e;
 
@@ -49,7 +49,7 @@ static void domain_record_empty(int run_dir, const char *folder)
 		unlinkat(dirfd(dir), e->d_name, 0);
 	if (dir)
 		closedir(dir);
-	unlinkat(run_dir, folder, AT_REMOVEDIR);
+	unlinkat(run_dir, directory, AT_REMOVEDIR);
 }
 
 void domain_record_remove_dir(const char *uuid)
@@ -60,8 +60,8 @@ void domain_record_remove_dir(const char *uuid)
 
 	if (!dir)
 		return;
-	domain_record_empty(dirfd(dir), QEMU_OWN_FOLDER);
-	domain_record_empty(dirfd(dir), QEMU_TPM_FOLDER);
+	remove_run_subdirectory(dirfd(dir), QEMU_OWN_DIRECTORY);
+	remove_run_subdirectory(dirfd(dir), QEMU_TPM_DIRECTORY);
 	while ((e = readdir(dir)))
 		if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0)
 			unlinkat(dirfd(dir), e->d_name, 0);
@@ -78,7 +78,7 @@ int domain_record_write(const struct domain *d, struct err *err)
 	for (char **t = d->taps; t && *t; t++)
 		json_array_append_new(taps, json_string(*t));
 	note = json_pack("{s:s, s:s, s:I, s:s, s:I, s:b, s:b, s:b, s:I, s:I, s:I, s:o, s:o}", "uuid", d->uuid, "name",
-			 d->name, "generation", (json_int_t)d->life.generation, "stage", stage_words[d->life.stage],
+			 d->name, "generation", (json_int_t)d->life.generation, "stage", stage_names[d->life.stage],
 			 "task", (json_int_t)d->life.run.task_id, "ha", d->life.ha, "left", d->life.left, "post_copy",
 			 d->life.run.post_copy, "uid", (json_int_t)d->uid, "nodes", (json_int_t)d->nodes,
 			 "running_since_ms", (json_int_t)d->running_since_ms, "taps", taps, "spec",
@@ -129,10 +129,10 @@ static int domain_record_parse(json_t *json, const char *path, struct domain_rec
 	note->uid = (uint32_t)uid;
 	note->nodes = (uint64_t)nodes;
 	note->mirrored_task = (uint64_t)mirrored;
-	for (i = 0; i < ARRAY_SIZE(stage_words); i++)
-		if (strcmp(stage, stage_words[i]) == 0)
+	for (i = 0; i < ARRAY_SIZE(stage_names); i++)
+		if (strcmp(stage, stage_names[i]) == 0)
 			break;
-	if (i == ARRAY_SIZE(stage_words))
+	if (i == ARRAY_SIZE(stage_names))
 		return err_set(err, EINVAL, "%s: unknown stage '%s'", path, stage);
 	note->stage = (enum record_stage)i;
 	note->taps = mem_alloc((json_array_size(taps) + 1) * sizeof(char *));

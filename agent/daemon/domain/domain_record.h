@@ -1,6 +1,6 @@
-/* The record of one domain in its run folder (PATH_DOMAINS/UUID/state.json): what the agent must know about a QEMU that
- * it finds after its own restart. It is written completely or not at all, and lost with /run in a power loss, as the
- * QEMU is. The record of a stage is on disk before the stage is reported or acted on. */
+/* The record of one domain in its run directory (PATH_DOMAINS/UUID/state.json): what the agent must know about a QEMU
+ * that it finds after its own restart. It is written completely or not at all, and lost with /run in a power loss, as
+ * the QEMU is. The record of a stage is on disk before the stage is reported or acted on. */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
@@ -26,7 +26,7 @@ void domain_record_update(const struct domain *d);
  * atomic_file_read(). */
 int domain_record_read(const char *uuid, struct domain_record *ret, struct err *err);
 void domain_record_free(struct domain_record *note);
-/* Creates the run folder (0700), and removes it with its content. uid not 0: that user may pass through it into a
- * folder of its own. Fails like path_make_dirs(), or with the errno of chown(2). */
+/* Creates the run directory (0700), and removes it with its content. uid not 0: that user may pass through it into a
+ * directory of its own. Fails like path_make_dirs(), or with the errno of chown(2). */
 int domain_record_make_dir(const char *uuid, uint32_t uid, struct err *err);
 void domain_record_remove_dir(const char *uuid);

@@ -21,10 +21,10 @@
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/domain_cgroup.h"
 #include "hypervisor/qemu/domain_scope.h"
-#include "hypervisor/qemu/host_nodes.h"
+#include "hypervisor/qemu/host_numa.h"
 
-#define LOOK_EVERY_MS 10000
-#define ASK_EVERY_MS 5000
+#define POLL_MS 10000
+#define QUERY_EVERY_MS 5000
 #define GATHER_MS 200 /* how long a vCPU is confined to its preferred processors */
 #define MASK_BYTES (LIMIT_HOST_CPUS / 8)
 
@@ -39,10 +39,10 @@ struct host_resources {
 struct domain_resources {
 	pid_t *threads; /* [i]: thread of vCPU i; 0: not known */
 	size_t n_threads;
-	uint64_t ask_at_ms, look_at_ms, goals_index;
+	uint64_t query_at_ms, check_at_ms, goals_index;
 	bool moving, gathering;
 	struct domain_scope *scope; /* NULL: none yet, or no systemd */
-	char *said;		    /* the last error that was logged */
+	char *last_error;	    /* the last error that was logged */
 };
 
 DOMAIN_PART_DATA(struct domain_resources, resources_of, domain_resources)
@@ -64,7 +64,7 @@ void domain_resources_init(struct host *h)
 	CPU_FREE(set);
 	host->cpus.nodes = mem_alloc(HOST_NODES_MAX * sizeof(*host->cpus.nodes));
 	host->nodes = mem_alloc(HOST_NODES_MAX * sizeof(*host->nodes));
-	host->cpus.n_nodes = host_nodes_read(PATH_SYS, host->nodes);
+	host->cpus.n_nodes = host_numa_nodes_read(PATH_SYS, host->nodes);
 	for (size_t i = 0; i < host->cpus.n_nodes; i++)
 		host->cpus.nodes[i] = host->nodes[i].cpus;
 	if (host->cpus.n_nodes == 0)
@@ -85,7 +85,7 @@ void domain_resources_init(struct host *h)
 /* ---- NUMA ---- */
 
 /* Memory of a node that the domains here use; a domain without nodes counts as spread over all. */
-static uint64_t domain_resources_used(const struct domain *d, size_t node)
+static uint64_t numa_node_used_memory(const struct domain *d, size_t node)
 {
 	size_t n = d->host->resources->cpus.n_nodes;
 	uint64_t used = 0;
@@ -102,19 +102,19 @@ static uint64_t domain_resources_used(const struct domain *d, size_t node)
 }
 
 /* The processors that all vCPUs may use together. */
-static void domain_resources_allowed(const struct domain *d, struct cpu_mask *ret)
+static void allowed_cpus(const struct domain *d, struct cpu_mask *ret)
 {
 	const struct cpu_host *host = &d->host->resources->cpus;
 
 	*ret = (struct cpu_mask){0};
 	for (unsigned i = 0; i < d->spec->vcpus; i++) {
 		struct cpu_mask mask = host->online;
-		cpu_mask_read(cpu_mask_of_vcpu(d->spec->cpus, d->spec->n_cpus, i), host, &mask);
-		cpu_mask_add(ret, &mask);
+		cpu_mask_parse(cpu_mask_of_vcpu(d->spec->cpus, d->spec->n_cpus, i), host, &mask);
+		cpu_mask_union(ret, &mask);
 	}
 }
 
-void domain_resources_place(struct domain *d)
+void domain_resources_set_numa(struct domain *d)
 {
 	const struct host_resources *host = d->host->resources;
 	uint64_t reserve = (uint64_t)d->host->conf.memory_reserve_mib << 20;
@@ -130,50 +130,50 @@ void domain_resources_place(struct domain *d)
 		uint64_t bytes = d->spec->huge_pages ? host->nodes[i].huge_bytes[d->spec->huge_pages]
 						     : host->nodes[i].memory_bytes;
 		nodes[i] = (struct numa_node){
-			.memory_bytes = bytes, .used_bytes = domain_resources_used(d, i), .cpus = host->cpus.nodes[i]};
+			.memory_bytes = bytes, .used_bytes = numa_node_used_memory(d, i), .cpus = host->cpus.nodes[i]};
 		nodes[i].used_bytes += d->spec->huge_pages ? 0 : reserve / n;
 	}
-	domain_resources_allowed(d, &allowed);
-	d->nodes = numa_rule(nodes, n, d->spec->memory_bytes, d->spec->vcpus, &allowed);
+	allowed_cpus(d, &allowed);
+	d->nodes = numa_choose_nodes(nodes, n, d->spec->memory_bytes, d->spec->vcpus, &allowed);
 	free(nodes);
-	int rc = host_nodes_prefer(d->nodes);
+	int rc = host_numa_set_preferred(d->nodes);
 	log_notice("domain %s: NUMA nodes %#" PRIx64 " (0: any)%s%s", d->name, d->nodes,
 		   rc < 0 ? ", but its memory may come from others: " : "", rc < 0 ? strerror(-rc) : "");
 }
 
-void domain_resources_placed(struct domain *d)
+void domain_resources_reset_numa(struct domain *d)
 {
 	if (d->nodes != 0)
-		host_nodes_prefer(0);
+		host_numa_set_preferred(0);
 }
 
 /* The preferred processors of a vCPU: from the specification, or those near its memory. False: it has none. */
-static bool domain_resources_soft(const struct domain *d, const Gantry__DomainSpec *spec, unsigned vcpu,
-				  struct cpu_mask *ret)
+static bool soft_affinity_cpus(const struct domain *d, const Gantry__DomainSpec *spec, unsigned vcpu,
+			       struct cpu_mask *ret)
 {
 	const struct cpu_host *host = &d->host->resources->cpus;
 	const char *text = cpu_mask_of_vcpu(spec->cpus_soft, spec->n_cpus_soft, vcpu);
 
 	if (strcmp(text, "all") != 0)
-		return !cpu_mask_read(text, host, ret);
+		return !cpu_mask_parse(text, host, ret);
 	*ret = (struct cpu_mask){0};
 	for (size_t i = 0; i < host->n_nodes; i++)
 		if ((d->nodes >> i & 1) != 0)
-			cpu_mask_add(ret, &host->nodes[i]);
+			cpu_mask_union(ret, &host->nodes[i]);
 	return d->nodes != 0;
 }
 
 /* ---- one domain ---- */
 
-static void domain_resources_say(struct domain *d, const char *text)
+static void log_error_once(struct domain *d, const char *text)
 {
-	if (resources_of(d)->said && strcmp(resources_of(d)->said, text) == 0)
+	if (resources_of(d)->last_error && strcmp(resources_of(d)->last_error, text) == 0)
 		return;
-	str_set(&resources_of(d)->said, text);
+	str_set(&resources_of(d)->last_error, text);
 	log_warning("domain %s: %s", d->name, text);
 }
 
-static void domain_resources_threads_are(void *data, int rc, json_t *ret, const struct err *err)
+static void on_vcpu_threads(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_resources *r = resources_of(d);
@@ -194,11 +194,11 @@ static void domain_resources_threads_are(void *data, int rc, json_t *ret, const 
 		}
 		r->threads[index] = (pid_t)json_integer_value(json_object_get(cpu, "thread-id"));
 	}
-	r->look_at_ms = 0;
-	host_wake(d->host);
+	r->check_at_ms = 0;
+	host_schedule_reconcile(d->host);
 }
 
-static int domain_resources_pin(pid_t thread, const struct cpu_mask *mask)
+static int pin_thread(pid_t thread, const struct cpu_mask *mask)
 {
 	cpu_set_t *want = CPU_ALLOC(LIMIT_HOST_CPUS), *have = CPU_ALLOC(LIMIT_HOST_CPUS);
 	int rc = !want || !have ? -ENOMEM : 0;
@@ -219,21 +219,21 @@ static int domain_resources_pin(pid_t thread, const struct cpu_mask *mask)
 }
 
 /* Moves a vCPU back that runs elsewhere, unless that has just been done. */
-static bool domain_resources_gather(const struct domain *d, const Gantry__DomainSpec *spec, size_t vcpu,
-				    struct cpu_mask *mask)
+static bool enforce_soft_affinity(const struct domain *d, const Gantry__DomainSpec *spec, size_t vcpu,
+				  struct cpu_mask *mask)
 {
 	const struct domain_resources *r = resources_of(d);
 	struct proc_stat now;
 	struct cpu_mask soft;
 
-	if (r->gathering || r->threads[vcpu] == 0 || !domain_resources_soft(d, spec, (unsigned)vcpu, &soft) ||
+	if (r->gathering || r->threads[vcpu] == 0 || !soft_affinity_cpus(d, spec, (unsigned)vcpu, &soft) ||
 	    proc_stat_read(qemu_process_pid(d->qemu), r->threads[vcpu], &now) < 0)
 		return false;
-	return resource_gather_rule(mask, &soft, now.cpu, mask);
+	return resource_soft_affinity_step(mask, &soft, now.cpu, mask);
 }
 
 /* Returns true if some vCPUs are confined to their preferred processors, and have to be released soon. */
-static bool domain_resources_pin_all(struct domain *d, const Gantry__DomainSpec *spec)
+static bool pin_vcpus(struct domain *d, const Gantry__DomainSpec *spec)
 {
 	const struct cpu_host *host = &d->host->resources->cpus;
 	struct domain_resources *r = resources_of(d);
@@ -242,29 +242,29 @@ static bool domain_resources_pin_all(struct domain *d, const Gantry__DomainSpec 
 	for (size_t i = 0; !cpu_mask_is_empty(&host->online) && i < r->n_threads; i++) {
 		const char *text = cpu_mask_of_vcpu(spec->cpus, spec->n_cpus, (unsigned)i);
 		struct cpu_mask mask = host->online;
-		const char *mistake = cpu_mask_read(text, host, &mask);
-		gathering |= domain_resources_gather(d, spec, i, &mask);
+		const char *mistake = cpu_mask_parse(text, host, &mask);
+		gathering |= enforce_soft_affinity(d, spec, i, &mask);
 		/* A vCPU on the wrong processors is better than none: the domain may be here because its own host
 		 * died. */
-		int rc = r->threads[i] != 0 ? domain_resources_pin(r->threads[i], &mask) : 0;
+		int rc = r->threads[i] != 0 ? pin_thread(r->threads[i], &mask) : 0;
 		if (!mistake && (rc == 0 || rc == -ESRCH))
 			continue;
 		_cleanup_free_ char *why = str_printf("vCPU %zu is not pinned to '%.60s' on host '%s': %s", i, text,
 						      d->host->conf.name, mistake ? mistake : strerror(-rc));
-		domain_resources_say(d, why);
+		log_error_once(d, why);
 	}
 	return gathering;
 }
 
-static char *domain_resources_group(const struct domain *d)
+static char *cgroup_name(const struct domain *d)
 {
 	/* Both sides of a migration may run on one kernel. */
 	return str_printf("%s-%" PRIu64, d->uuid, d->life.generation);
 }
 
-static void domain_resources_limit(struct domain *d, const Gantry__DomainSpec *spec, bool moving)
+static void apply_cgroup_limits(struct domain *d, const Gantry__DomainSpec *spec, bool moving)
 {
-	_cleanup_free_ char *group = domain_resources_group(d);
+	_cleanup_free_ char *group = cgroup_name(d);
 	struct host_resources *host = d->host->resources;
 	struct domain_resources *r = resources_of(d);
 	pid_t pid = qemu_process_pid(d->qemu);
@@ -273,18 +273,18 @@ static void domain_resources_limit(struct domain *d, const Gantry__DomainSpec *s
 
 	if (!host->systemd && !host->cgroups)
 		return;
-	host_accel_for(d->host, d->spec, &accel, NULL);
-	struct resource_limits limits = resource_rule(spec, moving, strcmp(accel, "tcg") == 0);
+	host_choose_accel(d->host, d->spec, &accel, NULL);
+	struct resource_limits limits = resource_compute_limits(spec, moving, strcmp(accel, "tcg") == 0);
 	struct domain_cgroup want = {limits.cpu_weight, limits.cpu_quota_us, RESOURCE_PERIOD_US, limits.memory_bytes};
 	if (host->systemd && !r->scope)
 		r->scope = domain_scope_new(&host->scopes, d->uuid, d->name, pid);
 	int rc = r->scope ? domain_scope_set(r->scope, &want, &err)
 			  : domain_cgroup_set(PATH_CGROUP, group, pid, &want, &err);
 	if (rc < 0)
-		domain_resources_say(d, err.text);
+		log_error_once(d, err.text);
 }
 
-static void tend(struct domain *d)
+static void reconcile_resources(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	const Gantry__DomainSpec *spec = goal && goal->generation == d->life.generation ? goal->spec : d->spec;
@@ -296,32 +296,32 @@ static void tend(struct domain *d)
 		return;
 	struct domain_resources *r = resources_of(d);
 	/* vCPUs are added and removed while the domain runs. */
-	if (r->n_threads != spec->vcpus && now >= r->ask_at_ms && !moving && d->life.pending == 0) {
-		r->ask_at_ms = now + ASK_EVERY_MS;
-		domain_ask(d, "query-cpus-fast", NULL, domain_resources_threads_are);
+	if (r->n_threads != spec->vcpus && now >= r->query_at_ms && !moving && d->life.pending == 0) {
+		r->query_at_ms = now + QUERY_EVERY_MS;
+		domain_qmp_execute(d, "query-cpus-fast", NULL, on_vcpu_threads);
 	}
-	if (now < r->look_at_ms && r->goals_index == index && r->moving == moving)
+	if (now < r->check_at_ms && r->goals_index == index && r->moving == moving)
 		return;
 	r->goals_index = index;
 	r->moving = moving;
-	domain_resources_limit(d, spec, moving);
-	r->gathering = domain_resources_pin_all(d, spec);
-	r->look_at_ms = now + (r->gathering ? GATHER_MS : LOOK_EVERY_MS);
+	apply_cgroup_limits(d, spec, moving);
+	r->gathering = pin_vcpus(d, spec);
+	r->check_at_ms = now + (r->gathering ? GATHER_MS : POLL_MS);
 }
 
-static void forget(struct domain *d)
+static void clear_resources_state(struct domain *d)
 {
-	_cleanup_free_ char *group = domain_resources_group(d);
+	_cleanup_free_ char *group = cgroup_name(d);
 
 	if (d->host->resources->cgroups)
 		domain_cgroup_remove(PATH_CGROUP, group);
 	domain_scope_free(resources_of(d)->scope);
 	free(resources_of(d)->threads);
-	free(resources_of(d)->said);
+	free(resources_of(d)->last_error);
 }
 
 const struct domain_part domain_resources_part = {
-	.size = sizeof(struct domain_resources), .tend = tend, .forget = forget};
+	.size = sizeof(struct domain_resources), .reconcile = reconcile_resources, .forget = clear_resources_state};
 
 void domain_resources_report(const struct domain *d, Gantry__DomainReport *r)
 {

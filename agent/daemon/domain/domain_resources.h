@@ -9,7 +9,7 @@
 /* At the agent's start: finds this host's processors, and whether control groups are available. */
 void domain_resources_init(struct host *h);
 /* Before and after the start of the QEMU process: choose its NUMA nodes, and where its memory comes from. */
-void domain_resources_place(struct domain *d);
-void domain_resources_placed(struct domain *d);
+void domain_resources_set_numa(struct domain *d);
+void domain_resources_reset_numa(struct domain *d);
 /* Reports where each vCPU is and how long it ran. */
 void domain_resources_report(const struct domain *d, Gantry__DomainReport *r);

@@ -21,47 +21,47 @@ struct seed {
 	void *data;
 };
 
-/* The file is in the run folder, which is emptied after its QEMU has ended even if this agent restarts. */
+/* The file is in the run directory, which is emptied after its QEMU has ended even if this agent restarts. */
 static char *file_path(const char *run_dir, size_t i)
 {
-	return str_printf("%s/cloud-init.%s", run_dir, cloud_init_seed_name(i));
+	return str_printf("%s/cloud-init.%s", run_dir, cloud_init_seed_file_name(i));
 }
 
-static void remove_files(const char *run_dir)
+static void remove_seed_files(const char *run_dir)
 {
-	for (size_t i = 0; cloud_init_seed_name(i); i++) {
+	for (size_t i = 0; cloud_init_seed_file_name(i); i++) {
 		_cleanup_free_ char *path = file_path(run_dir, i);
 		unlink(path);
 	}
 }
 
-static void on_made(void *data, const struct subprocess_result *result)
+static void on_seed_iso_created(void *data, const struct subprocess_result *result)
 {
 	struct seed *seed = data;
-	struct subprocess_result last_word = *result;
+	struct subprocess_result last_line = *result;
 	struct err err = {0};
 	const char *at = result->err_out;
 
 	/* xorriso's output begins with its banner and ends with the error. */
 	while (at && (at = strchr(at, '\n')) && *++at != '\0')
-		last_word.err_out = at;
-	int rc = subprocess_check(&last_word, "xorriso", &err);
+		last_line.err_out = at;
+	int rc = subprocess_check_exit(&last_line, "xorriso", &err);
 	if (rc < 0)
 		err_prefix(&err, rc, "the cloud-init image cannot be created");
-	remove_files(seed->run_dir);
+	remove_seed_files(seed->run_dir);
 	seed->cb(seed->data, rc, &err);
 	free(seed->run_dir);
 	free(seed);
 }
 
 /* The image's files in xorriso's form NAME=PATH, after the other arguments. */
-static int write_files(const struct domain *d, const char *run_dir, char ***argv, size_t *n, struct err *err)
+static int write_seed_files(const struct domain *d, const char *run_dir, char ***argv, size_t *n, struct err *err)
 {
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && cloud_init_seed_name(i); i++) {
+	for (size_t i = 0; rc == 0 && cloud_init_seed_file_name(i); i++) {
 		_cleanup_free_ char *path = file_path(run_dir, i), *text = cloud_init_seed_text(d->spec, i);
-		_cleanup_free_ char *graft = str_printf("%s=%s", cloud_init_seed_name(i), path);
+		_cleanup_free_ char *graft = str_printf("%s=%s", cloud_init_seed_file_name(i), path);
 		if (!text)
 			continue;
 		rc = atomic_file_write(path, text, strlen(text), 0600, err);
@@ -70,7 +70,7 @@ static int write_files(const struct domain *d, const char *run_dir, char ***argv
 	return rc;
 }
 
-int domain_seed_provide(struct domain *d, storage_cb cb, void *data, struct err *err)
+int domain_seed_create_iso(struct domain *d, storage_cb cb, void *data, struct err *err)
 {
 	/* No date and no program version: the image is the same wherever it is created. */
 	static const char *const env[] = {"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C", "SOURCE_DATE_EPOCH=1",
@@ -104,7 +104,7 @@ int domain_seed_provide(struct domain *d, storage_cb cb, void *data, struct err 
 		pb_string_append(&argv, &n, fixed[i]);
 	unlink(image);
 	if (rc == 0)
-		rc = write_files(d, run_dir, &argv, &n, err);
+		rc = write_seed_files(d, run_dir, &argv, &n, err);
 	argv = mem_realloc(argv, (n + 1) * sizeof(*argv));
 	argv[n] = NULL;
 	*seed = (struct seed){.run_dir = str_dup(run_dir), .cb = cb, .data = data};
@@ -112,10 +112,10 @@ int domain_seed_provide(struct domain *d, storage_cb cb, void *data, struct err 
 		rc = subprocess_run(d->host->loop,
 				    &(struct subprocess_options){
 					    .argv = (const char *const *)argv, .env = env, .timeout_ms = TIMEOUT_MS},
-				    on_made, seed, NULL, err);
+				    on_seed_iso_created, seed, NULL, err);
 	strv_free(argv);
 	if (rc < 0) {
-		remove_files(run_dir);
+		remove_seed_files(run_dir);
 		free(seed->run_dir);
 		free(seed);
 	}

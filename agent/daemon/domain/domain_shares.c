@@ -25,22 +25,22 @@
 #include "hypervisor/qemu/qemu_args.h"
 #include "lib/spec/shares.h"
 
-#define LOOK_EVERY_MS 2000
+#define POLL_MS 2000
 
-/* ---- which folders ---- */
+/* ---- which directories ---- */
 
 /* A guest's root can make programs that are setuid root. Other users of the host must not be able to run them. */
-static bool is_closed(int allowed, int folder)
+static bool is_private_to_root(int allowed, int directory)
 {
 	struct statvfs fs;
 	struct stat st;
 
 	return (fstat(allowed, &st) == 0 && st.st_uid == 0 && !(st.st_mode & (S_IXGRP | S_IXOTH))) ||
-	       (fstatvfs(folder, &fs) == 0 && (fs.f_flag & ST_NOSUID));
+	       (fstatvfs(directory, &fs) == 0 && (fs.f_flag & ST_NOSUID));
 }
 
-/* Follows no link: the guest of a folder above may have made it. Returns a descriptor. */
-static int open_below(const char *allowed, const char *rest, bool readonly, struct err *err)
+/* Follows no link: the guest of a directory above may have made it. Returns a descriptor. */
+static int open_beneath(const char *allowed, const char *rest, bool readonly, struct err *err)
 {
 	struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
 			       .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS};
@@ -48,10 +48,11 @@ static int open_below(const char *allowed, const char *rest, bool readonly, stru
 	int fd = above < 0 ? -1 : (int)syscall(SYS_openat2, above, rest, &how, sizeof(how));
 
 	if (fd < 0 && errno == ELOOP)
-		return err_set(err, EACCES, "its path has a symbolic link below %s: name the folder itself", allowed);
+		return err_set(err, EACCES, "its path has a symbolic link below %s: name the directory itself",
+			       allowed);
 	if (fd < 0)
 		return err_set(err, errno, "%s; it must exist on every host that may run the domain", strerror(errno));
-	if (readonly || is_closed(above, fd))
+	if (readonly || is_private_to_root(above, fd))
 		return fd;
 	close(fd);
 	return err_set(err, EACCES,
@@ -60,25 +61,26 @@ static int open_below(const char *allowed, const char *rest, bool readonly, stru
 		       allowed, allowed);
 }
 
-static int open_folder(const struct hostconf *conf, const Gantry__Share *share, struct err *err)
+static int open_directory(const struct hostconf *conf, const Gantry__Share *share, struct err *err)
 {
-	for (unsigned i = 0; i < conf->share_folders_count; i++) {
-		const char *rest = shares_below(conf->share_folders[i], share->path);
+	for (unsigned i = 0; i < conf->share_directories_count; i++) {
+		const char *rest = shares_relative_path(conf->share_directories[i], share->path);
 
 		if (rest)
-			return open_below(conf->share_folders[i], rest, share->readonly, err);
+			return open_beneath(conf->share_directories[i], rest, share->readonly, err);
 	}
-	return err_set(err, EACCES,
-		       "it is not below one of share_folders in the host's host.yaml: add a folder above it there, and "
-		       "restart gantry-agent");
+	return err_set(
+		err, EACCES,
+		"it is not below one of share_directories in the host's host.yaml: add a directory above it there, and "
+		"restart gantry-agent");
 }
 
 /* ---- the process ---- */
 
 struct server {
-	const char *place; /* where the folder is mounted, for this process only */
+	const char *place; /* where the directory is mounted, for this process only */
 	bool readonly;
-	int folder;
+	int directory;
 };
 
 /* virtiofsd of QEMU 7.2 has no read-only mode, so the mount has it. It confines itself to that mount, with namespaces
@@ -89,8 +91,8 @@ static const char *mount_share(const void *data)
 	struct mount_attr limits = {.attr_set = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV |
 						(s->readonly ? MOUNT_ATTR_RDONLY : 0)};
 
-	if (fchdir(s->folder) < 0 || unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) < 0 ||
-	    mount(".", s->place, NULL, MS_BIND, NULL) < 0 ||
+	if (fchdir(s->directory) < 0 || unshare(CLONE_NEWNS) < 0 ||
+	    mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) < 0 || mount(".", s->place, NULL, MS_BIND, NULL) < 0 ||
 	    mount_setattr(AT_FDCWD, s->place, 0, &limits, sizeof(limits)) < 0 || chdir("/") < 0)
 		return "mount the share";
 	return NULL;
@@ -111,29 +113,29 @@ static int listen_at(const char *path)
 	return -1;
 }
 
-static char *path_of(const struct domain *d, size_t i, const char *ending)
+static char *share_file_path(const struct domain *d, size_t i, const char *ending)
 {
 	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid);
 
 	return qemu_args_share_path(run_dir, i, ending);
 }
 
-static int start_one(const struct domain *d, size_t i, struct err *err)
+static int start_share(const struct domain *d, size_t i, struct err *err)
 {
 	/* Debian 12 has it with QEMU, later releases have a package of its own. */
 	static const char *const own = "/usr/libexec/virtiofsd", *const of_qemu = "/usr/lib/qemu/virtiofsd";
-	_cleanup_free_ char *place = path_of(d, i, ""), *socket_path = path_of(d, i, ".sock"),
-			    *pid_path = path_of(d, i, ".pid"), *log_path = domain_log_path(d->name),
+	_cleanup_free_ char *place = share_file_path(d, i, ""), *socket_path = share_file_path(d, i, ".sock"),
+			    *pid_path = share_file_path(d, i, ".pid"), *log_path = domain_log_path(d->name),
 			    *source = str_printf("source=%s", place);
-	_cleanup_close_ int folder = open_folder(&d->host->conf, d->spec->shares[i], err), socket = -1, log = -1;
+	_cleanup_close_ int directory = open_directory(&d->host->conf, d->spec->shares[i], err), socket = -1, log = -1;
 	pid_t pid = 0;
 
-	if (folder < 0)
-		return folder;
+	if (directory < 0)
+		return directory;
 	if ((mkdir(place, 0700) < 0 && errno != EEXIST) || (socket = listen_at(socket_path)) < 0 ||
 	    (log = open(log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640)) < 0)
 		return err_set(err, errno, "cannot prepare for virtiofsd: %s", strerror(errno));
-	const struct server server = {.place = place, .readonly = d->spec->shares[i]->readonly, .folder = folder};
+	const struct server server = {.place = place, .readonly = d->spec->shares[i]->readonly, .directory = directory};
 	const char *program = access(of_qemu, X_OK) == 0 ? of_qemu : own;
 	const struct spawn_options options = {
 		.argv = (const char *[]){program, "--fd=0", "-o", source, "-o", "modcaps=-mknod:-setfcap", NULL},
@@ -158,7 +160,7 @@ int domain_shares_start(struct domain *d, struct err *err)
 		int rc = shares_check(d->spec, i, err);
 
 		if (rc == 0)
-			rc = start_one(d, i, err);
+			rc = start_share(d, i, err);
 		if (rc < 0)
 			return err_prefix(err, rc, "domain '%s': share '%.200s' on host '%s'", d->name,
 					  d->spec->shares[i]->path, d->host->conf.name);
@@ -167,20 +169,20 @@ int domain_shares_start(struct domain *d, struct err *err)
 }
 
 /* Returns a pidfd, or -1 if it does not run. */
-static int find(const struct domain *d, size_t i)
+static int find_virtiofsd(const struct domain *d, size_t i)
 {
-	_cleanup_free_ char *path = path_of(d, i, ".pid");
+	_cleanup_free_ char *path = share_file_path(d, i, ".pid");
 	int pidfd;
 	pid_t pid;
 
-	return pidfile_find(path, &pid, &pidfd, NULL) == 0 ? pidfd : -1;
+	return pidfile_find_process(path, &pid, &pidfd, NULL) == 0 ? pidfd : -1;
 }
 
-void domain_shares_end(const struct domain *d)
+void domain_shares_stop(const struct domain *d)
 {
 	for (size_t i = 0; d->spec && i < d->spec->n_shares; i++) {
-		_cleanup_free_ char *place = path_of(d, i, "");
-		_cleanup_close_ int pidfd = find(d, i);
+		_cleanup_free_ char *place = share_file_path(d, i, "");
+		_cleanup_close_ int pidfd = find_virtiofsd(d, i);
 
 		if (pidfd >= 0)
 			syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, NULL, 0);
@@ -191,22 +193,22 @@ void domain_shares_end(const struct domain *d)
 /* ---- while the guest runs ---- */
 
 struct shares {
-	uint64_t look_ms;
+	uint64_t check_ms;
 	char *lost;
 };
 
 DOMAIN_PART_DATA(struct shares, shares_of, domain_shares)
 
 /* A new virtiofsd would not know the guest's open files. */
-static void tend(struct domain *d)
+static void reconcile_shares(struct domain *d)
 {
 	struct shares *s = shares_of(d);
 
-	if (d->life.actual != ACTUAL_RUNNING || s->lost || host_now_ms(d->host) < s->look_ms)
+	if (d->life.actual != ACTUAL_RUNNING || s->lost || host_now_ms(d->host) < s->check_ms)
 		return;
-	s->look_ms = host_now_ms(d->host) + LOOK_EVERY_MS;
+	s->check_ms = host_now_ms(d->host) + POLL_MS;
 	for (size_t i = 0; !s->lost && i < d->spec->n_shares; i++) {
-		_cleanup_close_ int pidfd = find(d, i);
+		_cleanup_close_ int pidfd = find_virtiofsd(d, i);
 
 		if (pidfd < 0)
 			s->lost = str_printf("virtiofsd of share %s has ended, and the guest waits for it in vain: "
@@ -217,15 +219,17 @@ static void tend(struct domain *d)
 		log_error("domain %s: %s", d->name, s->lost);
 }
 
-static const char *reason(const struct domain *d)
+static const char *shares_status_reason(const struct domain *d)
 {
 	return shares_of(d)->lost;
 }
 
-static void forget(struct domain *d)
+static void clear_shares_state(struct domain *d)
 {
 	free(shares_of(d)->lost);
 }
 
-const struct domain_part domain_shares_part = {
-	.size = sizeof(struct shares), .tend = tend, .reason = reason, .forget = forget};
+const struct domain_part domain_shares_part = {.size = sizeof(struct shares),
+					       .reconcile = reconcile_shares,
+					       .reason = shares_status_reason,
+					       .forget = clear_shares_state};

@@ -1,11 +1,11 @@
-/* Serves a domain's shared folders (docs/admin/shares.md): a virtiofsd for each, which outlives the agent as QEMU does,
- * and ends with QEMU. It sees only its folder, which has to be below one of share_folders in host.yaml. */
+/* Serves a domain's shared directories (docs/admin/shares.md): a virtiofsd for each, which outlives the agent as QEMU
+ * does, and ends with QEMU. It sees only its directory, which has to be below one of share_directories in host.yaml. */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
 
-/* Starts them before QEMU; the run folder has to exist. -EINVAL: a share is invalid; -EACCES: this host does not allow
- * its path; otherwise the errno of open(2), or the errors of spawn_start() and pidfile_write(). */
+/* Starts them before QEMU; the run directory has to exist. -EINVAL: a share is invalid; -EACCES: this host does not
+ * allow its path; otherwise the errno of open(2), or the errors of spawn_start() and pidfile_write(). */
 int domain_shares_start(struct domain *d, struct err *err);
 /* Ends those that are left, because QEMU never connected to them. */
-void domain_shares_end(const struct domain *d);
+void domain_shares_stop(const struct domain *d);

@@ -7,10 +7,10 @@ struct job_requests domain_job_requests(const struct domain *d)
 	return (struct job_requests){d->life.goal, host_migration_goal(d->host, d->uuid)};
 }
 
-enum job_kind domain_job_blocker(struct domain *d, enum job_kind job)
+enum job_kind domain_job_find_blocker(struct domain *d, enum job_kind job)
 {
 	struct job_requests requests = domain_job_requests(d);
-	enum job_kind blocker = job_blocker(&d->life.run.jobs, requests, job);
+	enum job_kind blocker = job_find_blocker(&d->life.run.jobs, requests, job);
 	enum job_kind awaited = job_is_requested(requests, job) ? blocker : JOB_NONE;
 
 	if (awaited != JOB_NONE && awaited != d->awaited_jobs[job])
@@ -21,15 +21,15 @@ enum job_kind domain_job_blocker(struct domain *d, enum job_kind job)
 
 bool domain_job_may_begin(struct domain *d, enum job_kind job, bool io_error)
 {
-	return domain_job_blocker(d, job) == JOB_NONE &&
-	       domain_life_is_ready_for(&d->life, job, d->qmp_ready && domain_qmp(d), io_error);
+	return domain_job_find_blocker(d, job) == JOB_NONE &&
+	       domain_life_is_ready_for_job(&d->life, job, d->qmp_ready && domain_qmp(d), io_error);
 }
 
 void domain_job_begin(struct domain *d, enum job_kind job)
 {
 	log_debug("domain %s: job '%s' begins", d->name, job_name(job));
 	d->life.run.jobs.active[job] = true;
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 }
 
 void domain_job_end(struct domain *d, enum job_kind job)
@@ -39,5 +39,5 @@ void domain_job_end(struct domain *d, enum job_kind job)
 		return;
 	log_debug("domain %s: job '%s' ends", d->name, job_name(job));
 	d->life.run.jobs.active[job] = false;
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 }

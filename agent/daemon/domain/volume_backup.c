@@ -8,13 +8,13 @@
 #include "lib/base/cleanup.h"
 #include "storage/volume.h"
 
-int volume_backup_ask(struct host *h, const Gantry__Volume *volume, Gantry__BackupVerb verb, const char *socket,
-		      const struct backup_program_callbacks *callbacks, void *data, struct backup_program **ret,
-		      struct err *err)
+int volume_backup_start_helper(struct host *h, const Gantry__Volume *volume, Gantry__BackupVerb verb,
+			       const char *socket, const struct backup_program_callbacks *callbacks, void *data,
+			       struct backup_program **ret, struct err *err)
 {
 	const Gantry__BackupPart *part = volume->backup;
 	const Gantry__Pool *pool = storage_find_pool(h->storage, volume->pool);
-	_cleanup_free_ char *path = pool ? volume_half_path(pool, volume) : NULL;
+	_cleanup_free_ char *path = pool ? volume_partial_path(pool, volume) : NULL;
 	_cleanup_free_ char *run = str_printf("%s task %" PRIu64 " %s", h->goals->cluster_uuid,
 					      volume->fill_task ? volume->fill_task : volume->task_id, h->conf.name);
 	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;

@@ -11,15 +11,15 @@
 #define VCPU_THREAD "CPU "    /* QEMU's names of these threads: "CPU 0/KVM" */
 
 struct arrival {
-	uint64_t look_ms; /* when to check next; 0: nothing to check */
-	uint64_t vcpu_ns; /* at the last check */
+	uint64_t check_ms; /* when to check next; 0: nothing to check */
+	uint64_t vcpu_ns;  /* at the last check */
 	bool still;
 };
 
 DOMAIN_PART_DATA(struct arrival, arrival_of, arrival_check)
 
 /* Reads the first line of a small file in /proc; false: it does not exist. */
-static bool first_line(pid_t pid, const char *thread, const char *file, char *ret, size_t size)
+static bool read_first_line(pid_t pid, const char *thread, const char *file, char *ret, size_t size)
 {
 	char path[128];
 	bool there;
@@ -43,9 +43,9 @@ static uint64_t vcpu_time_ns(pid_t pid)
 	snprintf(path, sizeof(path), "/proc/%d/task", (int)pid);
 	dir = opendir(path);
 	while (dir && (entry = readdir(dir)))
-		if (first_line(pid, entry->d_name, "comm", line, sizeof(line)) &&
+		if (read_first_line(pid, entry->d_name, "comm", line, sizeof(line)) &&
 		    strncmp(line, VCPU_THREAD, strlen(VCPU_THREAD)) == 0 &&
-		    first_line(pid, entry->d_name, "schedstat", line, sizeof(line)) &&
+		    read_first_line(pid, entry->d_name, "schedstat", line, sizeof(line)) &&
 		    sscanf(line, "%" SCNu64, &ns) == 1)
 			sum += ns;
 	if (dir)
@@ -54,51 +54,53 @@ static uint64_t vcpu_time_ns(pid_t pid)
 }
 
 /* Tells the switches where the guest is now; QEMU's own announcements began before the guest had its tap. */
-void arrival_check_announce(struct domain *d)
+void arrival_announce_macs(struct domain *d)
 {
-	domain_ask(d, "announce-self",
-		   json_pack("{s:i, s:i, s:i, s:i}", "initial", 50, "max", 550, "rounds", 5, "step", 100),
-		   domain_minor_done);
+	domain_qmp_execute(d, "announce-self",
+			   json_pack("{s:i, s:i, s:i, s:i}", "initial", 50, "max", 550, "rounds", 5, "step", 100),
+			   domain_log_qmp_failure);
 }
 
 void arrival_check_begin(struct domain *d)
 {
-	*arrival_of(d) = (struct arrival){.look_ms = host_now_ms(d->host) + ANNOUNCE_AGAIN_MS};
+	*arrival_of(d) = (struct arrival){.check_ms = host_now_ms(d->host) + ANNOUNCE_AGAIN_MS};
 }
 
-static void tend(struct domain *d)
+static void reconcile_arrival_check(struct domain *d)
 {
 	struct arrival *a = arrival_of(d);
 	uint64_t now = host_now_ms(d->host), ran_ns;
 	bool first = a->vcpu_ns == 0, was = a->still;
 
-	if (a->look_ms == 0 || now < a->look_ms)
+	if (a->check_ms == 0 || now < a->check_ms)
 		return;
-	a->look_ms = 0;
+	a->check_ms = 0;
 	a->still = false;
 	if (d->life.actual != ACTUAL_RUNNING || !domain_has_qemu(d))
 		return;
 	if (first)
-		arrival_check_announce(d);
+		arrival_announce_macs(d);
 	ran_ns = vcpu_time_ns(qemu_process_pid(d->qemu));
 	a->still = ran_ns != 0 && ran_ns == a->vcpu_ns;
 	a->vcpu_ns = ran_ns;
 	if ((first && ran_ns != 0) || a->still)
-		a->look_ms = now + ARRIVAL_STILL_MS;
+		a->check_ms = now + ARRIVAL_STILL_MS;
 	if (a->still != was)
-		host_wake(d->host);
+		host_schedule_reconcile(d->host);
 }
 
-static const char *reason(const struct domain *d)
+static const char *arrival_check_status_reason(const struct domain *d)
 {
 	return arrival_of(d)->still ? "its processors have done nothing since it arrived here: look at its console"
 				    : NULL;
 }
 
-static void report(const struct domain *d, Gantry__DomainReport *report)
+static void report_arrival_check_status(const struct domain *d, Gantry__DomainReport *report)
 {
 	report->still |= arrival_of(d)->still;
 }
 
-const struct domain_part arrival_check_part = {
-	.size = sizeof(struct arrival), .tend = tend, .reason = reason, .report = report};
+const struct domain_part arrival_check_part = {.size = sizeof(struct arrival),
+					       .reconcile = reconcile_arrival_check,
+					       .reason = arrival_check_status_reason,
+					       .report = report_arrival_check_status};

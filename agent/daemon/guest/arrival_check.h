@@ -6,6 +6,6 @@
 #include "agent/daemon/domain/domain.h"
 
 /* Announces the guest to the network. */
-void arrival_check_announce(struct domain *d);
+void arrival_announce_macs(struct domain *d);
 /* Starts the check: QEMU was told to resume the guest. */
 void arrival_check_begin(struct domain *d);

@@ -54,7 +54,7 @@ static void console_send_close(struct client *c, const char *why)
 	client_send(c, &message);
 }
 
-static struct client *writer_of(const struct console *con)
+static struct client *find_console_writer(const struct console *con)
 {
 	for (struct client *c = con->domain->host->clients; c; c = c->next)
 		if (c->console == con && c->console_writer)
@@ -62,7 +62,7 @@ static struct client *writer_of(const struct console *con)
 	return NULL;
 }
 
-static void console_keep(struct console *con, const char *data, size_t len)
+static void console_append_history(struct console *con, const char *data, size_t len)
 {
 	buf_append(&con->history, data, len);
 	if (con->history.len > LIMIT_CONSOLE_HISTORY_BYTES)
@@ -77,7 +77,7 @@ static void console_on_closed(uv_handle_t *handle)
 	free(con);
 }
 
-static void console_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
+static void console_on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 {
 	struct console *con = handle->data;
 
@@ -97,7 +97,7 @@ static void console_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chun
 		con->up = false;
 		return;
 	}
-	console_keep(con, chunk->base, (size_t)n);
+	console_append_history(con, chunk->base, (size_t)n);
 	for (struct client *c = con->domain->host->clients, *next; c; c = next) {
 		next = c->next;
 		if (c->console == con)
@@ -111,13 +111,13 @@ static void console_on_connected(uv_connect_t *connect, int status)
 
 	if (!con->domain)
 		return;
-	if (status < 0 || uv_read_start((uv_stream_t *)&con->pipe, console_alloc, console_on_read) < 0)
+	if (status < 0 || uv_read_start((uv_stream_t *)&con->pipe, console_on_alloc, console_on_read) < 0)
 		log_warning("domain %s: its console cannot be reached: %s", con->domain->name, uv_strerror(status));
 	else
 		con->up = true;
 }
 
-static void console_seed(struct console *con)
+static void console_load_history(struct console *con)
 {
 	_cleanup_free_ char *path = domain_console_log_path(con->domain->name);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -126,7 +126,7 @@ static void console_seed(struct console *con)
 	ssize_t n;
 
 	while (fd >= 0 && (n = pread(fd, con->chunk, sizeof(con->chunk), from)) > 0) {
-		console_keep(con, con->chunk, (size_t)n);
+		console_append_history(con, con->chunk, (size_t)n);
 		from += n;
 	}
 }
@@ -147,7 +147,7 @@ void console_attach(struct domain *d, bool from_log)
 	con->connect.data = con;
 	d->console = con;
 	if (from_log)
-		console_seed(con);
+		console_load_history(con);
 	uv_pipe_connect(&con->connect, &con->pipe, path, console_on_connected);
 }
 
@@ -183,7 +183,7 @@ int console_open(struct client *c, const Gantry__ConsoleOpen *open, struct err *
 		console_attach(d, false);
 	if (!d || !d->console)
 		return err_set(err, ENOENT, "domain '%s' does not run on host '%s'", open->domain, c->host->conf.name);
-	if (!open->read_only && writer_of(d->console))
+	if (!open->read_only && find_console_writer(d->console))
 		return err_set_status(err, EBUSY, STATUS(EXISTS),
 				      "the console of '%s' is already open for writing; open it read-only", d->name);
 	c->console = d->console;
@@ -202,7 +202,7 @@ static void console_on_written(uv_write_t *write, int status)
 
 	if (con->domain && con->writer_paused &&
 	    uv_stream_get_write_queue_size((uv_stream_t *)&con->pipe) < CONSOLE_INPUT_QUEUE_BYTES) {
-		struct client *c = writer_of(con);
+		struct client *c = find_console_writer(con);
 		con->writer_paused = false;
 		if (c && c->conn)
 			rpc_conn_pause_reading(c->conn, false);
@@ -226,7 +226,7 @@ static int send_to_guest(struct console *con, const void *data, size_t len)
 	return rc;
 }
 
-void console_type(struct domain *d, const void *data, size_t len)
+void console_send_keys(struct domain *d, const void *data, size_t len)
 {
 	if (d->console && d->console->up)
 		send_to_guest(d->console, data, len);

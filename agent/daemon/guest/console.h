@@ -17,6 +17,6 @@ void console_detach(struct domain *d, const char *why);
  * console has a writer already, or the client has a console. */
 int console_open(struct client *c, const Gantry__ConsoleOpen *open, struct err *err);
 /* Sends keystrokes without becoming the writer. */
-void console_type(struct domain *d, const void *data, size_t len);
+void console_send_keys(struct domain *d, const void *data, size_t len);
 void console_input(struct client *c, const uint8_t *data, size_t len);
 void console_client_gone(struct client *c);

@@ -29,7 +29,7 @@
 #include "agent/daemon/domain/firmware_moment.h"
 #include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/guest/domain_io.h"
-#include "agent/daemon/guest/domain_round.h"
+#include "agent/daemon/guest/domain_replication.h"
 #include "agent/daemon/guest/guest_agent.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "hypervisor/qemu/qemu_backup.h"
@@ -52,7 +52,7 @@
 
 enum backup_phase {
 	BACKUP_OPEN,	/* of a stopped domain: a program opens the disks and serves them */
-	BACKUP_LOOK,	/* what does QEMU know since the last backup? */
+	BACKUP_CHECK,	/* what does QEMU know since the last backup? */
 	BACKUP_PREPARE, /* scratch files and filters, one disk after the other */
 	BACKUP_FREEZE,	/* the guest agent flushes and freezes the file systems */
 	BACKUP_SWITCH,	/* the moment */
@@ -71,7 +71,7 @@ struct domain_backup {
 	struct qemu_backup moment;
 	json_t *nodes; /* of LOOK */
 	size_t at;     /* PREPARE, EXPORT: the next disk */
-	uint64_t began_ms, paused_ms, again_ms, look_ms, tidy_ms;
+	uint64_t began_ms, paused_ms, again_ms, check_ms, tidy_ms;
 	struct backup_program *program;
 	struct backup_pace pace;   /* READ */
 	struct subprocess *server; /* OPEN to TIDY */
@@ -83,13 +83,13 @@ struct domain_backup {
 	struct err err;
 };
 
-/* Whether it is a round of an asynchronous replica (domain_round.h). */
-static inline bool backup_is_round(const struct domain_backup *b)
+/* Whether it is a round of an asynchronous replica (domain_replication.h). */
+static inline bool backup_is_replication(const struct domain_backup *b)
 {
 	return b->job && b->job->round;
 }
 
-static void backup_start_program(struct domain *d);
+static void backup_start_helper(struct domain *d);
 
 /* ---- the input of gantry-backup ---- */
 
@@ -103,8 +103,8 @@ static const Gantry__Repository *backup_repository(const struct domain *d, const
 	return NULL;
 }
 
-static Gantry__BackupJob *program_job(const struct domain *d, const Gantry__DomainGoal *goal,
-				      const Gantry__Repository *repository)
+static Gantry__BackupJob *build_backup_job(const struct domain *d, const Gantry__DomainGoal *goal,
+					   const Gantry__Repository *repository)
 {
 	const Gantry__AgentGoals *goals = d->host->goals;
 	Gantry__BackupJob *job = PB_NEW(Gantry__BackupJob, gantry__backup_job__init);
@@ -133,12 +133,12 @@ static Gantry__BackupJob *program_job(const struct domain *d, const Gantry__Doma
 #define TIDY_AGAIN_MS 50
 
 struct backup_part {
-	bool looked; /* for what an earlier agent left in this QEMU */
-	bool leaves; /* a migration has begun. If it fails, no bitmap is trusted any more */
+	bool checked; /* for what an earlier agent left in this QEMU */
+	bool leaves;  /* a migration has begun. If it fails, no bitmap is trusted any more */
 };
 DOMAIN_PART_DATA(struct backup_part, part_of, domain_backup)
 
-bool domain_backup_holds(const struct domain *d)
+bool domain_backup_pauses_guest(const struct domain *d)
 {
 	return d->backup && d->backup->phase == BACKUP_SWITCH;
 }
@@ -146,7 +146,7 @@ bool domain_backup_holds(const struct domain *d)
 bool domain_backups_active(const struct host *h)
 {
 	for (const struct domain *d = h->domains; d; d = d->next)
-		if (d->backup && d->backup->phase != BACKUP_ENDED && !backup_is_round(d->backup))
+		if (d->backup && d->backup->phase != BACKUP_ENDED && !backup_is_replication(d->backup))
 			return true;
 	return false;
 }
@@ -161,7 +161,7 @@ static void backup_free(struct domain_backup *b)
 	free(b);
 }
 
-static void backup_forget(struct domain *d)
+static void backup_discard(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
 
@@ -171,17 +171,17 @@ static void backup_forget(struct domain *d)
 	d->backup = NULL;
 	b->domain = NULL;
 	if (b->program)
-		backup_program_end(b->program);
+		backup_program_stop(b->program);
 	else
 		backup_free(b);
 }
 
-static void backup_next(struct domain *d, enum backup_phase phase)
+static void backup_set_phase(struct domain *d, enum backup_phase phase)
 {
 	d->backup->phase = phase;
 	d->backup->at = 0;
 	d->backup->again_ms = 0;
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 }
 
 /* Does nothing from TIDY on. The guest goes on, whatever has failed. */
@@ -192,38 +192,38 @@ static void backup_fail(struct domain *d, const char *reason)
 	if (b->phase >= BACKUP_TIDY)
 		return;
 	err_set(&b->err, EIO, "%s", reason);
-	if (backup_is_round(b))
-		domain_round_ended(d, b->job, NULL, domain_round_is_wanted(d, b->job) ? reason : NULL);
+	if (backup_is_replication(b))
+		domain_replication_ended(d, b->job, NULL, domain_replication_can_continue(d, b->job) ? reason : NULL);
 	else
 		log_error("domain %s: task %" PRIu64 ": its backup failed: %s", d->name, b->task_id, reason);
 	guest_agent_thaw(d);
 	if (b->program)
-		backup_program_end(b->program);
-	backup_next(d, BACKUP_TIDY);
+		backup_program_stop(b->program);
+	backup_set_phase(d, BACKUP_TIDY);
 }
 
 /* ---- QMP ---- */
 
 /* The guest runs again. */
-static void backup_switched(struct domain *d)
+static void backup_on_guest_resumed(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
 
 	guest_agent_thaw(d);
-	if (!backup_is_round(b))
+	if (!backup_is_replication(b))
 		log_notice("domain %s: task %" PRIu64 ": the moment of its backup took %" PRIu64 " ms%s", d->name,
 			   b->task_id, host_now_ms(d->host) - b->paused_ms,
 			   b->job->backup->guest_frozen ? ", with frozen file systems" : "");
 	fault_point("backup.switched");
-	backup_next(d, BACKUP_EXPORT);
+	backup_set_phase(d, BACKUP_EXPORT);
 }
 
-static void backup_on_answer(void *data, int rc, json_t *ret, const struct err *err)
+static void backup_on_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
 	if (rc == 0 && d->backup->phase == BACKUP_SWITCH && !domain_job_is_busy(d, d->backup->kind))
-		backup_switched(d);
+		backup_on_guest_resumed(d);
 	if (rc == 0)
 		return;
 	if (d->backup->phase == BACKUP_TIDY)
@@ -233,7 +233,7 @@ static void backup_on_answer(void *data, int rc, json_t *ret, const struct err *
 }
 
 /* Sends all commands at once; QEMU carries them out in this order. commands: taken over. */
-static void backup_send(struct domain *d, json_t *commands)
+static void backup_send_qmp(struct domain *d, json_t *commands)
 {
 	json_t *one;
 	size_t i;
@@ -241,8 +241,8 @@ static void backup_send(struct domain *d, json_t *commands)
 
 	json_array_foreach (commands, i, one) {
 		if (rc == 0)
-			rc = domain_job_execute(d, d->backup->kind, json_string_value(json_object_get(one, "execute")),
-						json_incref(json_object_get(one, "arguments")), backup_on_answer);
+			rc = domain_job_qmp(d, d->backup->kind, json_string_value(json_object_get(one, "execute")),
+					    json_incref(json_object_get(one, "arguments")), backup_on_qmp_reply);
 	}
 	json_decref(commands);
 	/* With many disks the end of a long list waits for the next look. */
@@ -252,41 +252,41 @@ static void backup_send(struct domain *d, json_t *commands)
 
 static void backup_send_fd(struct domain *d, const char *command, json_t *args, int fd)
 {
-	if (domain_job_execute_fd(d, d->backup->kind, command, args, fd, backup_on_answer) < 0)
+	if (domain_job_qmp_fd(d, d->backup->kind, command, args, fd, backup_on_qmp_reply) < 0)
 		backup_fail(d, "QEMU does not answer");
 }
 
 /* ---- LOOK ---- */
 
-static void backup_on_look(void *data, int rc, json_t *ret, const struct err *err)
+static void backup_on_block_nodes(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
-	if (d->backup->phase != BACKUP_LOOK)
+	if (d->backup->phase != BACKUP_CHECK)
 		return;
 	if (rc < 0) {
 		backup_fail(d, err->text);
 		return;
 	}
 	d->backup->nodes = json_incref(ret);
-	backup_next(d, BACKUP_PREPARE);
+	backup_set_phase(d, BACKUP_PREPARE);
 }
 
 /* Neither this nor query-blockstats reads the images. */
-static void backup_ask(struct domain *d, const char *command, json_t *args, qmp_reply_cb cb)
+static void backup_query_qemu(struct domain *d, const char *command, json_t *args, qmp_reply_cb cb)
 {
-	if (domain_job_execute(d, d->backup->kind, command, args, cb) < 0)
+	if (domain_job_qmp(d, d->backup->kind, command, args, cb) < 0)
 		d->backup->again_ms = host_now_ms(d->host) + TIDY_AGAIN_MS;
 }
 
-static void backup_ask_nodes(struct domain *d, qmp_reply_cb cb)
+static void backup_query_block_nodes(struct domain *d, qmp_reply_cb cb)
 {
-	backup_ask(d, "query-named-block-nodes", json_pack("{s:b}", "flat", 1), cb);
+	backup_query_qemu(d, "query-named-block-nodes", json_pack("{s:b}", "flat", 1), cb);
 }
 
 /* ---- PREPARE ---- */
 
-static bool backup_has_room(struct domain *d)
+static bool backup_has_scratch_space(struct domain *d)
 {
 	struct statvfs fs;
 
@@ -315,7 +315,7 @@ static int backup_open_scratch(const struct domain *d, const Gantry__Disk *disk,
 
 static void backup_prepare_disk(struct domain *d, size_t i)
 {
-	uint64_t size = qemu_backup_size(d->spec, i, d->backup->nodes);
+	uint64_t size = qemu_backup_disk_size(d->spec, i, d->backup->nodes);
 	struct err err;
 
 	if (size == 0) {
@@ -330,13 +330,13 @@ static void backup_prepare_disk(struct domain *d, size_t i)
 	}
 	backup_send_fd(d, "add-fd", json_pack("{s:i}", "fdset-id", qemu_backup_fdset(i)), fd);
 	if (d->backup->phase == BACKUP_PREPARE)
-		backup_send(d, qemu_backup_prepare(d->spec, i));
+		backup_send_qmp(d, qemu_backup_prepare(d->spec, i));
 }
 
 /* Returns the next disk that backups have, from i on, or n_disks. */
-static size_t backup_disk_from(const struct domain *d, size_t i)
+static size_t backup_next_disk(const struct domain *d, size_t i)
 {
-	while (i < d->spec->n_disks && !qemu_backup_has(d->spec->disks[i]))
+	while (i < d->spec->n_disks && !qemu_backup_includes_disk(d->spec->disks[i]))
 		i++;
 	return i;
 }
@@ -344,12 +344,12 @@ static size_t backup_disk_from(const struct domain *d, size_t i)
 static void backup_prepare(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
-	size_t i = backup_disk_from(d, b->at);
+	size_t i = backup_next_disk(d, b->at);
 
 	if (i == d->spec->n_disks && b->at == 0) {
 		backup_fail(d, "the domain has no disk that could be copied");
 	} else if (i == d->spec->n_disks) {
-		backup_next(d, BACKUP_FREEZE);
+		backup_set_phase(d, BACKUP_FREEZE);
 	} else {
 		b->at = i + 1;
 		backup_prepare_disk(d, i);
@@ -368,7 +368,7 @@ static void firmware_changed(struct domain *d)
 					: FIRMWARE_MOMENT_FAILED);
 }
 
-static void on_firmware(void *data, int rc, const struct buf *content, const struct err *err)
+static void on_firmware_read(void *data, int rc, const struct buf *content, const struct err *err)
 {
 	struct domain *d = domain_call_end(data);
 	struct domain_backup *b = d ? d->backup : NULL;
@@ -381,7 +381,7 @@ static void on_firmware(void *data, int rc, const struct buf *content, const str
 		return;
 	}
 	ProtobufCBinaryData *kept = &b->job->backup->firmware;
-	if (b->firmware_read && !firmware_moment_holds(kept->data, kept->len, content)) {
+	if (b->firmware_read && !firmware_copy_is_consistent(kept->data, kept->len, content)) {
 		firmware_changed(d);
 		return;
 	}
@@ -389,7 +389,7 @@ static void on_firmware(void *data, int rc, const struct buf *content, const str
 	b->firmware_read = true;
 	if (b->phase == BACKUP_READ) {
 		d->backup_tries = 0;
-		backup_start_program(d);
+		backup_start_helper(d);
 	}
 }
 
@@ -398,12 +398,12 @@ static void read_firmware(struct domain *d)
 	struct domain_call *call = domain_call_new(d, d->backup->kind, NULL);
 	struct err err;
 
-	if (domain_call_started(call, domain_firmware_read(d, on_firmware, call, &err)) < 0)
+	if (domain_call_started(call, domain_firmware_read(d, on_firmware_read, call, &err)) < 0)
 		backup_fail(d, err.text);
 }
 
 /* Reads the firmware store just before the moment. Returns false until that is done. */
-static bool backup_has_firmware(struct domain *d)
+static bool backup_preread_firmware(struct domain *d)
 {
 	if (!firmware_has_store(d->spec) || d->backup->firmware_read)
 		return true;
@@ -412,29 +412,30 @@ static bool backup_has_firmware(struct domain *d)
 }
 
 /* Reads the firmware store after the moment, and starts gantry-backup. */
-static void backup_read(struct domain *d)
+static void backup_start_transfer(struct domain *d)
 {
-	backup_next(d, BACKUP_READ);
+	backup_set_phase(d, BACKUP_READ);
 	if (firmware_has_store(d->spec))
 		read_firmware(d);
 	else
-		backup_start_program(d);
+		backup_start_helper(d);
 }
 
 /* ---- FREEZE and SWITCH ---- */
 
-static void backup_switch(struct domain *d)
+static void backup_take_point_in_time(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
-	uint64_t base_ms = qemu_backup_base(d->spec, b->moment.repository, b->nodes);
+	uint64_t base_ms = qemu_backup_base_time(d->spec, b->moment.repository, b->nodes);
 
-	backup_next(d, BACKUP_SWITCH);
+	backup_set_phase(d, BACKUP_SWITCH);
 	b->paused_ms = host_now_ms(d->host);
 	/* Later than the one before, even if the clock was set back. */
 	b->moment.time_ms = clock_wall_ms() > base_ms ? clock_wall_ms() : base_ms + 1;
 	b->job->backup->time_ms = b->moment.time_ms;
 	b->job->base_ms = b->job->backup->base_ms = base_ms;
-	backup_send(d, qemu_backup_switch(d->spec, &b->moment, d->life.actual == ACTUAL_RUNNING, b->nodes));
+	backup_send_qmp(
+		d, qemu_backup_start_point_in_time(d->spec, &b->moment, d->life.actual == ACTUAL_RUNNING, b->nodes));
 }
 
 static void backup_freeze(struct domain *d)
@@ -445,23 +446,23 @@ static void backup_freeze(struct domain *d)
 	if (b->paused_ms == 0) {
 		b->paused_ms = host_now_ms(d->host);
 		/* A failover is like a power cut in any case. */
-		if (d->life.actual == ACTUAL_RUNNING && !backup_is_round(b))
+		if (d->life.actual == ACTUAL_RUNNING && !backup_is_replication(b))
 			guest_agent_freeze(d);
 	}
-	freeze = guest_agent_freeze_is(d);
-	if (freeze == GUEST_FREEZE_ASKED && host_now_ms(d->host) - b->paused_ms < FREEZE_MS)
+	freeze = guest_agent_freeze_state(d);
+	if (freeze == GUEST_FREEZE_REQUESTED && host_now_ms(d->host) - b->paused_ms < FREEZE_MS)
 		return;
-	if (!backup_has_firmware(d))
+	if (!backup_preread_firmware(d))
 		return;
 	b->job->backup->guest_frozen = freeze == GUEST_FREEZE_DONE;
 	fault_point("backup.frozen");
-	backup_switch(d);
+	backup_take_point_in_time(d);
 }
 
 /* ---- EXPORT ---- */
 
 /* Only root can connect: QEMU gets the socket, which it could not create itself. */
-static int backup_socket(const struct domain *d, const char *path, struct err *err)
+static int backup_create_socket(const struct domain *d, const char *path, struct err *err)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -483,11 +484,11 @@ static char *backup_socket_path(const struct domain *d)
 	return str_printf(PATH_DOMAINS "/%s/backup.sock", d->uuid);
 }
 
-static void backup_listen(struct domain *d)
+static void backup_start_nbd_server(struct domain *d)
 {
 	_cleanup_free_ char *path = backup_socket_path(d);
 	struct err err;
-	_cleanup_close_ int fd = backup_socket(d, path, &err);
+	_cleanup_close_ int fd = backup_create_socket(d, path, &err);
 
 	if (fd < 0) {
 		backup_fail(d, err.text);
@@ -495,7 +496,7 @@ static void backup_listen(struct domain *d)
 	}
 	backup_send_fd(d, "getfd", json_pack("{s:s}", "fdname", QEMU_BACKUP_SOCKET), fd);
 	if (d->backup->phase == BACKUP_EXPORT)
-		backup_send(d, qemu_backup_listen());
+		backup_send_qmp(d, qemu_backup_start_nbd_server());
 }
 
 /* gantry-backup will read disk i there. base: see qemu_backup_export() */
@@ -521,25 +522,26 @@ static void backup_export_disk(struct domain *d, size_t i)
 {
 	const struct domain_backup *b = d->backup;
 	_cleanup_free_ char *path = backup_socket_path(d),
-			    *base = qemu_backup_bitmap(d->spec, i, b->moment.repository, b->job->base_ms, b->nodes);
+			    *base = qemu_backup_bitmap_name(d->spec, i, b->moment.repository, b->job->base_ms,
+							    b->nodes);
 
-	if (backup_is_round(b) && d->spec->disks[i]->readonly)
+	if (backup_is_replication(b) && d->spec->disks[i]->readonly)
 		return;
-	backup_add_disk(d, i, qemu_backup_size(d->spec, i, b->nodes), path, base);
-	backup_send(d, qemu_backup_export(d->spec, i, base));
+	backup_add_disk(d, i, qemu_backup_disk_size(d->spec, i, b->nodes), path, base);
+	backup_send_qmp(d, qemu_backup_export(d->spec, i, base));
 }
 
 static void backup_export(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
-	size_t i = backup_disk_from(d, b->at);
+	size_t i = backup_next_disk(d, b->at);
 
 	if (b->at == 0)
-		backup_listen(d);
+		backup_start_nbd_server(d);
 	if (b->phase != BACKUP_EXPORT)
 		return;
 	if (i == d->spec->n_disks) {
-		backup_read(d);
+		backup_start_transfer(d);
 	} else {
 		b->at = i + 1;
 		backup_export_disk(d, i);
@@ -548,7 +550,7 @@ static void backup_export(struct domain *d)
 
 /* ---- READ ---- */
 
-static void backup_on_step(void *data, const Gantry__BackupStep *step)
+static void backup_on_progress(void *data, const Gantry__BackupStep *step)
 {
 	struct domain_backup *b = data;
 
@@ -556,7 +558,7 @@ static void backup_on_step(void *data, const Gantry__BackupStep *step)
 	b->total_bytes = step->total_bytes;
 }
 
-static void backup_on_requests(void *data, int rc, json_t *ret, const struct err *err)
+static void backup_on_blockstats(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_backup *b = d->backup;
@@ -566,22 +568,23 @@ static void backup_on_requests(void *data, int rc, json_t *ret, const struct err
 	if (b->phase != BACKUP_READ)
 		return;
 	if (rc == 0 && b->program)
-		rest_ms = backup_pace_look(&b->pace, qemu_backup_requests(ret), now_ms);
+		rest_ms = backup_pace_next_pause_ms(&b->pace, qemu_backup_guest_io_count(ret), now_ms);
 	if (rest_ms)
-		backup_program_rest(b->program, rest_ms);
-	b->look_ms = now_ms + (rest_ms ? rest_ms : BACKUP_PACE_WORK_MS);
+		backup_program_throttle(b->program, rest_ms);
+	b->check_ms = now_ms + (rest_ms ? rest_ms : BACKUP_PACE_WORK_MS);
 }
 
 /* A round of an asynchronous replica never rests: it has to keep its interval. */
-static void backup_watch(struct domain *d)
+static void backup_poll_guest_io(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
 
-	if (backup_has_room(d) && b->total_bytes && !backup_is_round(b) && host_now_ms(d->host) >= b->look_ms)
-		backup_ask(d, "query-blockstats", NULL, backup_on_requests);
+	if (backup_has_scratch_space(d) && b->total_bytes && !backup_is_replication(b) &&
+	    host_now_ms(d->host) >= b->check_ms)
+		backup_query_qemu(d, "query-blockstats", NULL, backup_on_blockstats);
 }
 
-static void backup_on_end(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void backup_on_helper_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct domain_backup *b = data;
 	struct domain *d = b->domain;
@@ -591,7 +594,7 @@ static void backup_on_end(void *data, int rc, const Gantry__BackupStep *last, co
 		backup_free(b);
 		return;
 	}
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 	if (b->phase != BACKUP_READ)
 		return;
 	if (rc < 0 || !last->backup) {
@@ -602,19 +605,20 @@ static void backup_on_end(void *data, int rc, const Gantry__BackupStep *last, co
 	for (size_t i = 0; i < b->result->n_disks; i++)
 		pb_set_bytes(&b->result->disks[i]->index, NULL, 0);
 	pb_set_bytes(&b->result->firmware, NULL, 0);
-	if (backup_is_round(b))
-		domain_round_ended(d, b->job, b->result, NULL);
+	if (backup_is_replication(b))
+		domain_replication_ended(d, b->job, b->result, NULL);
 	else
 		log_notice("domain %s: task %" PRIu64 ": its backup is complete: %" PRIu64 " MiB read, %" PRIu64
 			   " MiB stored",
 			   d->name, b->task_id, b->result->read_bytes >> 20, b->result->stored_bytes >> 20);
 	fault_point("backup.complete");
-	backup_next(d, BACKUP_TIDY);
+	backup_set_phase(d, BACKUP_TIDY);
 }
 
-static void backup_start_program(struct domain *d)
+static void backup_start_helper(struct domain *d)
 {
-	static const struct backup_program_callbacks callbacks = {.on_step = backup_on_step, .on_end = backup_on_end};
+	static const struct backup_program_callbacks callbacks = {.on_step = backup_on_progress,
+								  .on_end = backup_on_helper_exit};
 	struct domain_backup *b = d->backup;
 	struct err err;
 
@@ -624,7 +628,7 @@ static void backup_start_program(struct domain *d)
 
 /* ---- TIDY ---- */
 
-static void backup_on_left(void *data, int rc, json_t *ret, const struct err *err)
+static void backup_on_leftover_nodes(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
@@ -632,7 +636,7 @@ static void backup_on_left(void *data, int rc, json_t *ret, const struct err *er
 	d->backup->nodes = rc == 0 ? json_incref(ret) : NULL;
 }
 
-static void backup_on_devices(void *data, int rc, json_t *ret, const struct err *err)
+static void backup_on_cleanup_devices(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_backup *b = d->backup;
@@ -645,12 +649,13 @@ static void backup_on_devices(void *data, int rc, json_t *ret, const struct err 
 	_cleanup_free_ char *path = backup_socket_path(d);
 	unlink(path); /* nobody connects any more */
 	clients = unix_clients_exist(path);
-	commands = part_of(d)->leaves ? qemu_backup_forget(d->spec, b->nodes)
-				      : qemu_backup_tidy(d->spec, b->nodes, ret, b->moment.time_ms ? &b->moment : NULL,
-							 b->result != NULL, clients);
+	commands = part_of(d)->leaves
+			   ? qemu_backup_remove_bitmaps(d->spec, b->nodes)
+			   : qemu_backup_cleanup(d->spec, b->nodes, ret, b->moment.time_ms ? &b->moment : NULL,
+						 b->result != NULL, clients);
 	if (json_array_size(commands) > 0 || clients) {
 		b->tidy_ms = b->tidy_ms ? b->tidy_ms : host_now_ms(d->host);
-		backup_send(d, commands);
+		backup_send_qmp(d, commands);
 		return;
 	}
 	json_decref(commands);
@@ -658,11 +663,11 @@ static void backup_on_devices(void *data, int rc, json_t *ret, const struct err 
 		part_of(d)->leaves = false;
 		return;
 	}
-	part_of(d)->looked = true;
-	backup_next(d, BACKUP_ENDED);
+	part_of(d)->checked = true;
+	backup_set_phase(d, BACKUP_ENDED);
 	/* No earlier agent has left anything, or the next pass begins anew. */
 	if ((!b->job && b->tidy_ms == 0) || (b->again && !b->program))
-		backup_forget(d);
+		backup_discard(d);
 }
 
 /* ---- beginning ---- */
@@ -674,8 +679,8 @@ static void backup_new(struct domain *d, uint64_t task_id, Gantry__BackupJob *jo
 	struct err err;
 
 	*b = (struct domain_backup){
-		.domain = d, .task_id = task_id, .job = job, .began_ms = host_now_ms(d->host), .phase = BACKUP_LOOK};
-	b->kind = backup_is_round(b) ? JOB_REPLICATION : JOB_BACKUP;
+		.domain = d, .task_id = task_id, .job = job, .began_ms = host_now_ms(d->host), .phase = BACKUP_CHECK};
+	b->kind = backup_is_replication(b) ? JOB_REPLICATION : JOB_BACKUP;
 	domain_job_begin(d, b->kind);
 	if (!job)
 		return;
@@ -683,14 +688,14 @@ static void backup_new(struct domain *d, uint64_t task_id, Gantry__BackupJob *jo
 	if (path_make_dirs(PATH_SCRATCH, 0700, &err) < 0)
 		backup_fail(d, err.text);
 	else
-		backup_has_room(d);
+		backup_has_scratch_space(d);
 }
 
 /* Fails at once if this host cannot make the backup; see its phase. */
 static void backup_begin(struct domain *d, const Gantry__DomainGoal *goal)
 {
 	const Gantry__Repository *repository = backup_repository(d, goal->backup->repository);
-	Gantry__BackupJob *job = repository ? program_job(d, goal, repository) : NULL;
+	Gantry__BackupJob *job = repository ? build_backup_job(d, goal, repository) : NULL;
 	_cleanup_free_ char *why = str_printf("this host does not know repository '%s'", goal->backup->repository);
 
 	if (job)
@@ -701,9 +706,9 @@ static void backup_begin(struct domain *d, const Gantry__DomainGoal *goal)
 		backup_fail(d, why);
 }
 
-static void backup_begin_round(struct domain *d)
+static void backup_begin_replication(struct domain *d)
 {
-	Gantry__BackupJob *job = domain_round_begin(d);
+	Gantry__BackupJob *job = domain_replication_begin(d);
 
 	if (job)
 		backup_new(d, 0, job);
@@ -711,7 +716,7 @@ static void backup_begin_round(struct domain *d)
 
 /* A QEMU that was found may have the filters of a backup whose agent is gone; one whose migration has failed has
  * bitmaps. */
-static void backup_look_back(struct domain *d, const Gantry__Task *task)
+static void backup_check_leftovers(struct domain *d, const Gantry__Task *task)
 {
 	struct domain_backup *b = d->backup = mem_alloc(sizeof(*b));
 
@@ -719,7 +724,7 @@ static void backup_look_back(struct domain *d, const Gantry__Task *task)
 	b->kind = JOB_CLEANUP;
 	b->task_id = task ? task->id : 0;
 	err_set(&b->err, EINTR, "the agent of host '%s' was restarted during the backup", d->host->conf.name);
-	backup_next(d, BACKUP_TIDY);
+	backup_set_phase(d, BACKUP_TIDY);
 }
 
 /* Whether the backups of other domains leave so much of the host's limit. Users can begin more than the limit was
@@ -741,25 +746,25 @@ static bool backup_has_bandwidth(const struct domain *d, uint64_t wanted)
 /* A backup of a domain that runs nowhere: OPEN -> READ -> TIDY -> ENDED. This host has its leases and volumes, as for a
  * start, but another program than QEMU has the disks open, and only reads. */
 
-static char *disks_file(const struct domain *d, const char *end)
+static char *scratch_file_path(const struct domain *d, const char *end)
 {
 	return str_printf(PATH_SCRATCH "/%s%s", d->uuid, end);
 }
 
-struct words {
+struct arg_list {
 	char **v; /* NULL-terminated */
 	size_t n;
 };
 
-static void add_word(struct words *w, char *word)
+static void add_arg(struct arg_list *w, char *arg)
 {
-	w->v = mem_realloc(w->v, mem_room(w->n + 2) * sizeof(*w->v));
-	w->v[w->n++] = word;
+	w->v = mem_realloc(w->v, mem_grow_array(w->n + 2) * sizeof(*w->v));
+	w->v[w->n++] = arg;
 	w->v[w->n] = NULL;
 }
 
 /* Opens the disk as QEMU would, but does not write. */
-static int add_disk(const struct domain *d, size_t i, struct words *w, struct err *err)
+static int add_disk(const struct domain *d, size_t i, struct arg_list *w, struct err *err)
 {
 	Gantry__DomainSpec *spec = pb_clone(d->spec);
 	struct qemu_args_disk *disks = mem_alloc(spec->n_disks * sizeof(*disks));
@@ -770,97 +775,97 @@ static int add_disk(const struct domain *d, size_t i, struct words *w, struct er
 	disks[i].uri = uri;
 	spec->disks[i]->readonly = true;
 	if (rc == 0)
-		rc = qemu_plug_nodes(spec, i, &(struct qemu_args_host){.disks = disks}, &steps, err);
+		rc = qemu_plug_block_nodes(spec, i, &(struct qemu_args_host){.disks = disks}, &steps, err);
 	for (size_t k = 0; rc == 0 && k < steps.n; k++) {
-		add_word(w, str_dup("--blockdev"));
-		add_word(w, json_dumps(steps.v[k].args, JSON_COMPACT));
+		add_arg(w, str_dup("--blockdev"));
+		add_arg(w, json_dumps(steps.v[k].args, JSON_COMPACT));
 	}
-	add_word(w, str_dup("--export"));
-	add_word(w, str_printf("type=nbd,id=%s,name=%s,node-name=disk-%s", spec->disks[i]->vdev, spec->disks[i]->vdev,
-			       spec->disks[i]->vdev));
+	add_arg(w, str_dup("--export"));
+	add_arg(w, str_printf("type=nbd,id=%s,name=%s,node-name=disk-%s", spec->disks[i]->vdev, spec->disks[i]->vdev,
+			      spec->disks[i]->vdev));
 	qemu_steps_clear(&steps);
 	free(disks);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;
 }
 
-static void on_closed(void *data, const struct subprocess_result *result)
+static void on_offline_export_exit(void *data, const struct subprocess_result *result)
 {
 	struct domain *d = domain_call_end(data);
 	struct err err;
 
 	d->backup->server = NULL;
-	host_wake(d->host);
-	if (subprocess_check(result, "qemu-storage-daemon", &err) == 0)
+	host_schedule_reconcile(d->host);
+	if (subprocess_check_exit(result, "qemu-storage-daemon", &err) == 0)
 		err_set(&err, EIO, "qemu-storage-daemon has ended");
 	backup_fail(d, err.text);
 }
 
-static void open_disks(struct domain *d)
+static void export_offline_disks(struct domain *d)
 {
 	static const char *const begin[] = {"setpriv", "--pdeathsig", "KILL", "--", "qemu-storage-daemon"};
-	_cleanup_free_ char *socket = disks_file(d, ".sock"), *pid = disks_file(d, ".pid");
+	_cleanup_free_ char *socket = scratch_file_path(d, ".sock"), *pid = scratch_file_path(d, ".pid");
 	struct domain_call *call = domain_call_new(d, JOB_NONE, NULL); /* the leases stay until it has ended */
-	struct words w = {0};
+	struct arg_list w = {0};
 	struct err err;
 	int rc = 0;
 
-	backup_next(d, BACKUP_OPEN);
+	backup_set_phase(d, BACKUP_OPEN);
 	unlink(socket);
 	unlink(pid);
 	/* If this agent dies, nobody else would close the disks. */
 	for (size_t i = 0; i < ARRAY_SIZE(begin); i++)
-		add_word(&w, str_dup(begin[i]));
-	add_word(&w, str_dup("--nbd-server"));
-	add_word(&w, str_printf("addr.type=unix,addr.path=%s", socket));
-	for (size_t i = backup_disk_from(d, 0); rc == 0 && i < d->spec->n_disks; i = backup_disk_from(d, i + 1))
+		add_arg(&w, str_dup(begin[i]));
+	add_arg(&w, str_dup("--nbd-server"));
+	add_arg(&w, str_printf("addr.type=unix,addr.path=%s", socket));
+	for (size_t i = backup_next_disk(d, 0); rc == 0 && i < d->spec->n_disks; i = backup_next_disk(d, i + 1))
 		rc = add_disk(d, i, &w, &err);
 	/* Written when all disks are served. */
-	add_word(&w, str_dup("--pidfile"));
-	add_word(&w, str_dup(pid));
+	add_arg(&w, str_dup("--pidfile"));
+	add_arg(&w, str_dup(pid));
 	if (rc == 0)
 		rc = subprocess_run(d->host->loop, &(struct subprocess_options){.argv = (const char *const *)w.v},
-				    on_closed, call, &d->backup->server, &err);
+				    on_offline_export_exit, call, &d->backup->server, &err);
 	strv_free(w.v);
 	if (domain_call_started(call, rc) < 0)
 		backup_fail(d, err.text);
 }
 
-bool domain_backup_first(struct domain *d)
+bool domain_backup_before_start(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 
 	if (!goal || goal->generation != d->life.generation || !goal->backup || !goal->backup->on_disks)
 		return false;
-	backup_forget(d);
+	backup_discard(d);
 	backup_begin(d, goal);
 	d->backup->on_disks = true;
 	if (d->backup->phase < BACKUP_TIDY)
-		open_disks(d);
+		export_offline_disks(d);
 	return true;
 }
 
-static void read_disks(struct domain *d)
+static void back_up_offline_disks(struct domain *d)
 {
-	_cleanup_free_ char *socket = disks_file(d, ".sock"), *pid = disks_file(d, ".pid");
+	_cleanup_free_ char *socket = scratch_file_path(d, ".sock"), *pid = scratch_file_path(d, ".pid");
 
 	if (access(pid, F_OK) < 0)
 		return;
 	d->backup->job->backup->time_ms = clock_wall_ms();
 	/* gantry-backup finds out the sizes. */
-	for (size_t i = backup_disk_from(d, 0); i < d->spec->n_disks; i = backup_disk_from(d, i + 1))
+	for (size_t i = backup_next_disk(d, 0); i < d->spec->n_disks; i = backup_next_disk(d, i + 1))
 		backup_add_disk(d, i, 0, socket, NULL);
-	backup_read(d);
+	backup_start_transfer(d);
 }
 
-static void close_disks(struct domain *d)
+static void close_offline_disks(struct domain *d)
 {
-	_cleanup_free_ char *socket = disks_file(d, ".sock"), *pid = disks_file(d, ".pid");
+	_cleanup_free_ char *socket = scratch_file_path(d, ".sock"), *pid = scratch_file_path(d, ".pid");
 
 	if (!d->backup->server) {
 		unlink(socket);
 		unlink(pid);
-		backup_next(d, BACKUP_ENDED);
+		backup_set_phase(d, BACKUP_ENDED);
 	} else if (!d->backup->closing) {
 		d->backup->closing = true;
 		subprocess_cancel(d->backup->server);
@@ -868,18 +873,18 @@ static void close_disks(struct domain *d)
 }
 
 /* The cluster knows how the backup has ended. */
-static void go_on(struct domain *d, const Gantry__DomainGoal *goal)
+static void finish_offline_backup(struct domain *d, const Gantry__DomainGoal *goal)
 {
 	if (goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED) {
-		domain_end(d, END_STOPPED, "its backup has ended");
+		domain_terminate(d, END_STOPPED, "its backup has ended");
 	} else if (!goal->backup || goal->backup->id != d->backup->task_id) {
-		backup_forget(d);
+		backup_discard(d);
 		domain_launch(d);
 	}
 }
 
 /* Once per pass, while the domain starts or has to end. */
-static void backup_tend_disks(struct domain *d)
+static void backup_reconcile_offline(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	struct domain_backup *b = d->backup;
@@ -888,23 +893,23 @@ static void backup_tend_disks(struct domain *d)
 	if (!starts || !goal->backup || goal->backup->id != b->task_id || goal->backup->cancel_requested)
 		backup_fail(d, "it was cancelled");
 	if (b->phase == BACKUP_OPEN && backup_has_bandwidth(d, b->job->bandwidth_bytes_per_s))
-		read_disks(d);
+		back_up_offline_disks(d);
 	else if (b->phase == BACKUP_TIDY)
-		close_disks(d);
+		close_offline_disks(d);
 	else if (b->phase == BACKUP_ENDED && starts)
-		go_on(d, goal);
+		finish_offline_backup(d, goal);
 }
 
 /* ---- once per pass ---- */
 
-static void backup_go_on(struct domain *d)
+static void backup_advance(struct domain *d)
 {
 	switch (d->backup->phase) {
-	case BACKUP_LOOK:
+	case BACKUP_CHECK:
 		if (d->spec->io_threads)
 			backup_fail(d, SPEC_THREADS_KEEP_DISKS);
 		else
-			backup_ask_nodes(d, backup_on_look);
+			backup_query_block_nodes(d, backup_on_block_nodes);
 		break;
 	case BACKUP_PREPARE:
 		backup_prepare(d);
@@ -916,18 +921,18 @@ static void backup_go_on(struct domain *d)
 		backup_export(d);
 		break;
 	case BACKUP_READ:
-		backup_watch(d);
+		backup_poll_guest_io(d);
 		break;
 	case BACKUP_TIDY:
-		backup_ask_nodes(d, backup_on_left);
-		backup_ask(d, "query-blockstats", NULL, backup_on_devices);
+		backup_query_block_nodes(d, backup_on_leftover_nodes);
+		backup_query_qemu(d, "query-blockstats", NULL, backup_on_cleanup_devices);
 		break;
 	default:
 		break;
 	}
 }
 
-static void tend(struct domain *d)
+static void reconcile_backup(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	const Gantry__Task *task = goal && goal->generation == d->life.generation ? goal->backup : NULL;
@@ -935,40 +940,41 @@ static void tend(struct domain *d)
 	struct domain_backup *b = d->backup;
 
 	if (b && b->on_disks) {
-		backup_tend_disks(d);
+		backup_reconcile_offline(d);
 		return;
 	}
 	if (b && b->phase < BACKUP_TIDY &&
-	    (backup_is_round(b) ? !domain_round_is_wanted(d, b->job) : !wanted || task->id != b->task_id))
+	    (backup_is_replication(b) ? !domain_replication_can_continue(d, b->job)
+				      : !wanted || task->id != b->task_id))
 		backup_fail(d, "it was cancelled");
 	if (b && b->phase == BACKUP_ENDED && !b->program && (!task || task->id != b->task_id)) {
-		backup_forget(d);
+		backup_discard(d);
 		b = NULL;
 	}
 	if (d->life.actual == ACTUAL_OUTGOING || d->life.actual == ACTUAL_OUTGOING_HELD)
 		part_of(d)->leaves = true;
 	admitted = !b && wanted && domain_job_may_begin(d, JOB_BACKUP, domain_io_error(d));
-	if ((d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED) || domain_lacks_disks(d) ||
+	if ((d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED) || domain_has_inactive_disks(d) ||
 	    !d->qmp_ready || !domain_qmp(d))
 		return;
 	if (b && !domain_job_is_busy(d, b->kind) && host_now_ms(d->host) >= b->again_ms)
-		backup_go_on(d);
+		backup_advance(d);
 	else if (!b && domain_job_is_active(d, JOB_CLEANUP))
-		backup_look_back(d, d->life.run.adopted && !part_of(d)->looked ? task : NULL);
+		backup_check_leftovers(d, d->life.run.adopted && !part_of(d)->checked ? task : NULL);
 	else if (admitted && backup_has_bandwidth(d, task->bandwidth_bytes_per_s))
 		backup_begin(d, goal);
 	else if (!b && domain_job_may_begin(d, JOB_REPLICATION, domain_io_error(d)))
-		backup_begin_round(d);
+		backup_begin_replication(d);
 }
 
 /* ---- reports ---- */
 
-static const char *reason(const struct domain *d)
+static const char *backup_status_reason(const struct domain *d)
 {
 	return d->backup && d->backup->on_disks ? "its disks are being backed up" : NULL;
 }
 
-static void report(const struct domain *d, Gantry__DomainReport *r)
+static void report_backup_status(const struct domain *d, Gantry__DomainReport *r)
 {
 	const struct domain_backup *b = d->backup;
 
@@ -986,7 +992,7 @@ void domain_backup_report_progress(const struct domain *d, Gantry__DomainReport 
 	const struct domain_backup *b = d->backup;
 	Gantry__MigrationProgress *p;
 
-	if (!b || b->phase != BACKUP_READ || backup_is_round(b))
+	if (!b || b->phase != BACKUP_READ || backup_is_replication(b))
 		return;
 	p = r->backup_progress = PB_NEW(Gantry__MigrationProgress, gantry__migration_progress__init);
 	p->task_id = b->task_id;
@@ -998,5 +1004,8 @@ void domain_backup_report_progress(const struct domain *d, Gantry__DomainReport 
 	pb_set_string(&p->note, "copies");
 }
 
-const struct domain_part domain_backup_part = {
-	.size = sizeof(struct backup_part), .tend = tend, .reason = reason, .report = report, .forget = backup_forget};
+const struct domain_part domain_backup_part = {.size = sizeof(struct backup_part),
+					       .reconcile = reconcile_backup,
+					       .reason = backup_status_reason,
+					       .report = report_backup_status,
+					       .forget = backup_discard};

@@ -10,13 +10,13 @@
 #include "agent/core/domain_diff.h"
 #include "agent/daemon/domain/domain.h"
 #include "agent/daemon/domain/domain_devices.h"
-#include "agent/daemon/domain/domain_discs.h"
+#include "agent/daemon/domain/domain_cdrom.h"
 #include "agent/daemon/domain/domain_hotplug.h"
 #include "agent/daemon/domain/domain_launch.h"
-#include "agent/daemon/domain/domain_plugs.h"
+#include "agent/daemon/domain/hotplug_devs.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/domain_record.h"
-#include "agent/daemon/domain/domain_speed.h"
+#include "agent/daemon/domain/domain_tuning.h"
 #include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/guest_agent.h"
@@ -40,26 +40,26 @@
 struct domain_change {
 	struct domain_diff diff;
 	Gantry__DomainSpec *want;
-	uint64_t task_id; /* 0: no task requests it */
-	char word[80];	  /* the difference, for people */
+	uint64_t task_id;     /* 0: no task requests it */
+	char description[80]; /* the difference, for people */
 	struct qemu_steps steps, undo;
 	size_t step;
-	bool leased;	  /* the disk that is attached or detached has its lease */
-	bool failed;	  /* the change is being undone */
-	bool guest_asked; /* the guest has been asked */
+	bool leased;	     /* the disk that is attached or detached has its lease */
+	bool failed;	     /* the change is being undone */
+	bool guest_notified; /* the guest has been asked */
 	uint64_t again_ms, until_ms;
-	uint64_t look_until_ms; /* until when the guest may say whether it uses the disk; 0: it is not asked */
+	uint64_t check_until_ms; /* until when the guest may say whether it uses the disk; 0: it is not asked */
 	char *tap;
-	char *tap_name; /* of a card that is attached, also before its tap exists; the steps refer to it */
+	char *tap_name; /* of a NIC that is attached, also before its tap exists; the steps refer to it */
 	struct err err;
 };
 
-#define ASK_MS 300
+#define QUERY_MS 300
 #define NEAR_BYTES (1u << 20)
-#define LOOK_MS 3000 /* for a guest agent to list its file systems */
-#define LOOK_AGAIN_MS 50
+#define FSINFO_TIMEOUT_MS 3000 /* for a guest agent to list its file systems */
+#define FSINFO_POLL_MS 50
 
-#define CHANGE_ASK_MS 500
+#define CHANGE_QUERY_MS 500
 #define CHANGE_SILENT_MS 10000
 #define CHANGE_RETRY_MS                                                                                                \
 	10000 /* for changes that no task requests: a device that the guest released too late is attached again */
@@ -71,27 +71,27 @@ struct past {
 	char *reason;
 	uint64_t again_ms;
 	uint64_t alike_goals; /* the goals (goals_count) with which the domain was found to match; 0: compare again */
-	uint64_t discs_seen;  /* domain_discs_seen() */
+	uint64_t cdroms_seen; /* domain_cdrom_change_stamp() */
 };
 
 DOMAIN_PART_DATA(struct past, past_of, domain_change)
 
 /* Compares the domain with its goal again, although the goal has not changed. */
-static void change_look(struct domain *d)
+static void request_spec_recheck(struct domain *d)
 {
 	past_of(d)->alike_goals = 0;
 }
 
-static void change_fail(struct domain *d, const char *reason)
+static void fail_live_change(struct domain *d, const char *reason)
 {
 	struct domain_change *c = d->change;
 	_cleanup_free_ char *own = str_printf("domain '%s': ", d->name);
-	size_t said = strncmp(reason, own, strlen(own)) == 0 ? strlen(own) : 0;
+	size_t prefix_len = strncmp(reason, own, strlen(own)) == 0 ? strlen(own) : 0;
 
 	c->failed = true;
 	c->step = 0;
-	err_set(&c->err, EIO, "%scannot %s: %s", own, c->word, reason + said);
-	host_wake(d->host);
+	err_set(&c->err, EIO, "%scannot %s: %s", own, c->description, reason + prefix_len);
+	host_schedule_reconcile(d->host);
 }
 
 /* ---- memory ---- */
@@ -100,23 +100,24 @@ static uint64_t balloon_target(const struct domain *d, uint64_t bytes)
 {
 	const char *accel = "tcg";
 
-	(void)host_accel_for(d->host, d->spec, &accel, NULL);
+	(void)host_choose_accel(d->host, d->spec, &accel, NULL);
 	uint64_t all = qemu_args_ram_bytes(d->spec, accel, d->host->accel.qemu_version);
 	return bytes < all ? bytes : all;
 }
 
 static void set_balloon(struct domain *d, uint64_t bytes)
 {
-	domain_ask(d, "balloon", json_pack("{s:I}", "value", (json_int_t)balloon_target(d, bytes)), domain_minor_done);
+	domain_qmp_execute(d, "balloon", json_pack("{s:I}", "value", (json_int_t)balloon_target(d, bytes)),
+			   domain_log_qmp_failure);
 }
 
-void domain_change_first(struct domain *d)
+void domain_set_initial_balloon(struct domain *d)
 {
 	if (d->spec->max_memory_bytes > d->spec->memory_bytes)
 		set_balloon(d, d->spec->memory_bytes);
 }
 
-static void balloon_is(void *data, int rc, json_t *ret, const struct err *err)
+static void on_balloon_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_change *c = d->change;
@@ -124,8 +125,8 @@ static void balloon_is(void *data, int rc, json_t *ret, const struct err *err)
 	uint64_t actual = rc == 0 ? (uint64_t)json_integer_value(json_object_get(ret, "actual")) : 0;
 	bool shrinks = c->want->memory_bytes < d->spec->memory_bytes;
 
-	c->again_ms = now + ASK_MS;
-	host_wake(d->host);
+	c->again_ms = now + QUERY_MS;
+	host_schedule_reconcile(d->host);
 	if (rc == 0 && (shrinks ? actual <= target + NEAR_BYTES : actual + NEAR_BYTES >= target)) {
 		c->step = 1;
 		return;
@@ -137,7 +138,7 @@ static void balloon_is(void *data, int rc, json_t *ret, const struct err *err)
 							" MiB: it needs a balloon driver, and free memory",
 							actual >> 20, target >> 20);
 	set_balloon(d, d->spec->memory_bytes);
-	change_fail(d, text);
+	fail_live_change(d, text);
 }
 
 /* Requests the next step if there is one, and returns true if nothing is left to do. */
@@ -147,30 +148,31 @@ static bool change_balloon(struct domain *d)
 
 	if (c->step == 1)
 		return true;
-	if (!c->guest_asked)
+	if (!c->guest_notified)
 		set_balloon(d, c->want->memory_bytes);
-	c->guest_asked = true;
-	domain_job_execute(d, JOB_CHANGE, "query-balloon", NULL, balloon_is);
+	c->guest_notified = true;
+	domain_job_qmp(d, JOB_CHANGE, "query-balloon", NULL, on_balloon_reply);
 	return false;
 }
 
 /* ---- vCPUs ---- */
 
-static json_int_t id_of(json_t *cpu, const char *name)
+static json_int_t cpu_topology_id(json_t *cpu, const char *name)
 {
 	return json_integer_value(json_object_get(json_object_get(cpu, "props"), name));
 }
 
 /* Returns a number that sorts vCPUs as QEMU creates them at a start: by socket, core and thread. */
-static json_int_t place_of(json_t *cpu)
+static json_int_t vcpu_sort_key(json_t *cpu)
 {
-	return (id_of(cpu, "socket-id") * LIMIT_DOMAIN_VCPUS + id_of(cpu, "core-id")) * LIMIT_DOMAIN_VCPUS +
-	       id_of(cpu, "thread-id");
+	return (cpu_topology_id(cpu, "socket-id") * LIMIT_DOMAIN_VCPUS + cpu_topology_id(cpu, "core-id")) *
+		       LIMIT_DOMAIN_VCPUS +
+	       cpu_topology_id(cpu, "thread-id");
 }
 
 /* The next vCPU to add is the lowest missing one, the next to remove the highest: both sides of a migration have the
  * first ones. */
-static json_t *next_cpu(json_t *cpus, bool more)
+static json_t *next_vcpu_to_hotplug(json_t *cpus, bool more)
 {
 	json_t *best = NULL, *cpu;
 	size_t i;
@@ -180,7 +182,8 @@ static json_t *next_cpu(json_t *cpus, bool more)
 
 		if (there == more)
 			continue;
-		if (!best || (more ? place_of(cpu) < place_of(best) : place_of(cpu) > place_of(best)))
+		if (!best ||
+		    (more ? vcpu_sort_key(cpu) < vcpu_sort_key(best) : vcpu_sort_key(cpu) > vcpu_sort_key(best)))
 			best = cpu;
 	}
 	return best;
@@ -197,31 +200,31 @@ static uint32_t count_cpus(json_t *cpus)
 	return there;
 }
 
-static void on_cpu(void *data, int rc, json_t *ret, const struct err *err)
+static void on_vcpu_hotplug_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
 	/* Asking again for one that is already being released is no error. */
 	if (rc < 0 && d->change->want->vcpus > d->spec->vcpus)
-		change_fail(d, err->text);
+		fail_live_change(d, err->text);
 }
 
-static void tell_cpu(struct domain *d, json_t *cpu, bool more)
+static void hotplug_vcpu(struct domain *d, json_t *cpu, bool more)
 {
 	json_t *args;
 
 	if (more) {
-		_cleanup_free_ char *id = str_printf("vcpu%" PRIu64, (uint64_t)place_of(cpu));
+		_cleanup_free_ char *id = str_printf("vcpu%" PRIu64, (uint64_t)vcpu_sort_key(cpu));
 		args = json_copy(json_object_get(cpu, "props"));
 		json_object_set(args, "driver", json_object_get(cpu, "type"));
 		json_object_set_new(args, "id", json_string(id));
 	} else {
 		args = json_pack("{s:O}", "id", json_object_get(cpu, "qom-path"));
 	}
-	domain_job_execute(d, JOB_CHANGE, more ? "device_add" : "device_del", args, on_cpu);
+	domain_job_qmp(d, JOB_CHANGE, more ? "device_add" : "device_del", args, on_vcpu_hotplug_reply);
 }
 
-static void cpus_are(void *data, int rc, json_t *ret, const struct err *err)
+static void on_hotpluggable_cpus(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_change *c = d->change;
@@ -233,11 +236,11 @@ static void cpus_are(void *data, int rc, json_t *ret, const struct err *err)
 		c->step = 1;
 		return;
 	}
-	json_t *cpu = rc == 0 ? next_cpu(ret, more) : NULL;
+	json_t *cpu = rc == 0 ? next_vcpu_to_hotplug(ret, more) : NULL;
 	if (now < c->until_ms && (cpu || rc < 0)) {
-		c->again_ms = now + (more ? 0 : ASK_MS);
+		c->again_ms = now + (more ? 0 : QUERY_MS);
 		if (cpu)
-			tell_cpu(d, cpu, more);
+			hotplug_vcpu(d, cpu, more);
 		return;
 	}
 	_cleanup_free_ char *text =
@@ -247,17 +250,17 @@ static void cpus_are(void *data, int rc, json_t *ret, const struct err *err)
 	/* Those that it did release are added again when the goal returns to the old number. */
 	if (rc == 0) {
 		d->spec->vcpus = there;
-		change_look(d);
+		request_spec_recheck(d);
 	}
-	change_fail(d, text);
+	fail_live_change(d, text);
 }
 
 /* Whether this QEMU supports the change at all. */
-static int change_check_vcpus(const struct domain *d, struct err *err)
+static int check_vcpu_hotplug(const struct domain *d, struct err *err)
 {
 	const char *accel = "tcg";
 
-	(void)host_accel_for(d->host, d->spec, &accel, NULL);
+	(void)host_choose_accel(d->host, d->spec, &accel, NULL);
 	const char *blocker = tcg_vcpu_hotplug_blocker(accel, d->spec, d->change->want->vcpus);
 	return blocker ? err_set(err, ENOTSUP, "%s; stop the domain first", blocker) : 0;
 }
@@ -266,45 +269,45 @@ static bool change_vcpus(struct domain *d)
 {
 	if (d->change->step == 1)
 		return true;
-	domain_job_execute(d, JOB_CHANGE, "query-hotpluggable-cpus", NULL, cpus_are);
+	domain_job_qmp(d, JOB_CHANGE, "query-hotpluggable-cpus", NULL, on_hotpluggable_cpus);
 	return false;
 }
 
 /* ---- a disk that is to be detached ---- */
 
 /* Asks the guest agent, if it answers, whether the guest uses the disk that is to be detached. */
-static void change_ask_disk(struct domain *d, const char *vdev)
+static void query_guest_disk_use(struct domain *d, const char *vdev)
 {
-	d->change->look_until_ms = guest_agent_ask_disk(d, vdev) ? host_now_ms(d->host) + LOOK_MS : 0;
+	d->change->check_until_ms = guest_agent_query_disk_use(d, vdev) ? host_now_ms(d->host) + FSINFO_TIMEOUT_MS : 0;
 }
 
-static bool change_disk_free(struct domain *d)
+static bool is_disk_unused_by_guest(struct domain *d)
 {
 	struct domain_change *c = d->change;
 	const char *where = NULL;
 
-	if (c->look_until_ms == 0)
+	if (c->check_until_ms == 0)
 		return true;
-	enum qga_disk said = guest_agent_disk_is(d, &where);
-	if (said == QGA_DISK_UNSAID && host_now_ms(d->host) < c->look_until_ms) {
-		c->again_ms = host_now_ms(d->host) + LOOK_AGAIN_MS;
+	enum qga_disk prefix_len = guest_agent_get_disk_use(d, &where);
+	if (prefix_len == QGA_DISK_PENDING && host_now_ms(d->host) < c->check_until_ms) {
+		c->again_ms = host_now_ms(d->host) + FSINFO_POLL_MS;
 		return false;
 	}
-	c->look_until_ms = 0;
+	c->check_until_ms = 0;
 	/* One file system that does not answer can block the guest agent: the guest does not hang. */
-	if (said == QGA_DISK_UNSAID)
-		guest_watch_reset(guest_agent_watch(d));
-	if (said != QGA_DISK_MOUNTED)
+	if (prefix_len == QGA_DISK_PENDING)
+		guest_watch_reset(guest_agent_liveness(d));
+	if (prefix_len != QGA_DISK_MOUNTED)
 		return true;
 	_cleanup_free_ char *text =
 		str_printf("the guest has it mounted at %s: unmount it there first; --force detaches it anyway", where);
-	change_fail(d, text);
+	fail_live_change(d, text);
 	return false;
 }
 
 /* ---- the end of one difference ---- */
 
-static void change_free(struct domain_change *c)
+static void live_change_free(struct domain_change *c)
 {
 	qemu_steps_clear(&c->steps);
 	qemu_steps_clear(&c->undo);
@@ -314,10 +317,10 @@ static void change_free(struct domain_change *c)
 	free(c);
 }
 
-static void forget(struct domain *d)
+static void clear_live_change_state(struct domain *d)
 {
 	if (d->change)
-		change_free(d->change);
+		live_change_free(d->change);
 	d->change = NULL;
 	domain_job_end(d, JOB_CHANGE);
 	free(past_of(d)->reason);
@@ -340,7 +343,7 @@ static void drop_tap(struct domain *d, const char *name)
 	}
 }
 
-static void change_done(struct domain *d)
+static void finish_live_change(struct domain *d)
 {
 	struct domain_change *c = d->change;
 
@@ -348,18 +351,18 @@ static void change_done(struct domain *d)
 	if (c->diff.op == DIFF_NIC_OUT)
 		drop_tap(d, c->tap);
 	if (c->diff.op == DIFF_DEVICE_OUT)
-		domain_devices_look(d->host);
-	domain_diff_close(d->spec, c->want, &c->diff);
-	log_notice("domain %s: changed by '%s'", d->name, c->word);
+		domain_devices_request_rescan(d->host);
+	domain_diff_apply(d->spec, c->want, &c->diff);
+	log_notice("domain %s: changed by '%s'", d->name, c->description);
 	d->change = NULL;
 	domain_job_end(d, JOB_CHANGE);
-	change_free(c);
+	live_change_free(c);
 	domain_record_update(d);
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 }
 
 /* Everything is as before. */
-static void change_given_up(struct domain *d)
+static void on_change_rolled_back(struct domain *d)
 {
 	struct domain_change *c = d->change;
 
@@ -374,13 +377,13 @@ static void change_given_up(struct domain *d)
 	past_of(d)->again_ms = host_now_ms(d->host) + (c->task_id ? 0 : CHANGE_RETRY_MS);
 	d->change = NULL;
 	domain_job_end(d, JOB_CHANGE);
-	change_free(c);
-	host_wake(d->host);
+	live_change_free(c);
+	host_schedule_reconcile(d->host);
 }
 
 /* ---- leases ---- */
 
-static void lease_removed(void *data, int rc, const struct err *err)
+static void on_lease_removed(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_change *c = d->change;
@@ -389,7 +392,7 @@ static void lease_removed(void *data, int rc, const struct err *err)
 		c->leased = false;
 		return;
 	}
-	c->again_ms = host_now_ms(d->host) + CHANGE_ASK_MS;
+	c->again_ms = host_now_ms(d->host) + CHANGE_QUERY_MS;
 	if (host_now_ms(d->host) < c->until_ms)
 		return;
 	log_warning("domain %s: the lease of a detached disk could not be released: %s", d->name, err->text);
@@ -411,7 +414,7 @@ static bool release_lease(struct domain *d)
 
 	if (!c->leased)
 		return true;
-	call = domain_call_new(d, JOB_CHANGE, lease_removed);
+	call = domain_call_new(d, JOB_CHANGE, on_lease_removed);
 	c->leased = domain_call_started(call,
 					storage_leases_remove(d->leases, leased_disk(d), domain_call_done, call)) == 0;
 	return !c->leased;
@@ -420,16 +423,16 @@ static bool release_lease(struct domain *d)
 /* ---- scripts ---- */
 
 /* QEMU no longer uses the device, or has never got it. Returns true if no script has to remove it. */
-static bool unplug(struct domain *d)
+static bool remove_device_backend(struct domain *d)
 {
 	struct domain_change *c = d->change;
 	const Gantry__DomainSpec *spec = c->failed ? c->want : d->spec;
 
 	if (c->diff.op == (c->failed ? DIFF_DISK_IN : DIFF_DISK_OUT))
-		domain_plugs_drop(d, spec->disks[c->diff.at]->vdev);
+		hotplug_devs_mark_for_removal(d, spec->disks[c->diff.at]->vdev);
 	else if (c->diff.op == (c->failed ? DIFF_NIC_IN : DIFF_NIC_OUT))
-		domain_plugs_drop(d, spec->nics[c->diff.at]->mac);
-	if (!domain_hotplug_run(d, JOB_CHANGE, NULL))
+		hotplug_devs_mark_for_removal(d, spec->nics[c->diff.at]->mac);
+	if (!domain_hotplug_run_scripts(d, JOB_CHANGE, NULL))
 		return true;
 	/* QEMU's part is over. */
 	c->until_ms = UINT64_MAX - CHANGE_SILENT_MS;
@@ -438,25 +441,25 @@ static bool unplug(struct domain *d)
 
 /* ---- QEMU's steps ---- */
 
-static const char *guest_reason(enum qemu_step_kind kind)
+static const char *guest_refusal_reason(enum qemu_step_kind kind)
 {
 	return kind == QEMU_STEP_TRAY ? "the guest has locked the drive: unmount the medium there first"
 				      : "the guest does not release it: has it booted, and does it support hot-plug?";
 }
 
-static void on_step(void *data, int rc, json_t *ret, const struct err *err)
+static void on_qmp_step_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_change *c = d->change;
 	struct qemu_steps *steps = c->failed ? &c->undo : &c->steps;
 	const struct qemu_step *step = &steps->v[c->step];
 	uint64_t now = host_now_ms(d->host);
-	enum qemu_step_result result = qemu_plug_result(step->kind, rc);
+	enum qemu_step_result result = qemu_plug_step_result(step->kind, rc);
 
 	if (result == QEMU_STEP_DONE) {
 		c->step++;
 	} else if (result == QEMU_STEP_AGAIN && now < c->until_ms) {
-		c->again_ms = now + CHANGE_ASK_MS;
+		c->again_ms = now + CHANGE_QUERY_MS;
 		/* If the guest has unlocked the tray in the meantime, the tray has to be opened too, which is the step
 		 * before. */
 		c->step -= step->kind == QEMU_STEP_TRAY ? 1 : 0;
@@ -468,12 +471,12 @@ static void on_step(void *data, int rc, json_t *ret, const struct err *err)
 		/* A drive that could not be opened keeps its medium. */
 		if (step->kind != QEMU_STEP_DO)
 			qemu_steps_clear(&c->undo);
-		change_fail(d, result == QEMU_STEP_AGAIN ? guest_reason(step->kind) : err->text);
+		fail_live_change(d, result == QEMU_STEP_AGAIN ? guest_refusal_reason(step->kind) : err->text);
 	}
 }
 
 /* The file is opened by the agent, with its rights. */
-static void ask_with_file(struct domain *d, const struct qemu_step *step)
+static void send_step_with_fd(struct domain *d, const struct qemu_step *step)
 {
 	const struct domain_change *c = d->change;
 	_cleanup_close_ int fd = step->tap ? tap_open(step->opens, qemu_args_nic_queues(c->want, c->diff.at), NULL)
@@ -481,15 +484,15 @@ static void ask_with_file(struct domain *d, const struct qemu_step *step)
 	_cleanup_free_ char *why = fd < 0 ? str_printf("%s: %s", step->opens, strerror(step->tap ? -fd : errno)) : NULL;
 
 	if (fd >= 0)
-		domain_job_execute_fd(d, JOB_CHANGE, step->command, json_incref(step->args), fd, on_step);
+		domain_job_qmp_fd(d, JOB_CHANGE, step->command, json_incref(step->args), fd, on_qmp_step_reply);
 	else if (!d->change->failed)
-		change_fail(d, why);
+		fail_live_change(d, why);
 	else
 		d->change->step++; /* when undoing: the previous medium is no longer available */
 }
 
 /* Returns true if all steps are done. */
-static bool next_step(struct domain *d, struct qemu_steps *steps)
+static bool run_next_qmp_step(struct domain *d, struct qemu_steps *steps)
 {
 	struct domain_change *c = d->change;
 	const struct qemu_step *step = &steps->v[c->step];
@@ -497,41 +500,42 @@ static bool next_step(struct domain *d, struct qemu_steps *steps)
 	if (c->step >= steps->n)
 		return true;
 	if (step->opens)
-		ask_with_file(d, step);
+		send_step_with_fd(d, step);
 	else
-		domain_job_execute(d, JOB_CHANGE, step->command, qemu_step_args(step), on_step);
+		domain_job_qmp(d, JOB_CHANGE, step->command, qemu_step_args(step), on_qmp_step_reply);
 	return false;
 }
 
-static void go_on(struct domain *d)
+static void advance_live_change(struct domain *d)
 {
 	struct domain_change *c = d->change;
 
 	if (domain_job_is_busy(d, JOB_CHANGE) || host_now_ms(d->host) < c->again_ms)
 		return;
 	if (!c->failed && host_now_ms(d->host) >= c->until_ms + CHANGE_SILENT_MS)
-		change_fail(d, "QEMU does not answer");
+		fail_live_change(d, "QEMU does not answer");
 	if (c->failed) {
-		if (next_step(d, &c->undo) && (c->diff.op == DIFF_DISK_OUT || release_lease(d)) && unplug(d))
-			change_given_up(d);
+		if (run_next_qmp_step(d, &c->undo) && (c->diff.op == DIFF_DISK_OUT || release_lease(d)) &&
+		    remove_device_backend(d))
+			on_change_rolled_back(d);
 		return;
 	}
 	if (c->diff.op == DIFF_MEMORY) {
 		if (change_balloon(d))
-			change_done(d);
+			finish_live_change(d);
 	} else if (c->diff.op == DIFF_VCPUS) {
 		if (change_vcpus(d))
-			change_done(d);
-	} else if (change_disk_free(d) && next_step(d, &c->steps) &&
-		   (c->diff.op != DIFF_DISK_OUT || release_lease(d)) && unplug(d)) {
-		change_done(d);
+			finish_live_change(d);
+	} else if (is_disk_unused_by_guest(d) && run_next_qmp_step(d, &c->steps) &&
+		   (c->diff.op != DIFF_DISK_OUT || release_lease(d)) && remove_device_backend(d)) {
+		finish_live_change(d);
 	}
 }
 
 /* ---- the start of one difference ---- */
 
-static int plan_disk(struct domain *d, const Gantry__DomainSpec *spec, size_t at, struct qemu_steps *ret,
-		     struct err *err)
+static int plan_disk_change(struct domain *d, const Gantry__DomainSpec *spec, size_t at, struct qemu_steps *ret,
+			    struct err *err)
 {
 	struct qemu_args_disk *disks = mem_alloc((spec->n_disks + 1) * sizeof(*disks));
 	const struct qemu_args_host host = {.disks = disks, .uid = d->uid};
@@ -545,13 +549,13 @@ static int plan_disk(struct domain *d, const Gantry__DomainSpec *spec, size_t at
 			     ": change it while the domain is stopped, or export with 'insecure'",
 			     d->uid);
 	else if (*disk->script)
-		uri = domain_plugs_device(d, disk->vdev);
+		uri = hotplug_devs_block_device(d, disk->vdev);
 	else if (disk->pool[0] != '\0' && !disk->empty)
 		rc = domain_disk_uri(d, disk, &uri, err);
 	else
 		uri = str_dup(disk->path);
 	disks[at].uri = uri;
-	domain_speed_disk(d, disk, &disks[at]);
+	domain_tuning_for_disk(d, disk, &disks[at]);
 	if (rc == 0)
 		rc = disk->cdrom ? qemu_change_medium(spec, at, &host, ret, err)
 				 : qemu_plug_disk(spec, at, &host, ret, err);
@@ -569,55 +573,55 @@ static size_t disk_index(const Gantry__DomainSpec *spec, const char *vdev)
 }
 
 /* The device's script has run, or it has none that has to; or a device was taken from the host. */
-static void plugged(void *data, int rc, const struct err *err)
+static void on_backend_ready(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_change *c = d->change;
 	struct err local;
 
-	c->until_ms =
-		host_now_ms(d->host) + (c->diff.op == DIFF_DEVICE_IN ? domain_devices_open_ms(d) : CHANGE_GUEST_MS);
+	c->until_ms = host_now_ms(d->host) +
+		      (c->diff.op == DIFF_DEVICE_IN ? domain_devices_open_timeout_ms(d) : CHANGE_GUEST_MS);
 	if (rc == 0 && c->diff.op == DIFF_DISK_IN) {
-		rc = plan_disk(d, c->want, c->diff.at, &c->steps, &local);
+		rc = plan_disk_change(d, c->want, c->diff.at, &c->steps, &local);
 		err = &local;
 	}
 	if (rc < 0) {
 		qemu_steps_clear(&c->undo);
-		change_fail(d, err->text);
+		fail_live_change(d, err->text);
 	}
 }
 
-static int plan_scripted_disk_in(struct domain *d, struct domain_change *c, struct err *err)
+static int plan_scripted_disk_attach(struct domain *d, struct domain_change *c, struct err *err)
 {
 	int rc = qemu_unplug_disk(c->want, c->diff.at, &c->undo, err);
 
 	if (rc == 0)
-		rc = domain_plugs_want_disk(d, c->want, c->diff.at, err);
+		rc = hotplug_devs_add_disk(d, c->want, c->diff.at, err);
 	if (rc < 0)
 		return rc;
-	if (!domain_hotplug_run(d, JOB_CHANGE, plugged))
-		plugged(d, 0, NULL);
+	if (!domain_hotplug_run_scripts(d, JOB_CHANGE, on_backend_ready))
+		on_backend_ready(d, 0, NULL);
 	return 0;
 }
 
-static int plan_nic_in(struct domain *d, struct domain_change *c, struct err *err)
+static int plan_nic_attach(struct domain *d, struct domain_change *c, struct err *err)
 {
 	struct qemu_args_nic *nics = mem_alloc((c->want->n_nics + 1) * sizeof(*nics));
 	const struct qemu_args_host host = {.nics = nics, .uid = d->uid};
-	const char *name = c->tap_name = domain_port_name(d, c->want, c->diff.at);
+	const char *name = c->tap_name = domain_tap_name(d, c->want, c->diff.at);
 	size_t n = 0;
 
-	nics[c->diff.at] = domain_speed_nic(d);
+	nics[c->diff.at] = domain_tuning_for_nic(d);
 	nics[c->diff.at].ifname = name;
 	int rc = qemu_plug_nic(c->want, c->diff.at, &host, &c->steps, err);
 	free(nics);
 	if (rc == 0)
 		rc = qemu_unplug_nic(c->want, c->diff.at, &c->undo, err);
-	qemu_plug_forget_nic(c->want, c->diff.at, &c->undo);
+	qemu_plug_close_nic_fds(c->want, c->diff.at, &c->undo);
 	if (rc == 0)
-		rc = domain_port_add(d, c->want, c->diff.at, &c->tap, err);
+		rc = domain_tap_create(d, c->want, c->diff.at, &c->tap, err);
 	if (rc == 0 && d->uid != 0)
-		rc = tap_give(c->tap, qemu_args_nic_queues(c->want, c->diff.at), d->uid, err);
+		rc = tap_set_owner(c->tap, qemu_args_nic_queues(c->want, c->diff.at), d->uid, err);
 	if (rc < 0)
 		return rc;
 	while (d->taps && d->taps[n] && strcmp(d->taps[n], name) != 0)
@@ -629,49 +633,49 @@ static int plan_nic_in(struct domain *d, struct domain_change *c, struct err *er
 	}
 	/* If the agent is killed now, the next one finds the change in the record. */
 	domain_record_update(d);
-	rc = domain_ports_guard(d->host, err);
+	rc = domain_ports_update_rules(d->host, err);
 	if (rc == 0)
-		domain_hotplug_run(d, JOB_CHANGE, plugged);
+		domain_hotplug_run_scripts(d, JOB_CHANGE, on_backend_ready);
 	return rc;
 }
 
-static int plan_nic_out(struct domain *d, struct domain_change *c, struct err *err)
+static int plan_nic_detach(struct domain *d, struct domain_change *c, struct err *err)
 {
-	c->tap = domain_port_name(d, d->spec, c->diff.at);
+	c->tap = domain_tap_name(d, d->spec, c->diff.at);
 	return qemu_unplug_nic(d->spec, c->diff.at, &c->steps, err);
 }
 
-static void lease_added(void *data, int rc, const struct err *err)
+static void on_lease_added(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
 	d->change->leased = rc == 0;
 	if (rc < 0) {
 		qemu_steps_clear(&d->change->undo);
-		change_fail(d, err->text);
+		fail_live_change(d, err->text);
 	}
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 }
 
-static int plan_disk_in(struct domain *d, struct domain_change *c, struct err *err)
+static int plan_disk_attach(struct domain *d, struct domain_change *c, struct err *err)
 {
 	struct domain_call *call;
 	const Gantry__Disk *disk = c->want->disks[c->diff.at];
 	int rc = domain_launch_check_disk(d, disk, err);
 
 	if (rc == 0 && *disk->script)
-		return plan_scripted_disk_in(d, c, err);
+		return plan_scripted_disk_attach(d, c, err);
 	if (rc == 0)
-		rc = plan_disk(d, c->want, c->diff.at, &c->steps, err);
+		rc = plan_disk_change(d, c->want, c->diff.at, &c->steps, err);
 	if (rc == 0)
 		rc = qemu_unplug_disk(c->want, c->diff.at, &c->undo, err);
 	if (rc < 0 || !storage_disk_needs_lease(disk))
 		return rc;
-	call = domain_call_new(d, JOB_CHANGE, lease_added);
+	call = domain_call_new(d, JOB_CHANGE, on_lease_added);
 	return domain_call_started(call, storage_leases_add(d->leases, disk, domain_call_done, call, err));
 }
 
-static int plan_device_in(struct domain *d, struct domain_change *c, struct err *err)
+static int plan_hostdev_attach(struct domain *d, struct domain_change *c, struct err *err)
 {
 	Gantry__DomainSpec only = GANTRY__DOMAIN_SPEC__INIT;
 	int rc = qemu_plug_device(c->want, c->diff.at, &c->steps, err);
@@ -681,12 +685,12 @@ static int plan_device_in(struct domain *d, struct domain_change *c, struct err 
 	qemu_unplug_device(c->want->held[c->diff.at], &c->undo);
 	only.held = c->want->held + c->diff.at;
 	only.n_held = 1;
-	domain_devices_allow_locking(d);
-	domain_devices_take(d, JOB_CHANGE, &only, plugged);
+	domain_devices_raise_memlock(d);
+	domain_devices_acquire(d, JOB_CHANGE, &only, on_backend_ready);
 	return 0;
 }
 
-static int plan(struct domain *d, struct domain_change *c, struct err *err)
+static int plan_live_change(struct domain *d, struct domain_change *c, struct err *err)
 {
 	int rc;
 
@@ -695,36 +699,36 @@ static int plan(struct domain *d, struct domain_change *c, struct err *err)
 		qemu_unplug_device(d->spec->held[c->diff.at], &c->steps);
 		return 0;
 	case DIFF_DEVICE_IN:
-		return plan_device_in(d, c, err);
+		return plan_hostdev_attach(d, c, err);
 	case DIFF_DISK_OUT:
 		c->leased = storage_disk_needs_lease(d->spec->disks[c->diff.at]);
 		return qemu_unplug_disk(d->spec, c->diff.at, &c->steps, err);
 	case DIFF_DISK_IN:
-		return plan_disk_in(d, c, err);
+		return plan_disk_attach(d, c, err);
 	case DIFF_MEDIUM:
 		rc = domain_launch_check_disk(d, c->want->disks[c->diff.at], err);
 		if (rc == 0)
-			rc = plan_disk(d, c->want, c->diff.at, &c->steps, err);
+			rc = plan_disk_change(d, c->want, c->diff.at, &c->steps, err);
 		return rc < 0 ? rc
-			      : plan_disk(d, d->spec, disk_index(d->spec, c->want->disks[c->diff.at]->vdev), &c->undo,
-					  err);
+			      : plan_disk_change(d, d->spec, disk_index(d->spec, c->want->disks[c->diff.at]->vdev),
+						 &c->undo, err);
 	case DIFF_LIMITS:
-		qemu_plug_limits(c->want, c->diff.at, &c->steps);
+		qemu_plug_set_io_limits(c->want, c->diff.at, &c->steps);
 		return 0;
 	case DIFF_NIC_OUT:
-		return plan_nic_out(d, c, err);
+		return plan_nic_detach(d, c, err);
 	case DIFF_NIC_IN:
-		return plan_nic_in(d, c, err);
+		return plan_nic_attach(d, c, err);
 	case DIFF_VCPUS:
-		return change_check_vcpus(d, err);
+		return check_vcpu_hotplug(d, err);
 	default:
 		return 0;
 	}
 }
 
 /* want: taken over. */
-static void begin(struct domain *d, const Gantry__DomainGoal *goal, Gantry__DomainSpec *want,
-		  const struct domain_diff *diff)
+static void begin_live_change(struct domain *d, const Gantry__DomainGoal *goal, Gantry__DomainSpec *want,
+			      const struct domain_diff *diff)
 {
 	struct domain_change *c = mem_alloc(sizeof(*c));
 	struct err err;
@@ -733,29 +737,29 @@ static void begin(struct domain *d, const Gantry__DomainGoal *goal, Gantry__Doma
 	c->want = want;
 	c->task_id = goal->change_task;
 	c->until_ms = host_now_ms(d->host) + (diff->op == DIFF_MEDIUM ? CHANGE_TRAY_MS : CHANGE_GUEST_MS);
-	domain_diff_word(d->spec, c->want, diff, c->word, sizeof(c->word));
+	domain_diff_to_string(d->spec, c->want, diff, c->description, sizeof(c->description));
 	d->change = c;
 	domain_job_begin(d, JOB_CHANGE);
-	if (spec_check_texts(c->want, &err) < 0 || plan(d, c, &err) < 0) {
+	if (spec_check_texts(c->want, &err) < 0 || plan_live_change(d, c, &err) < 0) {
 		qemu_steps_clear(&c->undo);
-		change_fail(d, err.text);
+		fail_live_change(d, err.text);
 	} else if (diff->op == DIFF_DISK_OUT && c->task_id != 0 && !goal->change_force) {
-		change_ask_disk(d, d->spec->disks[diff->at]->vdev);
+		query_guest_disk_use(d, d->spec->disks[diff->at]->vdev);
 	}
 }
 
 /* NULL: the domain matched its goal, and nothing has changed since. */
-static Gantry__DomainSpec *next_want(struct domain *d, const Gantry__DomainGoal *goal)
+static Gantry__DomainSpec *next_desired_spec(struct domain *d, const Gantry__DomainGoal *goal)
 {
-	uint64_t discs = domain_discs_seen(d->host, goal->spec);
+	uint64_t cdroms = domain_cdrom_change_stamp(d->host, goal->spec);
 
-	if (past_of(d)->alike_goals == d->host->goals_count && past_of(d)->discs_seen == discs)
+	if (past_of(d)->alike_goals == d->host->goals_count && past_of(d)->cdroms_seen == cdroms)
 		return NULL;
-	past_of(d)->discs_seen = discs;
-	return domain_discs_want(d, goal);
+	past_of(d)->cdroms_seen = cdroms;
+	return domain_cdrom_effective_spec(d, goal);
 }
 
-static void tend(struct domain *d)
+static void reconcile_live_change(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	struct domain_diff diff = {0};
@@ -763,7 +767,7 @@ static void tend(struct domain *d)
 
 	if (d->change) {
 		if (d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED)
-			go_on(d);
+			advance_live_change(d);
 		return;
 	}
 	if (goal && goal->change_task != past_of(d)->task)
@@ -772,17 +776,17 @@ static void tend(struct domain *d)
 	if (past_of(d)->task != 0 || host_now_ms(d->host) < past_of(d)->again_ms ||
 	    !domain_job_may_begin(d, JOB_CHANGE, domain_io_error(d)))
 		return;
-	want = next_want(d, goal);
+	want = next_desired_spec(d, goal);
 	if (want)
 		diff = domain_diff(d->spec, want);
-	if (diff.op == DIFF_WORDS) {
+	if (diff.op == DIFF_METADATA) {
 		gantry__domain_spec__free_unpacked(d->spec, NULL);
 		d->spec = want;
 		domain_record_update(d);
-		d->host->ports_look_ms = 0; /* its NICs may have other addresses, or rates */
+		d->host->ports_check_ms = 0; /* its NICs may have other addresses, or rates */
 	} else if (diff.op != DIFF_NONE) {
-		begin(d, goal, want, &diff);
-		host_wake(d->host);
+		begin_live_change(d, goal, want, &diff);
+		host_schedule_reconcile(d->host);
 		return;
 	} else if (want) {
 		gantry__domain_spec__free_unpacked(want, NULL);
@@ -791,10 +795,10 @@ static void tend(struct domain *d)
 	past_of(d)->task = goal->change_task;
 	past_of(d)->failed = false;
 	if (past_of(d)->task != 0)
-		host_wake(d->host);
+		host_schedule_reconcile(d->host);
 }
 
-static void report(const struct domain *d, Gantry__DomainReport *report)
+static void report_live_change_status(const struct domain *d, Gantry__DomainReport *report)
 {
 	const struct past *past = past_of(d);
 
@@ -806,7 +810,7 @@ static void report(const struct domain *d, Gantry__DomainReport *report)
 		pb_set_string(&report->change_reason, past->reason);
 }
 
-static void device_deleted(struct domain *d, const char *id)
+static void remove_device_from_spec(struct domain *d, const char *id)
 {
 	for (size_t i = 0; i < d->spec->n_held; i++) {
 		_cleanup_free_ char *own = str_printf(QEMU_DEVICE_ID "%u-0", d->spec->held[i]->slot);
@@ -815,19 +819,19 @@ static void device_deleted(struct domain *d, const char *id)
 			continue;
 		log_warning("domain %s: the guest released device %s unasked or too late: it is attached again",
 			    d->name, d->spec->held[i]->item);
-		domain_diff_close(d->spec, d->spec, &(struct domain_diff){DIFF_DEVICE_OUT, i});
-		change_look(d);
+		domain_diff_apply(d->spec, d->spec, &(struct domain_diff){DIFF_DEVICE_OUT, i});
+		request_spec_recheck(d);
 		return;
 	}
 }
 
 /* A device that was removed without a request is given back to the guest. */
-static void on_deleted(struct domain *d, json_t *event_data)
+static void on_device_deleted(struct domain *d, json_t *event_data)
 {
 	const char *device = json_string_value(json_object_get(event_data, "device"));
 
 	if (device && !d->change && d->spec)
-		device_deleted(d, device);
+		remove_device_from_spec(d, device);
 	if (!device || d->change || !d->spec || strncmp(device, "vdev-", 5) != 0)
 		return;
 	size_t i = disk_index(d->spec, device + 5);
@@ -835,13 +839,13 @@ static void on_deleted(struct domain *d, json_t *event_data)
 		return;
 	log_warning("domain %s: the guest released disk %s too late: it is attached again", d->name, device + 5);
 	PB_REMOVE(d->spec, disks, i);
-	change_look(d);
+	request_spec_recheck(d);
 }
 
 const struct domain_part domain_change_part = {
 	.size = sizeof(struct past),
-	.events = (const struct qemu_event[]){{"DEVICE_DELETED", on_deleted}, {0}},
-	.tend = tend,
-	.report = report,
-	.forget = forget,
+	.events = (const struct qemu_event[]){{"DEVICE_DELETED", on_device_deleted}, {0}},
+	.reconcile = reconcile_live_change,
+	.report = report_live_change_status,
+	.forget = clear_live_change_state,
 };

@@ -7,4 +7,4 @@
 #include "agent/daemon/domain/domain.h"
 
 /* Before the guest's first instruction: sets the balloon to the memory that the guest should not have. */
-void domain_change_first(struct domain *d);
+void domain_set_initial_balloon(struct domain *d);

@@ -8,14 +8,14 @@
 #include "migrate/qemu_channel.h"
 #include "lib/pb/pb.h"
 
-int domain_image_socket(struct domain *d, enum job_kind job, const char *name, qmp_reply_cb cb, struct err *err)
+int domain_image_pass_socket(struct domain *d, enum job_kind job, const char *name, qmp_reply_cb cb, struct err *err)
 {
-	int fds[2],
-		rc = domain_qmp(d) ? qemu_channel_pair(NULL, fds, err) : err_set(err, ENOTCONN, "QEMU does not answer");
+	int fds[2], rc = domain_qmp(d) ? qemu_channel_socketpair(NULL, fds, err)
+				       : err_set(err, ENOTCONN, "QEMU does not answer");
 
 	if (rc < 0)
 		return rc;
-	rc = domain_job_execute_fd(d, job, "getfd", json_pack("{s:s}", "fdname", name), fds[0], cb);
+	rc = domain_job_qmp_fd(d, job, "getfd", json_pack("{s:s}", "fdname", name), fds[0], cb);
 	close(fds[0]);
 	if (rc == 0)
 		return fds[1];

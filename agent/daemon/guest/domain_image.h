@@ -4,10 +4,10 @@
 #include "agent/daemon/domain/domain.h"
 #include "hypervisor/qemu/qmp.h"
 
-/* Gives QEMU one end of a socket pair under this name; cb is called with its answer, as for domain_job_execute().
+/* Gives QEMU one end of a socket pair under this name; cb is called with its answer, as for domain_job_qmp().
  * Returns the other end, which belongs to the caller. -ENOTCONN: QEMU has no QMP session. Also fails like
- * qemu_channel_pair() or domain_job_execute_fd(). */
-int domain_image_socket(struct domain *d, enum job_kind job, const char *name, qmp_reply_cb cb, struct err *err);
+ * qemu_channel_socketpair() or domain_job_qmp_fd(). */
+int domain_image_pass_socket(struct domain *d, enum job_kind job, const char *name, qmp_reply_cb cb, struct err *err);
 /* Progress of a save or a restore, for its report. */
 Gantry__MigrationProgress *domain_image_progress(const struct domain *d, uint64_t task_id, uint64_t moved,
 						 uint64_t began_ms, const char *note);

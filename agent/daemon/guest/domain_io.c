@@ -8,7 +8,7 @@
 #include "lib/base/log.h"
 
 #define IO_AGAIN_MS 10000
-#define IO_ROOM_MS 3000 /* somebody frees space, and no event tells */
+#define IO_NO_SPACE_RETRY_MS 3000 /* somebody frees space, and no event tells */
 #define IO_STEADY_MS 1000
 
 struct io {
@@ -24,7 +24,7 @@ const char *domain_io_error(const struct domain *d)
 	return io_of(d)->error;
 }
 
-static void domain_io_begin(struct domain *d, int disk, const char *text)
+static void begin_io_error(struct domain *d, int disk, const char *text)
 {
 	struct io *io = io_of(d);
 
@@ -34,10 +34,10 @@ static void domain_io_begin(struct domain *d, int disk, const char *text)
 	io->disk = disk;
 	io->again_ms = host_now_ms(d->host) + IO_AGAIN_MS;
 	io->steady_ms = 0;
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 }
 
-static bool domain_io_is_node(const char *node, const char *vdev)
+static bool is_node_of_disk(const char *node, const char *vdev)
 {
 	size_t len = strlen(vdev);
 
@@ -46,32 +46,32 @@ static bool domain_io_is_node(const char *node, const char *vdev)
 	       (node[5 + len] == '\0' || node[5 + len] == '-');
 }
 
-int domain_io_disk(const struct domain *d, const char *node)
+int domain_io_find_disk_by_node(const struct domain *d, const char *node)
 {
 	for (size_t i = 0; node && d->spec && i < d->spec->n_disks; i++)
-		if (domain_io_is_node(node, d->spec->disks[i]->vdev))
+		if (is_node_of_disk(node, d->spec->disks[i]->vdev))
 			return (int)i;
 	return -1;
 }
 
-char *domain_io_full_text(const Gantry__Disk *disk)
+char *domain_io_disk_full_message(const Gantry__Disk *disk)
 {
 	return disk->pool[0] != '\0'
-		       ? str_printf("pool '%s' is full, and volume '%s/%s' (%s) needs room: delete volumes there or "
+		       ? str_printf("pool '%s' is full, and volume '%s/%s' (%s) needs space: delete volumes there or "
 				    "enlarge the pool; the guest then continues by itself",
 				    disk->pool, disk->pool, disk->volume, disk->vdev)
 		       : str_printf("no space left for disk %s (%s): free some; the guest then continues by itself",
 				    disk->path, disk->vdev);
 }
 
-static void on_error(struct domain *d, json_t *event_data)
+static void on_block_io_error(struct domain *d, json_t *event_data)
 {
 	const char *node = json_string_value(json_object_get(event_data, "node-name"));
 	const char *action = json_string_value(json_object_get(event_data, "action"));
 	const char *operation = json_string_value(json_object_get(event_data, "operation"));
 	const char *reason = json_string_value(json_object_get(event_data, "reason"));
 	_cleanup_free_ char *text = NULL;
-	int disk = domain_io_disk(d, node);
+	int disk = domain_io_find_disk_by_node(d, node);
 
 	if (!action || strcmp(action, "stop") != 0)
 		return;
@@ -81,25 +81,25 @@ static void on_error(struct domain *d, json_t *event_data)
 	}
 	const Gantry__Disk *on = d->spec->disks[disk];
 	if (json_is_true(json_object_get(event_data, "nospace"))) {
-		text = domain_io_full_text(on);
-		domain_io_begin(d, disk, text);
-		io_of(d)->again_ms = host_now_ms(d->host) + IO_ROOM_MS;
+		text = domain_io_disk_full_message(on);
+		begin_io_error(d, disk, text);
+		io_of(d)->again_ms = host_now_ms(d->host) + IO_NO_SPACE_RETRY_MS;
 		return;
 	}
 	text = str_printf("storage error: %s of %s %s%s%s (%s): %s", operation ? operation : "use",
 			  on->pool[0] != '\0' ? "volume" : "disk", on->pool[0] != '\0' ? on->pool : on->path,
 			  on->pool[0] != '\0' ? "/" : "", on->pool[0] != '\0' ? on->volume : "", on->vdev,
 			  reason ? reason : "no reason given");
-	domain_io_begin(d, disk, text);
+	begin_io_error(d, disk, text);
 }
 
 void domain_io_error_found(struct domain *d)
 {
 	if (!domain_io_error(d))
-		domain_io_begin(d, -1, "storage error on an unknown disk");
+		begin_io_error(d, -1, "storage error on an unknown disk");
 }
 
-static bool domain_io_pool_well(const struct domain *d, const char *pool)
+static bool is_pool_healthy(const struct domain *d, const char *pool)
 {
 	Gantry__PoolReport *const *pools;
 	size_t n = storage_pool_reports(d->host->storage, &pools);
@@ -110,44 +110,44 @@ static bool domain_io_pool_well(const struct domain *d, const char *pool)
 	return pool[0] == '\0';
 }
 
-static bool domain_io_storage_well(const struct domain *d)
+static bool is_storage_healthy(const struct domain *d)
 {
 	int disk = io_of(d)->disk;
 
 	for (size_t i = 0; i < d->spec->n_disks; i++)
-		if ((disk < 0 || (size_t)disk == i) && !domain_io_pool_well(d, d->spec->disks[i]->pool))
+		if ((disk < 0 || (size_t)disk == i) && !is_pool_healthy(d, d->spec->disks[i]->pool))
 			return false;
 	return true;
 }
 
-bool domain_io_may_go_on(struct domain *d)
+bool domain_io_can_resume(struct domain *d)
 {
 	struct io *io = io_of(d);
 
 	if (!io->error)
 		return true;
-	if (!domain_io_storage_well(d)) {
+	if (!is_storage_healthy(d)) {
 		io->again_ms = 0;
 		return false;
 	}
 	return host_now_ms(d->host) >= io->again_ms;
 }
 
-void domain_io_awaits_room(struct domain *d, const char *text)
+void domain_io_wait_for_space(struct domain *d, const char *text)
 {
 	if (!domain_io_error(d))
 		return;
-	domain_io_begin(d, io_of(d)->disk, text);
+	begin_io_error(d, io_of(d)->disk, text);
 	io_of(d)->again_ms = UINT64_MAX;
 }
 
-void domain_io_room_made(struct domain *d)
+void domain_io_on_space_available(struct domain *d)
 {
 	io_of(d)->again_ms = 0;
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 }
 
-void domain_io_goes_on(struct domain *d)
+void domain_io_on_resumed(struct domain *d)
 {
 	struct io *io = io_of(d);
 
@@ -157,7 +157,7 @@ void domain_io_goes_on(struct domain *d)
 	io->steady_ms = host_now_ms(d->host) + IO_STEADY_MS;
 }
 
-static void forget(struct domain *d)
+static void clear_io_error_state(struct domain *d)
 {
 	struct io *io = io_of(d);
 
@@ -166,7 +166,7 @@ static void forget(struct domain *d)
 }
 
 /* Forgets an error that is over. */
-static void tend(struct domain *d)
+static void reconcile_io_error(struct domain *d)
 {
 	struct io *io = io_of(d);
 
@@ -174,17 +174,17 @@ static void tend(struct domain *d)
 		return;
 	/* A user, or the end of a migration, has resumed the guest. */
 	if (io->steady_ms == 0)
-		domain_io_goes_on(d);
+		domain_io_on_resumed(d);
 	if (host_now_ms(d->host) < io->steady_ms)
 		return;
 	log_notice("domain %s: its storage answers again, the guest continues", d->name);
-	forget(d);
+	clear_io_error_state(d);
 }
 
 const struct domain_part domain_io_part = {
 	.size = sizeof(struct io),
-	.events = (const struct qemu_event[]){{"BLOCK_IO_ERROR", on_error}, {0}},
-	.tend = tend,
+	.events = (const struct qemu_event[]){{"BLOCK_IO_ERROR", on_block_io_error}, {0}},
+	.reconcile = reconcile_io_error,
 	.reason = domain_io_error,
-	.forget = forget,
+	.forget = clear_io_error_state,
 };

@@ -8,17 +8,17 @@
 /* Returns the error with which the guest is paused, or was until a moment ago; NULL: none. Borrowed. */
 const char *domain_io_error(const struct domain *d);
 /* Finds the disk in d->spec for a block node of QEMU (hypervisor/qemu/qemu_args.c); -1: none. */
-int domain_io_disk(const struct domain *d, const char *node);
-/* Describes why a guest waits for room on this disk, and what to do. Owner: caller. */
-char *domain_io_full_text(const Gantry__Disk *disk);
+int domain_io_find_disk_by_node(const struct domain *d, const char *node);
+/* Describes why a guest waits for capacity on this disk, and what to do. Owner: caller. */
+char *domain_io_disk_full_message(const Gantry__Disk *disk);
 /* QEMU's status shows an error without an event. */
 void domain_io_error_found(struct domain *d);
 /* Whether a paused guest may be resumed now: without an error always; after one only while the pool works, at once when
  * it recovers, and every IO_AGAIN_MS (a full disk counts as working). */
-bool domain_io_may_go_on(struct domain *d);
-/* The guest waits for room on its disk, which is being made: `text` says so. It is not resumed before
- * domain_io_room_made(), which resumes it at once. */
-void domain_io_awaits_room(struct domain *d, const char *text);
-void domain_io_room_made(struct domain *d);
+bool domain_io_can_resume(struct domain *d);
+/* The guest waits for capacity on its disk, which is being made: `text` says so. It is not resumed before
+ * domain_io_on_space_available(), which resumes it at once. */
+void domain_io_wait_for_space(struct domain *d, const char *text);
+void domain_io_on_space_available(struct domain *d);
 /* QEMU was told to resume the guest. */
-void domain_io_goes_on(struct domain *d);
+void domain_io_on_resumed(struct domain *d);

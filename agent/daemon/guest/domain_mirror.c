@@ -25,7 +25,7 @@
 
 #include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/domain/domain_record.h"
-#include "agent/daemon/domain/domain_speed.h"
+#include "agent/daemon/domain/domain_tuning.h"
 #include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "hypervisor/qemu/qemu_mirror.h"
@@ -44,7 +44,7 @@
 
 enum phase {
 	PHASE_LEASE,
-	PHASE_LOOK,
+	PHASE_CHECK,
 	PHASE_OPEN,
 	PHASE_COPY,
 	PHASE_STOP,
@@ -81,21 +81,21 @@ struct domain_mirror {
 
 /* ---- reports ---- */
 
-static bool mirror_is(const Gantry__Disk *disk, const Gantry__Volume *v)
+static bool disk_is_volume(const Gantry__Disk *disk, const Gantry__Volume *v)
 {
 	return strcmp(disk->volume, v->name) == 0 && strcmp(disk->pool, v->pool) == 0;
 }
 
-bool domain_mirror_uses(const struct host *h, const Gantry__Volume *v)
+bool domain_mirror_uses_volume(const struct host *h, const Gantry__Volume *v)
 {
 	for (const struct domain *d = h->domains; d; d = d->next) {
 		if (d->life.actual == ACTUAL_ABSENT)
 			continue;
 		if (d->mirror && d->mirror->phase != PHASE_SWITCHED && d->mirror->phase != PHASE_FAILED &&
-		    (mirror_is(d->mirror->from, v) || mirror_is(d->mirror->to, v)))
+		    (disk_is_volume(d->mirror->from, v) || disk_is_volume(d->mirror->to, v)))
 			return true;
 		for (size_t i = 0; d->spec && i < d->spec->n_disks; i++)
-			if (mirror_is(d->spec->disks[i], v))
+			if (disk_is_volume(d->spec->disks[i], v))
 				return true;
 	}
 	return false;
@@ -147,9 +147,9 @@ void domain_mirror_report_progress(const struct host *h, Gantry__AgentReport *re
 }
 
 #define AGAIN_MS 200
-#define LOOK_EVERY_MS 200 /* while copying */
+#define POLL_MS 200 /* while copying */
 
-static void mirror_next(struct domain *d, enum phase phase)
+static void mirror_set_phase(struct domain *d, enum phase phase)
 {
 	struct domain_mirror *m = d->mirror;
 
@@ -159,7 +159,7 @@ static void mirror_next(struct domain *d, enum phase phase)
 	m->again_ms = 0;
 	m->ending = m->firmware_turn = false;
 	m->copying_ms = phase == PHASE_COPY ? host_now_ms(d->host) : m->copying_ms;
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 }
 
 /* A failure before the cluster knows that the copy is complete: the domain keeps the old volume. */
@@ -170,10 +170,10 @@ static void mirror_fail(struct domain *d, const char *reason)
 	err_set(&m->err, EIO, "domain '%s': disk %s cannot move to pool '%s': %s", d->name, m->from->vdev, m->to->pool,
 		reason);
 	log_warning("%s", m->err.text);
-	mirror_next(d, PHASE_CANCEL);
+	mirror_set_phase(d, PHASE_CANCEL);
 }
 
-static void forget(struct domain *d)
+static void clear_disk_mirror_state(struct domain *d)
 {
 	struct domain_mirror *m = d->mirror;
 
@@ -187,7 +187,7 @@ static void forget(struct domain *d)
 	domain_job_end(d, JOB_VOLUME_MOVE);
 }
 
-static void mirror_again(struct domain *d)
+static void mirror_schedule_retry(struct domain *d)
 {
 	d->mirror->again_ms = host_now_ms(d->host) + AGAIN_MS;
 }
@@ -220,11 +220,11 @@ static void mirror_record_remove(const struct domain *d)
 
 /* ---- a list of steps --------------------------------------------------------------------- */
 
-static void mirror_on_step(void *data, int rc, json_t *ret, const struct err *err)
+static void mirror_on_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_mirror *m = d->mirror;
-	enum qemu_step_result result = qemu_plug_result(m->steps.v[m->step].kind, rc);
+	enum qemu_step_result result = qemu_plug_step_result(m->steps.v[m->step].kind, rc);
 
 	if (result == QEMU_STEP_DONE) {
 		m->step++;
@@ -235,13 +235,13 @@ static void mirror_on_step(void *data, int rc, json_t *ret, const struct err *er
 		 * takes. */
 		log_warning("domain %s: %s: %s", d->name, m->steps.v[m->step].command, err->text);
 		if (m->phase == PHASE_SWITCH)
-			mirror_next(d, PHASE_DRIVE);
-		mirror_again(d);
+			mirror_set_phase(d, PHASE_DRIVE);
+		mirror_schedule_retry(d);
 	}
 }
 
 /* Returns true if all steps are done. */
-static bool mirror_steps_done(struct domain *d)
+static bool mirror_run_qmp_steps(struct domain *d)
 {
 	struct domain_mirror *m = d->mirror;
 	const struct qemu_step *step = &m->steps.v[m->step];
@@ -249,26 +249,26 @@ static bool mirror_steps_done(struct domain *d)
 	if (m->step >= m->steps.n)
 		return true;
 	if (!step->opens) {
-		domain_job_execute(d, JOB_VOLUME_MOVE, step->command, qemu_step_args(step), mirror_on_step);
+		domain_job_qmp(d, JOB_VOLUME_MOVE, step->command, qemu_step_args(step), mirror_on_qmp_reply);
 		return false;
 	}
 	/* The file is opened with the agent's rights: QEMU has its own user. */
 	_cleanup_close_ int fd = open(step->opens, (step->writes ? O_RDWR : O_RDONLY) | O_CLOEXEC);
 	if (fd >= 0) {
-		domain_job_execute_fd(d, JOB_VOLUME_MOVE, step->command, json_incref(step->args), fd, mirror_on_step);
+		domain_job_qmp_fd(d, JOB_VOLUME_MOVE, step->command, json_incref(step->args), fd, mirror_on_qmp_reply);
 	} else {
 		_cleanup_free_ char *why = str_printf("%s: %s", step->opens, strerror(errno));
 		if (m->phase < PHASE_WHOLE)
 			mirror_fail(d, why);
 		else
-			mirror_again(d);
+			mirror_schedule_retry(d);
 	}
 	return false;
 }
 
 /* ---- leases ---------------------------------------------------------------------------------- */
 
-static size_t mirror_place(const Gantry__DomainSpec *spec, const char *vdev)
+static size_t mirror_disk_index(const Gantry__DomainSpec *spec, const char *vdev)
 {
 	size_t i = 0;
 
@@ -283,16 +283,16 @@ static bool mirror_has_task(const struct domain *d, const Gantry__DomainGoal *go
 }
 
 /* Whether the cluster has decided that the disk is in the new pool. */
-static bool mirror_is_decided(const struct domain *d, const Gantry__DomainGoal *goal)
+static bool mirror_is_committed(const struct domain *d, const Gantry__DomainGoal *goal)
 {
-	size_t i = goal ? mirror_place(goal->spec, d->mirror->to->vdev) : 0;
+	size_t i = goal ? mirror_disk_index(goal->spec, d->mirror->to->vdev) : 0;
 
 	return goal && i < goal->spec->n_disks && strcmp(goal->spec->disks[i]->pool, d->mirror->to->pool) == 0;
 }
 
-static bool mirror_has_switched(const struct domain *d)
+static bool mirror_has_pivoted(const struct domain *d)
 {
-	size_t i = mirror_place(d->spec, d->mirror->to->vdev);
+	size_t i = mirror_disk_index(d->spec, d->mirror->to->vdev);
 
 	return i < d->spec->n_disks && strcmp(d->spec->disks[i]->pool, d->mirror->to->pool) == 0;
 }
@@ -305,7 +305,7 @@ static bool mirror_firmware_is_next(struct domain *d)
 	if (!m->firmware || m->firmware_turn)
 		return false;
 	m->firmware_turn = true;
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 	return true;
 }
 
@@ -316,16 +316,16 @@ static void mirror_on_lease(void *data, int rc, const struct err *err)
 	if (rc == 0 && mirror_firmware_is_next(d))
 		return;
 	if (rc == 0)
-		mirror_next(d, mirror_has_switched(d)  ? PHASE_FORGET
-			       : d->mirrored_task != 0 ? PHASE_WHOLE
-						       : PHASE_LOOK);
-	else if (d->mirrored_task == 0 && !mirror_has_switched(d))
+		mirror_set_phase(d, mirror_has_pivoted(d)   ? PHASE_FORGET
+				    : d->mirrored_task != 0 ? PHASE_WHOLE
+							    : PHASE_CHECK);
+	else if (d->mirrored_task == 0 && !mirror_has_pivoted(d))
 		mirror_fail(d, err->text);
 	else
-		mirror_again(d);
+		mirror_schedule_retry(d);
 }
 
-static void mirror_lease(struct domain *d)
+static void mirror_acquire_lease(struct domain *d)
 {
 	struct domain_call *call;
 	struct domain_mirror *m = d->mirror;
@@ -334,7 +334,7 @@ static void mirror_lease(struct domain *d)
 
 	/* If the previous agent ended after the switch, the lease of the old volume is left, which this agent never
 	 * took. */
-	const Gantry__Disk *disk = mirror_has_switched(d) ? m->from : m->to;
+	const Gantry__Disk *disk = mirror_has_pivoted(d) ? m->from : m->to;
 	call = domain_call_new(d, JOB_VOLUME_MOVE, mirror_on_lease);
 	rc = domain_call_started(
 		call, m->firmware_turn
@@ -343,57 +343,57 @@ static void mirror_lease(struct domain *d)
 	if (rc == 0)
 		return;
 	if (rc == -EBUSY || d->mirrored_task != 0)
-		mirror_again(d);
+		mirror_schedule_retry(d);
 	else
 		mirror_fail(d, err.text);
 }
 
-static void mirror_released(struct domain *d)
+static void mirror_finish_lease_release(struct domain *d)
 {
 	if (mirror_firmware_is_next(d))
 		return;
 	mirror_record_remove(d);
-	mirror_next(d, d->mirror->phase == PHASE_RELEASE ? PHASE_SWITCHED : PHASE_FAILED);
+	mirror_set_phase(d, d->mirror->phase == PHASE_RELEASE ? PHASE_SWITCHED : PHASE_FAILED);
 }
 
-static void mirror_on_released(void *data, int rc, const struct err *err)
+static void mirror_on_lease_released(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
 	if (rc == 0) {
-		mirror_released(d);
+		mirror_finish_lease_release(d);
 		return;
 	}
 	log_warning("domain %s: the lease of a volume that it no longer uses: %s", d->name, err->text);
 	if (d->mirror->phase == PHASE_RELEASE)
-		mirror_next(d, PHASE_FORGET);
-	mirror_again(d);
+		mirror_set_phase(d, PHASE_FORGET);
+	mirror_schedule_retry(d);
 }
 
-static void mirror_release(struct domain *d, const Gantry__Disk *disk)
+static void mirror_release_lease(struct domain *d, const Gantry__Disk *disk)
 {
 	struct domain_call *call;
 	int rc;
 
-	call = domain_call_new(d, JOB_VOLUME_MOVE, mirror_on_released);
+	call = domain_call_new(d, JOB_VOLUME_MOVE, mirror_on_lease_released);
 	rc = domain_call_started(call,
 				 d->mirror->firmware_turn
 					 ? storage_leases_remove_firmware(d->leases, disk->pool, domain_call_done, call)
 					 : storage_leases_remove(d->leases, disk, domain_call_done, call));
 	if (rc == 0)
 		return;
-	mirror_released(d);
+	mirror_finish_lease_release(d);
 }
 
 /* ---- the copy -------------------------------------------------------------------------------- */
 
-static int mirror_plan(struct domain *d, bool copy, bool detached, struct err *err)
+static int mirror_plan_qmp_steps(struct domain *d, bool copy, bool detached, struct err *err)
 {
 	struct domain_mirror *m = d->mirror;
-	size_t at = mirror_place(d->spec, m->to->vdev);
+	size_t at = mirror_disk_index(d->spec, m->to->vdev);
 	struct qemu_args_disk *disks = mem_alloc((d->spec->n_disks + 1) * sizeof(*disks));
 	_cleanup_free_ char *uri = NULL,
-			    *uefi_vars = m->firmware && !copy ? domain_firmware_uri_in(d, m->to->pool) : NULL;
+			    *uefi_vars = m->firmware && !copy ? domain_firmware_uri_in_pool(d, m->to->pool) : NULL;
 	const struct qemu_args_host host = {.disks = disks, .uid = d->uid, .uefi_vars = uefi_vars};
 	Gantry__DomainSpec *spec = pb_clone(d->spec);
 	int rc = at < d->spec->n_disks ? domain_disk_uri(d, m->to, &uri, err)
@@ -403,9 +403,9 @@ static int mirror_plan(struct domain *d, bool copy, bool detached, struct err *e
 		disks[at].uri = uri;
 		pb_set_string(&spec->disks[at]->pool, m->to->pool);
 		spec->disks[at]->format = m->to->format;
-		domain_speed_disk(d, spec->disks[at], &disks[at]);
+		domain_tuning_for_disk(d, spec->disks[at], &disks[at]);
 		rc = copy ? qemu_mirror_begin(spec, at, &host, m->speed, &m->steps, err)
-			  : qemu_mirror_switch(spec, at, &host, detached, &m->steps, err);
+			  : qemu_mirror_pivot(spec, at, &host, detached, &m->steps, err);
 	}
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	free(disks);
@@ -421,11 +421,11 @@ static void mirror_start_or_adopt(struct domain *d, struct block_jobs *jobs)
 	if (d->spec->io_threads) {
 		mirror_fail(d, SPEC_THREADS_KEEP_DISKS);
 	} else if (!job) {
-		mirror_next(d, PHASE_OPEN);
-		if (mirror_record_write(d, &why) < 0 || mirror_plan(d, true, false, &why) < 0)
+		mirror_set_phase(d, PHASE_OPEN);
+		if (mirror_record_write(d, &why) < 0 || mirror_plan_qmp_steps(d, true, false, &why) < 0)
 			mirror_fail(d, why.text);
 	} else if (job->state < BLOCK_JOB_ENDING) {
-		mirror_next(d, PHASE_COPY);
+		mirror_set_phase(d, PHASE_COPY);
 	} else if (job->state == BLOCK_JOB_CONCLUDED) {
 		block_job_dismiss(jobs, job);
 	}
@@ -436,42 +436,42 @@ static void mirror_job_failed(struct domain *d, const struct block_job *job)
 	mirror_fail(d, job && job->error ? job->error : "QEMU has cancelled the copy");
 }
 
-static void mirror_copied(struct domain *d)
+static void mirror_on_job_ready(struct domain *d)
 {
 	log_info("domain %s: disk %s is copied, after %" PRIu64 " ms", d->name, d->mirror->to->vdev,
 		 host_now_ms(d->host) - d->mirror->copying_ms);
-	mirror_next(d, PHASE_STOP);
+	mirror_set_phase(d, PHASE_STOP);
 }
 
-static void mirror_watch(struct domain *d, struct block_jobs *jobs)
+static void mirror_poll_job(struct domain *d, struct block_jobs *jobs)
 {
 	struct block_job *job = block_jobs_find(jobs, QEMU_MIRROR_JOB);
 
 	if (!job || job->error || job->state >= BLOCK_JOB_ENDING) {
 		mirror_job_failed(d, job);
 	} else if (job->state == BLOCK_JOB_READY) {
-		mirror_copied(d);
+		mirror_on_job_ready(d);
 	} else {
 		d->mirror->total_bytes = job->total_bytes;
 		d->mirror->done_bytes = job->done_bytes;
-		block_jobs_poll(jobs, host_now_ms(d->host), LOOK_EVERY_MS);
+		block_jobs_poll(jobs, host_now_ms(d->host), POLL_MS);
 	}
 }
 
 /* ---- the pause ----------------------------------------------------------------------------------- */
 
-static void mirror_on_stop(void *data, int rc, json_t *ret, const struct err *err)
+static void mirror_on_guest_paused(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
 	if (rc == 0)
-		mirror_next(d, PHASE_FINISH);
+		mirror_set_phase(d, PHASE_FINISH);
 	else
 		mirror_fail(d, err->text);
 }
 
 /* Finishing a job that is ready leaves a flushed copy of this moment, or an error. */
-static void mirror_finish(struct domain *d, struct block_jobs *jobs)
+static void mirror_complete_job(struct domain *d, struct block_jobs *jobs)
 {
 	struct block_job *job = block_jobs_find(jobs, QEMU_MIRROR_JOB);
 	struct domain_mirror *m = d->mirror;
@@ -481,33 +481,33 @@ static void mirror_finish(struct domain *d, struct block_jobs *jobs)
 	} else if (!m->ending) {
 		m->ending = block_job_finish(jobs, job) == 0;
 	} else if (job->state != BLOCK_JOB_CONCLUDED) {
-		block_jobs_poll(jobs, host_now_ms(d->host), LOOK_EVERY_MS);
+		block_jobs_poll(jobs, host_now_ms(d->host), POLL_MS);
 	} else if (block_job_dismiss(jobs, job) == 0) {
-		mirror_next(d, PHASE_CLOSE);
+		mirror_set_phase(d, PHASE_CLOSE);
 		qemu_mirror_close(m->to, &m->steps);
 	}
 }
 
-static void mirror_closed(struct domain *d)
+static void mirror_on_target_closed(struct domain *d)
 {
 	struct err err;
 
 	fault_point("move.closed");
 	d->mirrored_task = d->mirror->task_id;
 	if (domain_record_write(d, &err) == 0) {
-		mirror_next(d, PHASE_WHOLE);
+		mirror_set_phase(d, PHASE_WHOLE);
 		return;
 	}
 	d->mirrored_task = 0;
 	mirror_fail(d, err.text);
 }
 
-static void mirror_on_firmware(void *data, int rc, const struct err *err)
+static void mirror_on_firmware_copied(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
 	if (rc == 0)
-		mirror_closed(d);
+		mirror_on_target_closed(d);
 	else
 		mirror_fail(d, err->text);
 }
@@ -519,10 +519,10 @@ static void mirror_copy_firmware(struct domain *d)
 	struct err err;
 
 	if (!m->firmware) {
-		mirror_closed(d);
+		mirror_on_target_closed(d);
 		return;
 	}
-	call = domain_call_new(d, JOB_VOLUME_MOVE, mirror_on_firmware);
+	call = domain_call_new(d, JOB_VOLUME_MOVE, mirror_on_firmware_copied);
 	if (domain_call_started(call,
 				domain_firmware_copy(d, m->from->pool, m->to->pool, domain_call_done, call, &err)) < 0)
 		mirror_fail(d, err.text);
@@ -530,48 +530,48 @@ static void mirror_copy_firmware(struct domain *d)
 
 /* ---- after the decision ---------------------------------------------------------------------------- */
 
-static void mirror_goes_on(struct domain *d)
+static void mirror_end_guest_pause(struct domain *d)
 {
 	d->mirrored_task = 0;
 	domain_record_update(d);
 	mirror_record_remove(d);
 	log_notice("domain %s: disk %s is in pool %s; the guest was paused for %" PRIu64 " ms", d->name,
-		   d->mirror->to->vdev, d->spec->disks[mirror_place(d->spec, d->mirror->to->vdev)]->pool,
+		   d->mirror->to->vdev, d->spec->disks[mirror_disk_index(d->spec, d->mirror->to->vdev)]->pool,
 		   d->mirror->stopped_ms ? host_now_ms(d->host) - d->mirror->stopped_ms : 0);
 }
 
-static void mirror_await_decision(struct domain *d, const Gantry__DomainGoal *goal)
+static void mirror_await_commit(struct domain *d, const Gantry__DomainGoal *goal)
 {
-	if (mirror_is_decided(d, goal)) {
+	if (mirror_is_committed(d, goal)) {
 		fault_point("move.committed");
-		mirror_next(d, PHASE_DRIVE);
+		mirror_set_phase(d, PHASE_DRIVE);
 	} else if (goal && !mirror_has_task(d, goal)) {
-		mirror_goes_on(d);
-		mirror_next(d, PHASE_RETURN);
+		mirror_end_guest_pause(d);
+		mirror_set_phase(d, PHASE_RETURN);
 	}
 }
 
-static void mirror_on_drive(void *data, int rc, json_t *ret, const struct err *err)
+static void mirror_on_drive_queried(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	const char *node = rc == 0 ? json_string_value(ret) : NULL;
 	struct err why;
 
 	if (node)
-		mirror_next(d, PHASE_SWITCH);
-	if (node && mirror_plan(d, false, !qemu_mirror_is_disk(d->mirror->to, node), &why) == 0)
+		mirror_set_phase(d, PHASE_SWITCH);
+	if (node && mirror_plan_qmp_steps(d, false, !qemu_mirror_is_disk_node(d->mirror->to, node), &why) == 0)
 		return;
 	log_warning("domain %s: disk %s waits for its new volume: %s", d->name, d->mirror->to->vdev,
 		    node  ? why.text
 		    : err ? err->text
 			  : "QEMU does not list its block nodes");
-	mirror_next(d, PHASE_DRIVE);
-	mirror_again(d);
+	mirror_set_phase(d, PHASE_DRIVE);
+	mirror_schedule_retry(d);
 }
 
-static void mirror_switched(struct domain *d)
+static void mirror_on_pivoted(struct domain *d)
 {
-	size_t at = mirror_place(d->spec, d->mirror->to->vdev);
+	size_t at = mirror_disk_index(d->spec, d->mirror->to->vdev);
 	struct err err;
 
 	fault_point("move.switched");
@@ -579,20 +579,20 @@ static void mirror_switched(struct domain *d)
 	d->spec->disks[at]->format = d->mirror->to->format;
 	if (d->mirror->firmware && domain_firmware_write_job(d, &err) < 0)
 		log_error("domain %s: its TPM cannot follow the disk: %s", d->name, err.text);
-	mirror_goes_on(d);
-	mirror_next(d, PHASE_FORGET);
+	mirror_end_guest_pause(d);
+	mirror_set_phase(d, PHASE_FORGET);
 }
 
-static void mirror_forget(struct domain *d, const Gantry__Disk *disk)
+static void mirror_close_passed_fds(struct domain *d, const Gantry__Disk *disk)
 {
 	_cleanup_free_ char *uri = NULL,
-			    *uefi_vars = d->mirror->firmware ? domain_firmware_uri_in(d, disk->pool) : NULL;
+			    *uefi_vars = d->mirror->firmware ? domain_firmware_uri_in_pool(d, disk->pool) : NULL;
 	struct err err;
 
 	if (domain_disk_uri(d, disk, &uri, &err) == 0)
-		qemu_plug_forget(uri, &d->mirror->steps);
+		qemu_plug_remove_fdset(uri, &d->mirror->steps);
 	if (uefi_vars)
-		qemu_plug_forget(uefi_vars, &d->mirror->steps);
+		qemu_plug_remove_fdset(uefi_vars, &d->mirror->steps);
 }
 
 /* QEMU closes the old files once the guest runs. For a guest that a user has paused it may keep them open. */
@@ -603,21 +603,21 @@ static void mirror_on_status(void *data, int rc, json_t *ret, const struct err *
 	bool shall_run = goal && goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING;
 
 	if (rc < 0 || (shall_run && !json_is_true(json_object_get(ret, "running")))) {
-		mirror_again(d);
+		mirror_schedule_retry(d);
 		return;
 	}
-	mirror_forget(d, d->mirror->from);
-	mirror_forget(d, d->mirror->to);
+	mirror_close_passed_fds(d, d->mirror->from);
+	mirror_close_passed_fds(d, d->mirror->to);
 	if (d->mirror->steps.n == 0)
-		mirror_next(d, PHASE_RELEASE);
+		mirror_set_phase(d, PHASE_RELEASE);
 }
 
-static void mirror_close_old(struct domain *d)
+static void mirror_close_source(struct domain *d)
 {
 	if (d->mirror->steps.n == 0)
-		domain_job_execute(d, JOB_VOLUME_MOVE, "query-status", NULL, mirror_on_status);
-	else if (mirror_steps_done(d))
-		mirror_next(d, PHASE_RELEASE);
+		domain_job_qmp(d, JOB_VOLUME_MOVE, "query-status", NULL, mirror_on_status);
+	else if (mirror_run_qmp_steps(d))
+		mirror_set_phase(d, PHASE_RELEASE);
 }
 
 /* ---- the way back ------------------------------------------------------------------------------------ */
@@ -629,88 +629,89 @@ static void mirror_cancel(struct domain *d, struct block_jobs *jobs)
 	if (job && job->state != BLOCK_JOB_CONCLUDED) {
 		d->mirror->ending = block_job_cancel(jobs, job) == 0;
 	} else if (!job || block_job_dismiss(jobs, job) == 0) {
-		mirror_next(d, PHASE_SHUT);
+		mirror_set_phase(d, PHASE_SHUT);
 		qemu_mirror_close(d->mirror->to, &d->mirror->steps);
 	}
 }
 
 /* ---- once per pass ------------------------------------------------------------------------------------- */
 
-static void mirror_go_on(struct domain *d, const Gantry__DomainGoal *goal, struct block_jobs *jobs)
+static void mirror_advance(struct domain *d, const Gantry__DomainGoal *goal, struct block_jobs *jobs)
 {
 	struct domain_mirror *m = d->mirror;
 	bool cancelled = goal && (!mirror_has_task(d, goal) || goal->volume_move->cancel_requested);
 
 	switch (m->phase) {
 	case PHASE_LEASE:
-		mirror_lease(d);
+		mirror_acquire_lease(d);
 		break;
-	case PHASE_LOOK:
+	case PHASE_CHECK:
 		if (cancelled)
 			mirror_fail(d, "it was cancelled");
 		else
 			mirror_start_or_adopt(d, jobs);
 		break;
 	case PHASE_OPEN:
-		if (mirror_steps_done(d)) {
+		if (mirror_run_qmp_steps(d)) {
 			fault_point("move.copy");
-			mirror_next(d, PHASE_COPY);
+			mirror_set_phase(d, PHASE_COPY);
 		}
 		break;
 	case PHASE_COPY:
 		if (cancelled)
 			mirror_fail(d, "it was cancelled");
 		else
-			mirror_watch(d, jobs);
+			mirror_poll_job(d, jobs);
 		break;
 	case PHASE_STOP:
 		m->stopped_ms = host_now_ms(d->host);
-		domain_job_execute(d, JOB_VOLUME_MOVE, "stop", NULL, mirror_on_stop);
+		domain_job_qmp(d, JOB_VOLUME_MOVE, "stop", NULL, mirror_on_guest_paused);
 		break;
 	case PHASE_FINISH:
-		mirror_finish(d, jobs);
+		mirror_complete_job(d, jobs);
 		break;
 	case PHASE_CLOSE:
-		if (mirror_steps_done(d))
-			mirror_next(d, PHASE_FIRMWARE);
+		if (mirror_run_qmp_steps(d))
+			mirror_set_phase(d, PHASE_FIRMWARE);
 		break;
 	case PHASE_FIRMWARE:
 		mirror_copy_firmware(d);
 		break;
 	case PHASE_WHOLE:
-		mirror_await_decision(d, goal);
+		mirror_await_commit(d, goal);
 		break;
 	case PHASE_DRIVE:
-		domain_job_execute(d, JOB_VOLUME_MOVE, "qom-get", qemu_mirror_drive(m->to), mirror_on_drive);
+		domain_job_qmp(d, JOB_VOLUME_MOVE, "qom-get", qemu_mirror_get_drive_args(m->to),
+			       mirror_on_drive_queried);
 		break;
 	case PHASE_SWITCH:
-		if (mirror_steps_done(d))
-			mirror_switched(d);
+		if (mirror_run_qmp_steps(d))
+			mirror_on_pivoted(d);
 		break;
 	case PHASE_FORGET:
-		mirror_close_old(d);
+		mirror_close_source(d);
 		break;
 	case PHASE_RELEASE:
-		mirror_release(d, m->from);
+		mirror_release_lease(d, m->from);
 		break;
 	case PHASE_CANCEL:
 		mirror_cancel(d, jobs);
 		break;
 	case PHASE_SHUT:
-		if (mirror_steps_done(d))
-			mirror_next(d, PHASE_RETURN);
+		if (mirror_run_qmp_steps(d))
+			mirror_set_phase(d, PHASE_RETURN);
 		break;
 	case PHASE_RETURN:
-		mirror_release(d, m->to);
+		mirror_release_lease(d, m->to);
 		break;
 	default:
 		if (!mirror_has_task(d, goal))
-			forget(d);
+			clear_disk_mirror_state(d);
 	}
 }
 
 /* Finds `from` and `to` of the disk that is volume `name` in pool `old` or, after the switch, in `new`. */
-static bool mirror_take(struct domain *d, const char *old, const char *name, const char *new)
+static bool mirror_resolve_disks(struct domain *d, const char *old, const char *name, const char *new)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
@@ -723,7 +724,7 @@ static bool mirror_take(struct domain *d, const char *old, const char *name, con
 		d->mirror->to = pb_clone(disk);
 		pb_set_string(&d->mirror->from->pool, old);
 		pb_set_string(&d->mirror->to->pool, new);
-		d->mirror->to->format = pool_kind_format(storage_find_pool(d->host->storage, new), disk->format);
+		d->mirror->to->format = pool_kind_volume_format(storage_find_pool(d->host->storage, new), disk->format);
 		d->mirror->firmware = firmware_has_store(d->spec) && firmware_store_disk(d->spec) == disk;
 		d->mirror->began_ms = host_now_ms(d->host);
 		return true;
@@ -742,7 +743,7 @@ static void mirror_recover(struct domain *d)
 
 	if (json_unpack(record, "{s:I, s:I, s:s, s:s, s:s}", "task", &task, "speed", &speed, "from", &from, "volume",
 			&volume, "to", &to) == 0 &&
-	    mirror_take(d, from, volume, to)) {
+	    mirror_resolve_disks(d, from, volume, to)) {
 		d->mirror->task_id = (uint64_t)task;
 		d->mirror->speed = (uint64_t)speed;
 		log_notice("domain %s: a previous agent began to move disk %s to pool %s", d->name, d->mirror->to->vdev,
@@ -758,7 +759,7 @@ static void mirror_begin(struct domain *d, const Gantry__Task *task)
 
 	if (name)
 		*name++ = '\0';
-	if (!name || !mirror_take(d, old, name, task->move_to))
+	if (!name || !mirror_resolve_disks(d, old, name, task->move_to))
 		return;
 	d->mirror->task_id = task->id;
 	d->mirror->speed = task->bandwidth_bytes_per_s;
@@ -766,7 +767,7 @@ static void mirror_begin(struct domain *d, const Gantry__Task *task)
 		   d->mirror->to->pool);
 }
 
-static void tend(struct domain *d)
+static void reconcile_disk_mirror(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 
@@ -774,7 +775,7 @@ static void tend(struct domain *d)
 		return;
 	if (!domain_has_qemu(d)) {
 		d->mirrored_task = 0;
-		forget(d);
+		clear_disk_mirror_state(d);
 		return;
 	}
 	if (!d->mirror && domain_job_is_active(d, JOB_CLEANUP))
@@ -783,12 +784,12 @@ static void tend(struct domain *d)
 		mirror_begin(d, goal->volume_move);
 	/* An I/O error of the guest does not hold up a move that has begun. */
 	if (d->mirror && host_now_ms(d->host) >= d->mirror->again_ms &&
-	    domain_life_is_ready_for(&d->life, JOB_VOLUME_MOVE, d->qmp_ready && domain_qmp(d), false) &&
+	    domain_life_is_ready_for_job(&d->life, JOB_VOLUME_MOVE, d->qmp_ready && domain_qmp(d), false) &&
 	    block_jobs_load(qemu_process_block_jobs(d->qemu)))
-		mirror_go_on(d, goal, qemu_process_block_jobs(d->qemu));
+		mirror_advance(d, goal, qemu_process_block_jobs(d->qemu));
 }
 
-bool domain_mirror_holds(const struct domain *d)
+bool domain_mirror_pauses_guest(const struct domain *d)
 {
 	const struct domain_mirror *m = d->mirror;
 
@@ -796,4 +797,5 @@ bool domain_mirror_holds(const struct domain *d)
 	       (m && m->phase == PHASE_CANCEL && m->ending);
 }
 
-const struct domain_part domain_mirror_part = {.tend = tend, .report = domain_mirror_report, .forget = forget};
+const struct domain_part domain_mirror_part = {
+	.reconcile = reconcile_disk_mirror, .report = domain_mirror_report, .forget = clear_disk_mirror_state};

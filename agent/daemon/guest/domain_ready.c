@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "agent/core/migration_rule.h"
-#include "agent/daemon/guest/domain_fill.h"
-#include "agent/daemon/guest/domain_last.h"
+#include "agent/daemon/guest/domain_live_restore.h"
+#include "agent/daemon/guest/guest_exit.h"
 #include "agent/daemon/guest/guest_agent.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -31,11 +31,11 @@ struct ready {
 
 DOMAIN_PART_DATA(struct ready, ready_of, domain_ready)
 
-static void domain_ready_is(struct domain *d)
+static void mark_domain_ready(struct domain *d)
 {
 	ready_of(d)->is = true;
 	str_set(&ready_of(d)->error, NULL);
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 }
 
 /* ---- a port ---- */
@@ -56,7 +56,7 @@ static void domain_ready_end_probe(struct domain *d)
 	uv_close((uv_handle_t *)&probe->tcp, domain_ready_on_probe_closed);
 }
 
-static void domain_ready_no_port(struct domain *d, const Gantry__HaPolicy *policy, const char *why)
+static void on_port_probe_failed(struct domain *d, const Gantry__HaPolicy *policy, const char *why)
 {
 	_cleanup_free_ char *text =
 		str_printf("not ready: port %u at %s: %s", policy->ready_port,
@@ -76,9 +76,9 @@ static void domain_ready_on_connected(uv_connect_t *connect, int status)
 	goal = d->life.goal;
 	domain_ready_end_probe(d);
 	if (status == 0)
-		domain_ready_is(d);
+		mark_domain_ready(d);
 	else if (goal && goal->policy)
-		domain_ready_no_port(d, goal->policy, uv_strerror(status));
+		on_port_probe_failed(d, goal->policy, uv_strerror(status));
 }
 
 static void domain_ready_begin_probe(struct domain *d, const Gantry__HaPolicy *policy, uint64_t now)
@@ -95,7 +95,7 @@ static void domain_ready_begin_probe(struct domain *d, const Gantry__HaPolicy *p
 	if (policy->ready_port == 0 || policy->ready_port > UINT16_MAX ||
 	    (uv_ip4_addr(policy->ready_address, (int)policy->ready_port, &to.v4) < 0 &&
 	     uv_ip6_addr(policy->ready_address, (int)policy->ready_port, &to.v6) < 0)) {
-		domain_ready_no_port(d, policy, "its policy has no valid IP address and port of the guest");
+		on_port_probe_failed(d, policy, "its policy has no valid IP address and port of the guest");
 		return;
 	}
 	probe = ready_of(d)->probe = mem_alloc(sizeof(*probe));
@@ -106,15 +106,15 @@ static void domain_ready_begin_probe(struct domain *d, const Gantry__HaPolicy *p
 	rc = uv_tcp_connect(&probe->connect, &probe->tcp, &to.any, domain_ready_on_connected);
 	if (rc < 0) {
 		domain_ready_end_probe(d);
-		domain_ready_no_port(d, policy, uv_strerror(rc));
+		on_port_probe_failed(d, policy, uv_strerror(rc));
 	}
 }
 
-static void domain_ready_port(struct domain *d, const Gantry__HaPolicy *policy, uint64_t now)
+static void probe_readiness_port(struct domain *d, const Gantry__HaPolicy *policy, uint64_t now)
 {
 	if (ready_of(d)->probe && now - ready_of(d)->probe->since_ms >= PROBE_TAKES_MS) {
 		domain_ready_end_probe(d);
-		domain_ready_no_port(d, policy, "no answer; does this host reach the guest's network?");
+		on_port_probe_failed(d, policy, "no answer; does this host reach the guest's network?");
 	}
 	if (!ready_of(d)->probe && d->life.actual == ACTUAL_RUNNING &&
 	    (ready_of(d)->probe_at_ms == 0 || now - ready_of(d)->probe_at_ms >= PROBE_EVERY_MS))
@@ -123,84 +123,88 @@ static void domain_ready_port(struct domain *d, const Gantry__HaPolicy *policy, 
 
 /* ---- the policy ---- */
 
-static void domain_ready_look(struct domain *d, const Gantry__HaPolicy *policy, uint64_t now)
+static void check_readiness(struct domain *d, const Gantry__HaPolicy *policy, uint64_t now)
 {
 	Gantry__ReadyBy by = policy ? policy->ready_by : GANTRY__READY_BY__READY_BY_RUNNING;
 
 	if (by != GANTRY__READY_BY__READY_BY_PORT)
 		domain_ready_end_probe(d);
 	if (d->life.run.incoming) {
-		domain_ready_is(d);
+		mark_domain_ready(d);
 		return;
 	}
 	switch (by) {
 	case GANTRY__READY_BY__READY_BY_TIME:
 		if (now - d->run_at_ms >= (uint64_t)policy->ready_s * 1000)
-			domain_ready_is(d);
+			mark_domain_ready(d);
 		else
 			str_set(&ready_of(d)->error, "not ready: it has not run for the time of its policy yet");
 		return;
 	case GANTRY__READY_BY__READY_BY_PORT:
-		domain_ready_port(d, policy, now);
+		probe_readiness_port(d, policy, now);
 		return;
 	case GANTRY__READY_BY__READY_BY_AGENT:
-		if (guest_agent_watch(d)->heard)
-			domain_ready_is(d);
+		if (guest_agent_liveness(d)->heard)
+			mark_domain_ready(d);
 		else
 			str_set(&ready_of(d)->error, "not ready: its guest agent has not answered yet");
 		return;
 	default:
-		domain_ready_is(d);
+		mark_domain_ready(d);
 		return;
 	}
 }
 
-static void domain_ready_hung(struct domain *d, uint32_t hung_s)
+static void on_guest_hung(struct domain *d, uint32_t hung_s)
 {
 	_cleanup_free_ char *why = str_printf("hung: the guest agent has not answered for %u s", hung_s);
 
-	domain_last_ended(d, GUEST_END_WATCHDOG, why);
+	guest_exit_handle(d, GUEST_END_WATCHDOG, why);
 }
 
-static void tend(struct domain *d)
+static void reconcile_readiness(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	const Gantry__HaPolicy *policy = goal && goal->generation == d->life.generation ? goal->policy : NULL;
 	uint32_t hung_s = policy ? policy->hung_s : 0;
 	bool runs = d->life.actual == ACTUAL_RUNNING &&
-		    !migration_rule_memory_is_awaited(host_migration_goal(d->host, d->uuid)) && !domain_fill_waits(d);
+		    !migration_rule_memory_is_awaited(host_migration_goal(d->host, d->uuid)) &&
+		    !domain_live_restore_is_stalled(d);
 	uint64_t now = host_now_ms(d->host);
 
 	if (d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED && d->life.actual != ACTUAL_OUTGOING &&
 	    d->life.actual != ACTUAL_OUTGOING_HELD)
 		return;
-	guest_agent_tend(d, hung_s);
-	if (guest_watch_tick(guest_agent_watch(d), now, runs, hung_s)) {
-		domain_ready_hung(d, hung_s);
+	guest_agent_reconcile(d, hung_s);
+	if (guest_watch_tick(guest_agent_liveness(d), now, runs, hung_s)) {
+		on_guest_hung(d, hung_s);
 		return;
 	}
 	if (d->run_at_ms == 0 && d->life.actual == ACTUAL_RUNNING)
 		d->run_at_ms = now;
 	if (!ready_of(d)->is && d->run_at_ms != 0 && goal && goal->generation == d->life.generation)
-		domain_ready_look(d, policy, now);
+		check_readiness(d, policy, now);
 }
 
-static const char *reason(const struct domain *d)
+static const char *readiness_status_reason(const struct domain *d)
 {
 	return ready_of(d)->is ? NULL : ready_of(d)->error;
 }
 
-static void report(const struct domain *d, Gantry__DomainReport *report)
+static void report_readiness_status(const struct domain *d, Gantry__DomainReport *report)
 {
 	report->ready = ready_of(d)->is;
 }
 
-static void forget(struct domain *d)
+static void clear_readiness_state(struct domain *d)
 {
 	domain_ready_end_probe(d);
 	free(ready_of(d)->error);
 	d->run_at_ms = 0;
 }
 
-const struct domain_part domain_ready_part = {
-	.size = sizeof(struct ready), .tend = tend, .reason = reason, .report = report, .forget = forget};
+const struct domain_part domain_ready_part = {.size = sizeof(struct ready),
+					      .reconcile = reconcile_readiness,
+					      .reason = readiness_status_reason,
+					      .report = report_readiness_status,
+					      .forget = clear_readiness_state};

@@ -20,14 +20,14 @@
 #include "hypervisor/qemu/qmp.h"
 
 #define RESTORE_FD "gantry-restore"
-#define ASK_EVERY_MS 50
+#define QUERY_EVERY_MS 50
 
 enum restore_phase {
 	RESTORE_PLANNED,
 	RESTORE_OPENING,
 	RESTORE_FEEDING,
-	RESTORE_ASKING, /* the file was valid to its end: waiting for QEMU to have it all */
-	RESTORE_LOADED, /* waiting for the cluster to record that the image is used */
+	RESTORE_QUERYING, /* the file was valid to its end: waiting for QEMU to have it all */
+	RESTORE_LOADED,	  /* waiting for the cluster to record that the image is used */
 };
 
 struct restore {
@@ -35,10 +35,10 @@ struct restore {
 	Gantry__SavedImage *image;
 	uint64_t task_id;
 	struct image_io *io;
-	uint64_t began_ms, moved, moved_at_ms, asked_at_ms;
+	uint64_t began_ms, moved, moved_at_ms, requested_at_ms;
 };
 
-static void forget(struct domain *d)
+static void clear_restore_state(struct domain *d)
 {
 	if (!d->restore)
 		return;
@@ -53,7 +53,7 @@ void domain_restore_plan(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 
-	forget(d);
+	clear_restore_state(d);
 	if (!d->life.run.from_image)
 		return;
 	d->restore = mem_alloc(sizeof(*d->restore));
@@ -73,12 +73,12 @@ static void domain_restore_failed(struct domain *d, int rc, const struct err *er
 }
 
 /* Ignores what may have changed in the meantime. */
-static bool domain_restore_same(const Gantry__DomainSpec *saved, const Gantry__DomainSpec *spec)
+static bool is_same_saved_spec(const Gantry__DomainSpec *saved, const Gantry__DomainSpec *spec)
 {
 	Gantry__DomainSpec *like = pb_clone(saved);
 	bool same;
 
-	next_spec_take_wishes(like, spec);
+	next_spec_copy_metadata(like, spec);
 	/* Memory fits a drive with another medium, or without one. */
 	for (size_t i = 0; i < like->n_disks && i < spec->n_disks; i++) {
 		if (!like->disks[i]->cdrom || !spec->disks[i]->cdrom ||
@@ -99,12 +99,12 @@ static int domain_restore_check(const struct domain *d, const Gantry__ImageHeade
 	if (strcmp(h->spec->uuid, d->uuid) != 0 || h->task_id != image->task_id || h->generation != image->generation)
 		return err_set(err, EBADMSG, "the image was replaced: it is of domain '%s', saved by task %" PRIu64,
 			       h->spec->name, h->task_id);
-	if (!domain_restore_same(h->spec, d->spec))
+	if (!is_same_saved_spec(h->spec, d->spec))
 		return err_set(err, EBADMSG, "the domain was changed after it was saved: its memory no longer fits");
 	return 0;
 }
 
-static void domain_restore_on_answer(void *data, int rc, json_t *ret, const struct err *err)
+static void domain_restore_on_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
@@ -112,21 +112,21 @@ static void domain_restore_on_answer(void *data, int rc, json_t *ret, const stru
 		domain_restore_failed(d, rc, err);
 }
 
-static int domain_restore_feed(struct domain *d, struct err *err)
+static int domain_restore_stream_image(struct domain *d, struct err *err)
 {
-	int fd = domain_image_socket(d, JOB_RESTORE, RESTORE_FD, domain_restore_on_answer, err), rc;
+	int fd = domain_image_pass_socket(d, JOB_RESTORE, RESTORE_FD, domain_restore_on_qmp_reply, err), rc;
 
 	if (fd < 0)
 		return fd;
 	/* QEMU handles one command after the other. */
-	rc = domain_job_execute(d, JOB_RESTORE, "migrate-incoming", json_pack("{s:s}", "uri", "fd:" RESTORE_FD),
-				domain_restore_on_answer);
+	rc = domain_job_qmp(d, JOB_RESTORE, "migrate-incoming", json_pack("{s:s}", "uri", "fd:" RESTORE_FD),
+			    domain_restore_on_qmp_reply);
 	if (rc < 0) {
 		close(fd);
 		return err_set(err, -rc, "QEMU accepts no stream: %s", strerror(-rc));
 	}
 	d->restore->phase = RESTORE_FEEDING;
-	image_io_feed(d->restore->io, fd);
+	image_io_stream_out(d->restore->io, fd);
 	return 0;
 }
 
@@ -136,17 +136,17 @@ static void domain_restore_on_io(void *data, int rc, const struct err *err)
 	struct restore *r = d->restore;
 	struct err local;
 
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 	if (d->life.actual != ACTUAL_STARTING || !domain_has_qemu(d))
 		return;
 	if (rc == 0 && r->phase == RESTORE_OPENING) {
 		err = &local;
 		rc = domain_restore_check(d, image_io_header(r->io), &local);
 		if (rc == 0)
-			rc = domain_restore_feed(d, &local);
+			rc = domain_restore_stream_image(d, &local);
 		fault_point("restore.feed");
 	} else if (rc == 0) {
-		r->phase = RESTORE_ASKING;
+		r->phase = RESTORE_QUERYING;
 	}
 	/* A QEMU that reads no further is about to exit, and its log says why. */
 	if (rc < 0 && rc != -EPIPE)
@@ -180,16 +180,16 @@ static void domain_restore_on_complete(void *data, int rc, json_t *ret, const st
 	struct domain *d = data;
 	const char *status = rc == 0 ? json_string_value(json_object_get(ret, "status")) : NULL;
 
-	if (d->restore->phase != RESTORE_ASKING || !status || strcmp(status, "completed") != 0)
+	if (d->restore->phase != RESTORE_QUERYING || !status || strcmp(status, "completed") != 0)
 		return;
 	d->restore->phase = RESTORE_LOADED;
 	fault_point("restore.loaded");
 }
 
-static void domain_restore_watch(struct domain *d)
+static void domain_restore_check_stall(struct domain *d)
 {
 	struct restore *r = d->restore;
-	uint64_t now = host_now_ms(d->host), moved = r->io ? image_io_moved(r->io) : 0;
+	uint64_t now = host_now_ms(d->host), moved = r->io ? image_io_bytes_done(r->io) : 0;
 	struct err err;
 
 	if (moved != r->moved) {
@@ -203,7 +203,7 @@ static void domain_restore_watch(struct domain *d)
 }
 
 /* Resumes the guest, and gives up a restore that makes no progress. */
-static void tend(struct domain *d)
+static void reconcile_restore(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	struct restore *r = d->restore;
@@ -213,37 +213,38 @@ static void tend(struct domain *d)
 	if (!r || r->phase == RESTORE_PLANNED || d->life.actual != ACTUAL_STARTING)
 		return;
 	if (!image) {
-		domain_end(d, END_STOPPED, "its restore was cancelled");
+		domain_terminate(d, END_STOPPED, "its restore was cancelled");
 	} else if (r->phase != RESTORE_LOADED) {
-		domain_restore_watch(d);
-		if (r->phase == RESTORE_ASKING && !domain_job_is_busy(d, JOB_RESTORE) &&
-		    now - r->asked_at_ms >= ASK_EVERY_MS) {
-			r->asked_at_ms = now;
-			domain_job_execute(d, JOB_RESTORE, "query-migrate", NULL, domain_restore_on_complete);
+		domain_restore_check_stall(d);
+		if (r->phase == RESTORE_QUERYING && !domain_job_is_busy(d, JOB_RESTORE) &&
+		    now - r->requested_at_ms >= QUERY_EVERY_MS) {
+			r->requested_at_ms = now;
+			domain_job_qmp(d, JOB_RESTORE, "query-migrate", NULL, domain_restore_on_complete);
 		}
 	} else if (image->used_generation == d->life.generation) {
 		/* A restarted agent resumes the guest too, instead of booting it. */
 		d->life.stage = RECORD_RUNNING;
 		domain_record_update(d);
 		fault_point("restore.used");
-		forget(d);
-		domain_event(d, (struct life_event){.kind = LIFE_RESTORED}, NULL);
+		clear_restore_state(d);
+		domain_handle_event(d, (struct life_event){.kind = LIFE_RESTORED}, NULL);
 	}
 }
 
 void domain_restore_report(const struct domain *d, Gantry__AgentReport *report, bool changing)
 {
 	const struct restore *r = d->restore;
-	Gantry__ImageReport *said;
+	Gantry__ImageReport *image_report;
 
 	if (!r || r->phase == RESTORE_PLANNED)
 		return;
-	said = PB_NEW(Gantry__ImageReport, gantry__image_report__init);
-	said->task_id = r->task_id;
-	said->loaded = r->phase == RESTORE_LOADED;
+	image_report = PB_NEW(Gantry__ImageReport, gantry__image_report__init);
+	image_report->task_id = r->task_id;
+	image_report->loaded = r->phase == RESTORE_LOADED;
 	if (changing && r->io)
-		said->progress = domain_image_progress(d, r->task_id, image_io_moved(r->io), r->began_ms, "restoring");
-	PB_APPEND(report, images, said);
+		image_report->progress =
+			domain_image_progress(d, r->task_id, image_io_bytes_done(r->io), r->began_ms, "restoring");
+	PB_APPEND(report, images, image_report);
 }
 
-const struct domain_part domain_restore_part = {.tend = tend, .forget = forget};
+const struct domain_part domain_restore_part = {.reconcile = reconcile_restore, .forget = clear_restore_state};

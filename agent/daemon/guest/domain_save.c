@@ -24,14 +24,14 @@
 #include "agent/daemon/guest/domain_io.h"
 
 #define SAVE_FD "gantry-save"
-#define ASK_EVERY_MS 50
+#define QUERY_EVERY_MS 50
 #define NO_LIMIT_BYTES_PER_S (INT64_C(1) << 40) /* QEMU's own default is 128 MiB/s */
 
 enum save_phase {
 	SAVE_OPENING,	/* creating the file; the guest runs */
 	SAVE_PREPARING, /* configuring QEMU, and pausing the guest */
 	SAVE_COPYING,
-	SAVE_ASKING,	/* the stream has ended: waiting for QEMU to report it as complete */
+	SAVE_QUERYING,	/* the stream has ended: waiting for QEMU to report it as complete */
 	SAVE_FINISHING, /* END, sync, reading back */
 	SAVE_SAVED,	/* waiting for the cluster's decision */
 	SAVE_UNDOING,	/* failed: until QEMU has cancelled its migration */
@@ -44,7 +44,7 @@ struct save {
 	Gantry__SavedImage *image;
 	struct image_io *io;
 	int step;
-	uint64_t began_ms, moved, moved_at_ms, asked_at_ms, file_bytes;
+	uint64_t began_ms, moved, moved_at_ms, requested_at_ms, file_bytes;
 	struct err err;
 };
 
@@ -64,11 +64,11 @@ static void domain_save_failed(struct domain *d, const struct err *err)
 	if (s->phase == SAVE_OPENING) {
 		s->phase = SAVE_FAILED;
 		d->status_at_ms = 0;
-		domain_event(d, (struct life_event){.kind = LIFE_SAVE_MISSED}, NULL);
+		domain_handle_event(d, (struct life_event){.kind = LIFE_SAVE_MISSED}, NULL);
 	} else {
 		s->phase = SAVE_UNDOING;
 	}
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 }
 
 static bool domain_save_qemu_is_done(const char *status)
@@ -82,7 +82,7 @@ static bool domain_save_qemu_is_done(const char *status)
 }
 
 /* The guest may resume only after QEMU has stopped sending it. */
-static void domain_save_on_undone(void *data, int rc, json_t *ret, const struct err *err)
+static void domain_save_on_cancelled(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	const char *status = rc == 0 ? json_string_value(json_object_get(ret, "status")) : NULL;
@@ -91,9 +91,9 @@ static void domain_save_on_undone(void *data, int rc, json_t *ret, const struct 
 		return;
 	if (!status || domain_save_qemu_is_done(status)) {
 		d->save->phase = SAVE_FAILED;
-		domain_event(d, (struct life_event){.kind = LIFE_SAVE_OVER}, NULL);
+		domain_handle_event(d, (struct life_event){.kind = LIFE_SAVE_OVER}, NULL);
 	} else if (strcmp(status, "cancelling") != 0) {
-		domain_job_execute(d, JOB_SAVE, "migrate_cancel", NULL, NULL);
+		domain_job_qmp(d, JOB_SAVE, "migrate_cancel", NULL, NULL);
 	}
 }
 
@@ -105,7 +105,7 @@ static void domain_save_on_complete(void *data, int rc, json_t *ret, const struc
 	const char *status = rc == 0 ? json_string_value(json_object_get(ret, "status")) : NULL, *why;
 	struct err failure;
 
-	if (d->save->phase != SAVE_ASKING || !status || !domain_save_qemu_is_done(status))
+	if (d->save->phase != SAVE_QUERYING || !status || !domain_save_qemu_is_done(status))
 		return;
 	if (strcmp(status, "completed") == 0) {
 		d->save->phase = SAVE_FINISHING;
@@ -118,14 +118,14 @@ static void domain_save_on_complete(void *data, int rc, json_t *ret, const struc
 	domain_save_failed(d, &failure);
 }
 
-static void domain_save_begin_copy(struct domain *d);
+static void domain_save_begin_stream(struct domain *d);
 
 static void domain_save_on_io(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct save *s = d->save;
 
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 	if (rc < 0) {
 		domain_save_failed(d, err);
 		return;
@@ -133,10 +133,10 @@ static void domain_save_on_io(void *data, int rc, const struct err *err)
 	switch (s->phase) {
 	case SAVE_OPENING:
 		s->phase = SAVE_PREPARING;
-		domain_save_begin_copy(d);
+		domain_save_begin_stream(d);
 		return;
 	case SAVE_COPYING:
-		s->phase = SAVE_ASKING;
+		s->phase = SAVE_QUERYING;
 		return;
 	case SAVE_FINISHING:
 		s->phase = SAVE_SAVED;
@@ -152,7 +152,7 @@ static void domain_save_on_io(void *data, int rc, const struct err *err)
 	}
 }
 
-static json_t *domain_save_plain(json_t *capabilities)
+static json_t *disabled_migration_caps(json_t *capabilities)
 {
 	json_t *list = json_array(), *capability;
 	size_t i;
@@ -171,7 +171,7 @@ static void domain_save_on_step(void *data, int rc, json_t *ret, const struct er
 /* The socket is created last: from then on QEMU holds one end, and the thread the other. */
 static int domain_save_connect(struct domain *d, struct err *err)
 {
-	int fd = domain_image_socket(d, JOB_SAVE, SAVE_FD, domain_save_on_step, err);
+	int fd = domain_image_pass_socket(d, JOB_SAVE, SAVE_FD, domain_save_on_step, err);
 
 	if (fd < 0)
 		return fd;
@@ -179,29 +179,29 @@ static int domain_save_connect(struct domain *d, struct err *err)
 	return 0;
 }
 
-enum { STEP_ASK, STEP_CAPABILITIES, STEP_PARAMETERS, STEP_STOP, STEP_DISKS, STEP_FD, STEP_MIGRATE };
+enum { STEP_QUERY, STEP_CAPABILITIES, STEP_PARAMETERS, STEP_STOP, STEP_DISKS, STEP_FD, STEP_MIGRATE };
 
-static void domain_save_do_step(struct domain *d, json_t *answer)
+static void domain_save_do_step(struct domain *d, json_t *reply)
 {
 	struct save *s = d->save;
 	struct err err = {0};
 	int rc = 0;
 
 	switch (s->step) {
-	case STEP_ASK:
-		rc = domain_job_execute(d, JOB_SAVE, "query-migrate-capabilities", NULL, domain_save_on_step);
+	case STEP_QUERY:
+		rc = domain_job_qmp(d, JOB_SAVE, "query-migrate-capabilities", NULL, domain_save_on_step);
 		break;
 	case STEP_CAPABILITIES:
-		rc = domain_job_execute(d, JOB_SAVE, "migrate-set-capabilities", domain_save_plain(answer),
-					domain_save_on_step);
+		rc = domain_job_qmp(d, JOB_SAVE, "migrate-set-capabilities", disabled_migration_caps(reply),
+				    domain_save_on_step);
 		break;
 	case STEP_PARAMETERS:
-		rc = domain_job_execute(d, JOB_SAVE, "migrate-set-parameters",
-					json_pack("{s:I}", "max-bandwidth", (json_int_t)NO_LIMIT_BYTES_PER_S),
-					domain_save_on_step);
+		rc = domain_job_qmp(d, JOB_SAVE, "migrate-set-parameters",
+				    json_pack("{s:I}", "max-bandwidth", (json_int_t)NO_LIMIT_BYTES_PER_S),
+				    domain_save_on_step);
 		break;
 	case STEP_STOP:
-		rc = domain_job_execute(d, JOB_SAVE, "stop", NULL, domain_save_on_step);
+		rc = domain_job_qmp(d, JOB_SAVE, "stop", NULL, domain_save_on_step);
 		break;
 	case STEP_DISKS:
 		/* Recorded now, because QEMU releases its disks at the end of its stream. Operations on them before
@@ -213,8 +213,8 @@ static void domain_save_do_step(struct domain *d, json_t *answer)
 		rc = domain_save_connect(d, &err);
 		break;
 	case STEP_MIGRATE:
-		rc = domain_job_execute(d, JOB_SAVE, "migrate", json_pack("{s:s}", "uri", "fd:" SAVE_FD),
-					domain_save_on_step);
+		rc = domain_job_qmp(d, JOB_SAVE, "migrate", json_pack("{s:s}", "uri", "fd:" SAVE_FD),
+				    domain_save_on_step);
 		break;
 	default:
 		fault_point("save.copy");
@@ -242,16 +242,16 @@ static void domain_save_on_step(void *data, int rc, json_t *ret, const struct er
 	domain_save_do_step(d, ret);
 }
 
-static void domain_save_begin_copy(struct domain *d)
+static void domain_save_begin_stream(struct domain *d)
 {
-	d->save->step = STEP_ASK;
+	d->save->step = STEP_QUERY;
 	domain_save_do_step(d, NULL);
 }
 
 /* ---- beginning ---- */
 
-/* In the domain's run folder, as long as its QEMU lives: a restarted agent knows by it that a save had begun. */
-static char *domain_save_mark(const struct domain *d, uint64_t task_id)
+/* In the domain's run directory, as long as its QEMU lives: a restarted agent knows by it that a save had begun. */
+static char *domain_save_marker_path(const struct domain *d, uint64_t task_id)
 {
 	return str_printf(PATH_DOMAINS "/%s/save-%" PRIu64, d->uuid, task_id);
 }
@@ -259,12 +259,12 @@ static char *domain_save_mark(const struct domain *d, uint64_t task_id)
 /* Such a save takes the slot at once: its image may still count, so the guest must not be resumed first. */
 static bool domain_save_was_begun(const struct domain *d, const Gantry__SavedImage *image)
 {
-	_cleanup_free_ char *mark = domain_save_mark(d, image->task_id);
+	_cleanup_free_ char *mark = domain_save_marker_path(d, image->task_id);
 
 	return access(mark, F_OK) == 0;
 }
 
-static void domain_save_create(struct domain *d, const Gantry__Pool *pool)
+static void domain_save_create_image(struct domain *d, const Gantry__Pool *pool)
 {
 	Gantry__ImageHeader header = GANTRY__IMAGE_HEADER__INIT;
 	Gantry__DomainSpec spec = *d->spec;
@@ -274,7 +274,7 @@ static void domain_save_create(struct domain *d, const Gantry__Pool *pool)
 			   d->host->accel.qemu_version & 0xff);
 	const char *accel = "";
 
-	(void)host_accel_for(d->host, d->spec, &accel, NULL);
+	(void)host_choose_accel(d->host, d->spec, &accel, NULL);
 	/* The image is in the same pool as the TPM's state. */
 	spec.tpm_key = (ProtobufCBinaryData){0};
 	header.spec = &spec;
@@ -291,7 +291,7 @@ static void domain_save_create(struct domain *d, const Gantry__Pool *pool)
 
 static void domain_save_begin(struct domain *d, const Gantry__SavedImage *image)
 {
-	_cleanup_free_ char *mark = domain_save_mark(d, image->task_id);
+	_cleanup_free_ char *mark = domain_save_marker_path(d, image->task_id);
 	const Gantry__Pool *pool = image->pool[0] != '\0' ? storage_find_pool(d->host->storage, image->pool) : NULL;
 	struct save *s = d->save = mem_alloc(sizeof(*s));
 	struct err err;
@@ -299,7 +299,7 @@ static void domain_save_begin(struct domain *d, const Gantry__SavedImage *image)
 	domain_job_begin(d, JOB_SAVE);
 	s->image = pb_clone(image);
 	s->began_ms = s->moved_at_ms = host_now_ms(d->host);
-	domain_event(d, (struct life_event){.kind = LIFE_SAVES}, NULL);
+	domain_handle_event(d, (struct life_event){.kind = LIFE_SAVES}, NULL);
 	if (domain_save_was_begun(d, image)) {
 		err_set(&s->err, EINTR, "the agent of %s was restarted during the save", d->host->conf.name);
 		s->phase = SAVE_LOST;
@@ -313,17 +313,17 @@ static void domain_save_begin(struct domain *d, const Gantry__SavedImage *image)
 		domain_save_failed(d, &err);
 	} else {
 		log_notice("domain %s: task %" PRIu64 " saves it in %s", d->name, image->task_id, image->place);
-		domain_save_create(d, pool);
+		domain_save_create_image(d, pool);
 	}
 }
 
 /* ---- once per pass ---- */
 
 /* A pool or a QEMU that does not answer must not keep the guest paused for ever. */
-static void domain_save_watch(struct domain *d)
+static void domain_save_check_stall(struct domain *d)
 {
 	struct save *s = d->save;
-	uint64_t now = host_now_ms(d->host), moved = s->io ? image_io_moved(s->io) : 0;
+	uint64_t now = host_now_ms(d->host), moved = s->io ? image_io_bytes_done(s->io) : 0;
 	struct err err;
 
 	if (s->phase >= SAVE_SAVED)
@@ -338,17 +338,17 @@ static void domain_save_watch(struct domain *d)
 	}
 }
 
-static void domain_save_ask(struct domain *d)
+static void domain_save_query_status(struct domain *d)
 {
 	uint64_t now = host_now_ms(d->host);
 	struct save *s = d->save;
 
-	if ((s->phase != SAVE_ASKING && s->phase != SAVE_UNDOING) || domain_job_is_busy(d, JOB_SAVE) ||
-	    d->life.actual != ACTUAL_SAVING || now - s->asked_at_ms < ASK_EVERY_MS)
+	if ((s->phase != SAVE_QUERYING && s->phase != SAVE_UNDOING) || domain_job_is_busy(d, JOB_SAVE) ||
+	    d->life.actual != ACTUAL_SAVING || now - s->requested_at_ms < QUERY_EVERY_MS)
 		return;
-	s->asked_at_ms = now;
-	domain_job_execute(d, JOB_SAVE, "query-migrate", NULL,
-			   s->phase == SAVE_ASKING ? domain_save_on_complete : domain_save_on_undone);
+	s->requested_at_ms = now;
+	domain_job_qmp(d, JOB_SAVE, "query-migrate", NULL,
+		       s->phase == SAVE_QUERYING ? domain_save_on_complete : domain_save_on_cancelled);
 }
 
 /* The cluster has decided, or no longer wants the image. */
@@ -362,7 +362,7 @@ static void domain_save_end(struct domain *d)
 	}
 	if (d->save->phase == SAVE_UNDOING && d->life.actual == ACTUAL_SAVING)
 		return;
-	domain_event(d, (struct life_event){.kind = LIFE_SAVE_OVER}, NULL);
+	domain_handle_event(d, (struct life_event){.kind = LIFE_SAVE_OVER}, NULL);
 	image_io_free(d->save->io);
 	gantry__saved_image__free_unpacked(d->save->image, NULL);
 	free(d->save);
@@ -371,7 +371,7 @@ static void domain_save_end(struct domain *d)
 }
 
 /* Before the domain is compared with its goal: begins, completes, or gives up a save that makes no progress. */
-static void tend(struct domain *d)
+static void reconcile_save(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	const Gantry__SavedImage *wanted = goal && goal->generation == d->life.generation ? goal->save : NULL;
@@ -384,8 +384,8 @@ static void tend(struct domain *d)
 			domain_save_begin(d, wanted);
 		return;
 	}
-	domain_save_watch(d);
-	domain_save_ask(d);
+	domain_save_check_stall(d);
+	domain_save_query_status(d);
 }
 
 void domain_save_qemu_died(struct domain *d)
@@ -415,7 +415,7 @@ static void domain_save_report_one(const struct domain *d, Gantry__AgentReport *
 	if (r->failed)
 		pb_set_string(&r->reason, s->err.text);
 	else if (changing && s->io)
-		r->progress = domain_image_progress(d, r->task_id, image_io_moved(s->io), s->began_ms,
+		r->progress = domain_image_progress(d, r->task_id, image_io_bytes_done(s->io), s->began_ms,
 						    s->phase == SAVE_FINISHING ? "checking" : "saving");
 	PB_APPEND(report, images, r);
 }
@@ -437,4 +437,4 @@ bool domain_save_active(const struct host *h)
 	return false;
 }
 
-const struct domain_part domain_save_part = {.tend = tend};
+const struct domain_part domain_save_part = {.reconcile = reconcile_save};

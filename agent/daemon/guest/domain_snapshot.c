@@ -36,7 +36,7 @@ struct snapshot {
 
 DOMAIN_PART_DATA(struct snapshot, snapshot_of, domain_snapshot)
 
-static void begin(struct domain *d, const Gantry__DomainGoal *goal, bool live)
+static void begin_snapshot_job(struct domain *d, const Gantry__DomainGoal *goal, bool live)
 {
 	*snapshot_of(d) = (struct snapshot){.task_id = goal->snapshot_task, .work = goal->snapshot_work, .live = live};
 	domain_job_begin(d, JOB_SNAPSHOT);
@@ -44,7 +44,7 @@ static void begin(struct domain *d, const Gantry__DomainGoal *goal, bool live)
 		   goal->snapshot_tag);
 }
 
-static void forget(struct domain *d)
+static void clear_snapshot_state(struct domain *d)
 {
 	*snapshot_of(d) = (struct snapshot){0};
 	domain_job_end(d, JOB_SNAPSHOT);
@@ -52,26 +52,27 @@ static void forget(struct domain *d)
 
 /* ---- with QEMU ---- */
 
-static json_t *disk_args(const Gantry__Disk *disk, const char *tag)
+static json_t *disk_snapshot_args(const Gantry__Disk *disk, const char *tag)
 {
 	_cleanup_free_ char *node = str_printf("disk-%s", disk->vdev);
 
 	return json_pack("{s:s, s:s}", "device", node, "name", tag);
 }
 
-static int take_disks(struct domain *d, const char *tag, qmp_reply_cb cb, void *data)
+static int snapshot_disks(struct domain *d, const char *tag, qmp_reply_cb cb, void *data)
 {
 	json_t *actions = json_array();
 	int rc = domain_qmp(d) ? 0 : -ENOTCONN;
 
 	/* QEMU handles one command after the other. */
 	for (size_t i = 0; rc == 0 && i < d->spec->n_disks; i++) {
-		if (!storage_disk_has_snapshots(d->host->storage, d->spec->disks[i]))
+		if (!storage_disk_can_snapshot(d->host->storage, d->spec->disks[i]))
 			continue;
 		/* There may be no such snapshot; any other error is reported by the transaction too. */
-		rc = domain_ask(d, "blockdev-snapshot-delete-internal-sync", disk_args(d->spec->disks[i], tag), NULL);
+		rc = domain_qmp_execute(d, "blockdev-snapshot-delete-internal-sync",
+					disk_snapshot_args(d->spec->disks[i], tag), NULL);
 		json_array_append_new(actions, json_pack("{s:s, s:o}", "type", "blockdev-snapshot-internal-sync",
-							 "data", disk_args(d->spec->disks[i], tag)));
+							 "data", disk_snapshot_args(d->spec->disks[i], tag)));
 	}
 	if (rc < 0) {
 		json_decref(actions);
@@ -89,7 +90,7 @@ struct taking {
 	int tries;
 };
 
-static void taking_end(void *data, int rc, const struct err *err)
+static void finish_snapshot(void *data, int rc, const struct err *err)
 {
 	struct taking *t = data;
 
@@ -99,40 +100,40 @@ static void taking_end(void *data, int rc, const struct err *err)
 	free(t);
 }
 
-static void taking_on_store(void *data, int rc, const struct buf *content, const struct err *err);
+static void on_snapshot_firmware_read(void *data, int rc, const struct buf *content, const struct err *err);
 
-static void taking_on_disks(void *data, int rc, json_t *ret, const struct err *err)
+static void on_disks_snapshotted(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct taking *t = data;
 	struct err why;
 
 	if (rc < 0)
-		taking_end(t, rc, err);
-	else if ((rc = domain_firmware_read(t->domain, taking_on_store, t, &why)) < 0)
-		taking_end(t, rc, &why);
+		finish_snapshot(t, rc, err);
+	else if ((rc = domain_firmware_read(t->domain, on_snapshot_firmware_read, t, &why)) < 0)
+		finish_snapshot(t, rc, &why);
 }
 
-static void taking_on_store(void *data, int rc, const struct buf *content, const struct err *err)
+static void on_snapshot_firmware_read(void *data, int rc, const struct buf *content, const struct err *err)
 {
 	struct taking *t = data;
 	struct err why;
 
 	if (rc < 0) {
-		taking_end(t, rc, err);
+		finish_snapshot(t, rc, err);
 		return;
 	}
-	if (firmware_moment_holds(t->before.data, t->before.len, content)) {
-		rc = domain_firmware_keep(t->domain, t->tag, content, taking_end, t, &why);
+	if (firmware_copy_is_consistent(t->before.data, t->before.len, content)) {
+		rc = domain_firmware_save_snapshot(t->domain, t->tag, content, finish_snapshot, t, &why);
 	} else if (t->tries++ == FIRMWARE_MOMENT_TRIES) {
 		rc = err_set(&why, EBUSY, FIRMWARE_MOMENT_FAILED);
 	} else {
 		t->before.len = 0;
 		buf_append(&t->before, content->data, content->len);
-		if (take_disks(t->domain, t->tag, taking_on_disks, t) < 0)
+		if (snapshot_disks(t->domain, t->tag, on_disks_snapshotted, t) < 0)
 			rc = err_set(&why, ENOTCONN, "QEMU does not answer");
 	}
 	if (rc < 0)
-		taking_end(t, rc, &why);
+		finish_snapshot(t, rc, &why);
 }
 
 int domain_snapshot_take(struct domain *d, enum job_kind job, const char *tag, qmp_reply_cb cb)
@@ -144,18 +145,18 @@ int domain_snapshot_take(struct domain *d, enum job_kind job, const char *tag, q
 	if (*firmware_store_pool(d->spec)) {
 		t = mem_alloc(sizeof(*t));
 		*t = (struct taking){.domain = d, .tag = str_dup(tag), .call = call};
-		rc = domain_firmware_read(d, taking_on_store, t, NULL);
+		rc = domain_firmware_read(d, on_snapshot_firmware_read, t, NULL);
 		if (rc < 0) {
 			free(t->tag);
 			free(t);
 		}
 	} else {
-		rc = take_disks(d, tag, domain_call_done_qmp, call);
+		rc = snapshot_disks(d, tag, domain_call_done_qmp, call);
 	}
 	return domain_call_started(call, rc);
 }
 
-static void end_if_done(struct domain *d)
+static void finish_job_if_done(struct domain *d)
 {
 	if (domain_job_is_busy(d, JOB_SNAPSHOT))
 		return;
@@ -164,12 +165,12 @@ static void end_if_done(struct domain *d)
 	domain_job_end(d, JOB_SNAPSHOT);
 }
 
-static void on_answer(void *data, int rc, json_t *ret, const struct err *err)
+static void on_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	struct snapshot *s = snapshot_of(d);
 
-	domain_growth_look(d); /* the next writes of the guest need new space */
+	domain_growth_request_check(d); /* the next writes of the guest need new space */
 	if (s->work == WORK(DELETE) && rc == -ENOENT)
 		rc = 0;
 	if (rc < 0 && s->rc == 0) {
@@ -177,32 +178,32 @@ static void on_answer(void *data, int rc, json_t *ret, const struct err *err)
 		s->err = *err;
 		log_error("domain %s: task %" PRIu64 ": %s", d->name, s->task_id, err->text);
 	}
-	end_if_done(d);
+	finish_job_if_done(d);
 }
 
-static void work_live(struct domain *d, const Gantry__DomainGoal *goal)
+static void run_live_snapshot_job(struct domain *d, const Gantry__DomainGoal *goal)
 {
 	struct snapshot *s;
 	int rc = 0;
 
-	begin(d, goal, true);
+	begin_snapshot_job(d, goal, true);
 	s = snapshot_of(d);
 	if (s->work == WORK(CREATE))
-		rc = domain_snapshot_take(d, JOB_SNAPSHOT, goal->snapshot_tag, on_answer);
+		rc = domain_snapshot_take(d, JOB_SNAPSHOT, goal->snapshot_tag, on_qmp_reply);
 	for (size_t i = 0; rc == 0 && s->work == WORK(DELETE) && i < d->spec->n_disks; i++) {
-		if (!storage_disk_has_snapshots(d->host->storage, d->spec->disks[i]))
+		if (!storage_disk_can_snapshot(d->host->storage, d->spec->disks[i]))
 			continue;
-		rc = domain_job_execute(d, JOB_SNAPSHOT, "blockdev-snapshot-delete-internal-sync",
-					disk_args(d->spec->disks[i], goal->snapshot_tag), on_answer);
+		rc = domain_job_qmp(d, JOB_SNAPSHOT, "blockdev-snapshot-delete-internal-sync",
+				    disk_snapshot_args(d->spec->disks[i], goal->snapshot_tag), on_qmp_reply);
 	}
 	if (rc < 0 && s->rc == 0)
 		s->rc = err_set(&s->err, -rc, "QEMU does not answer");
-	end_if_done(d);
+	finish_job_if_done(d);
 }
 
 /* ---- before a start ---- */
 
-static void on_all(void *data, int rc, const struct err *err)
+static void on_offline_snapshot_done(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct snapshot *s = snapshot_of(d);
@@ -219,24 +220,24 @@ static void on_all(void *data, int rc, const struct err *err)
 }
 
 /* A domain that had never run has no store. */
-static void on_store(void *data, int rc, const struct err *err)
+static void on_firmware_done(void *data, int rc, const struct err *err)
 {
-	on_all(data, rc == -ENOENT ? 0 : rc, err);
+	on_offline_snapshot_done(data, rc == -ENOENT ? 0 : rc, err);
 }
 
-static void on_store_read(void *data, int rc, const struct buf *content, const struct err *err)
+static void on_firmware_read(void *data, int rc, const struct buf *content, const struct err *err)
 {
 	struct domain *d = data;
 	struct err why;
 
 	if (rc < 0)
-		on_store(d, rc, err);
-	else if (domain_firmware_keep(d, snapshot_of(d)->tag, content, on_all, d, &why) < 0)
-		on_all(d, -EIO, &why);
+		on_firmware_done(d, rc, err);
+	else if (domain_firmware_save_snapshot(d, snapshot_of(d)->tag, content, on_offline_snapshot_done, d, &why) < 0)
+		on_offline_snapshot_done(d, -EIO, &why);
 }
 
 /* The firmware store follows the disks. The cluster has the copy of a deleted snapshot deleted. */
-static void on_disks(void *data, int rc, const struct err *err)
+static void on_offline_disks_done(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct snapshot *s = snapshot_of(d);
@@ -244,15 +245,15 @@ static void on_disks(void *data, int rc, const struct err *err)
 
 	s->disks = NULL;
 	if (rc < 0 || s->work == WORK(DELETE) || !*firmware_store_pool(d->spec))
-		on_all(d, rc, err);
+		on_offline_snapshot_done(d, rc, err);
 	else if (d->life.actual != ACTUAL_STARTING)
-		on_all(d, err_set(&why, ECANCELED, "it was cancelled"), &why);
-	else if ((s->work == WORK(CREATE) ? domain_firmware_read(d, on_store_read, d, &why)
-					  : domain_firmware_revert(d, s->tag, on_store, d, &why)) < 0)
-		on_all(d, -EIO, &why);
+		on_offline_snapshot_done(d, err_set(&why, ECANCELED, "it was cancelled"), &why);
+	else if ((s->work == WORK(CREATE) ? domain_firmware_read(d, on_firmware_read, d, &why)
+					  : domain_firmware_revert(d, s->tag, on_firmware_done, d, &why)) < 0)
+		on_offline_snapshot_done(d, -EIO, &why);
 }
 
-bool domain_snapshot_first(struct domain *d)
+bool domain_snapshot_before_start(struct domain *d)
 {
 	static const enum storage_snapshot_op ops[] = {[WORK(CREATE)] = STORAGE_SNAPSHOT_TAKE,
 						       [WORK(REVERT)] = STORAGE_SNAPSHOT_APPLY,
@@ -263,13 +264,13 @@ bool domain_snapshot_first(struct domain *d)
 	if (!goal || goal->generation != d->life.generation || goal->snapshot_work == WORK(NONE) ||
 	    (size_t)goal->snapshot_work >= ARRAY_SIZE(ops))
 		return false;
-	forget(d);
-	begin(d, goal, false);
+	clear_snapshot_state(d);
+	begin_snapshot_job(d, goal, false);
 	s = snapshot_of(d);
 	snprintf(s->tag, sizeof(s->tag), "%s", goal->snapshot_tag);
 	s->call = domain_call_new(d, JOB_SNAPSHOT, NULL);
-	s->rc = storage_snapshot_begin(d->host->storage, d->spec, ops[s->work], goal->snapshot_tag, on_disks, d,
-				       &s->disks, &s->err);
+	s->rc = storage_snapshot_begin(d->host->storage, d->spec, ops[s->work], goal->snapshot_tag,
+				       on_offline_disks_done, d, &s->disks, &s->err);
 	if (domain_call_started(s->call, s->rc) == 0)
 		return true;
 	/* A domain without such disks has nothing that could be inconsistent. */
@@ -282,7 +283,7 @@ bool domain_snapshot_first(struct domain *d)
 
 /* ---- once per pass ---- */
 
-static void update_start(struct domain *d, const Gantry__DomainGoal *goal)
+static void advance_offline_snapshot(struct domain *d, const Gantry__DomainGoal *goal)
 {
 	struct snapshot *s = snapshot_of(d);
 
@@ -293,30 +294,30 @@ static void update_start(struct domain *d, const Gantry__DomainGoal *goal)
 	    goal->snapshot_task == s->task_id)
 		return;
 	if (goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED) {
-		domain_end(d, END_STOPPED, s->done ? "its disks are done" : "it is to be stopped");
+		domain_terminate(d, END_STOPPED, s->done ? "its disks are done" : "it is to be stopped");
 	} else if (s->done) {
-		forget(d);
+		clear_snapshot_state(d);
 		domain_launch(d);
 	}
 }
 
-static void tend(struct domain *d)
+static void reconcile_snapshot(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	struct snapshot *s = snapshot_of(d);
 
 	if (s->work != WORK(NONE) && !s->live) {
-		update_start(d, goal);
+		advance_offline_snapshot(d, goal);
 		return;
 	}
 	if (!domain_job_is_busy(d, JOB_SNAPSHOT) && (!goal || goal->snapshot_task != s->task_id))
-		forget(d);
+		clear_snapshot_state(d);
 	if (s->work == WORK(NONE) && goal && goal->snapshot_work != WORK(NONE) &&
 	    domain_job_may_begin(d, JOB_SNAPSHOT, domain_io_error(d)))
-		work_live(d, goal);
+		run_live_snapshot_job(d, goal);
 }
 
-static void report(const struct domain *d, Gantry__DomainReport *report)
+static void report_snapshot_status(const struct domain *d, Gantry__DomainReport *report)
 {
 	const struct snapshot *s = snapshot_of(d);
 
@@ -328,4 +329,5 @@ static void report(const struct domain *d, Gantry__DomainReport *report)
 		pb_set_string(&report->snapshot_reason, s->err.text);
 }
 
-const struct domain_part domain_snapshot_part = {.size = sizeof(struct snapshot), .tend = tend, .report = report};
+const struct domain_part domain_snapshot_part = {
+	.size = sizeof(struct snapshot), .reconcile = reconcile_snapshot, .report = report_snapshot_status};

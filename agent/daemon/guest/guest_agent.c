@@ -26,13 +26,13 @@ struct guest_agent {
 	uv_connect_t connect;
 	bool up, failed, open;
 	uint32_t first_id, last_id;
-	uint64_t asked_at_ms;
+	uint64_t requested_at_ms;
 	size_t budget; /* bytes that may still be read before the next question */
 	struct qga_parser parser;
 	struct {
 		char *serial; /* NULL: no question */
 		struct buf line;
-		enum qga_disk said;
+		enum qga_disk result;
 		char *where;
 	} disk;
 	/* Answers do not name their question. So this one is followed by a question for a sign of life, and all lines
@@ -41,8 +41,8 @@ struct guest_agent {
 		bool open;
 		struct buf line;
 		unsigned count;
-		uint64_t asked_ms;
-		struct qga_addresses said;
+		uint64_t requested_ms;
+		struct qga_addresses result;
 	} addresses;
 	char chunk[GUEST_AGENT_CHUNK_BYTES];
 };
@@ -54,19 +54,19 @@ struct port {
 	struct {
 		enum guest_freeze is;
 		bool thaws;		  /* until the guest says that they are thawed */
-		uint64_t asked_ms;	  /* the last time */
+		uint64_t requested_ms;	  /* the last time */
 		struct guest_thaw *guard; /* while `is` is not NONE */
 	} freeze;
 };
 
 DOMAIN_PART_DATA(struct port, port_of, guest_agent)
 
-struct guest_watch *guest_agent_watch(const struct domain *d)
+struct guest_watch *guest_agent_liveness(const struct domain *d)
 {
 	return &port_of(d)->watch;
 }
 
-static void guest_agent_disk_forget(struct guest_agent *ga)
+static void clear_fsinfo_query(struct guest_agent *ga)
 {
 	free(ga->disk.serial);
 	free(ga->disk.where);
@@ -78,15 +78,15 @@ static void guest_agent_on_closed(uv_handle_t *handle)
 {
 	struct guest_agent *ga = handle->data;
 
-	guest_agent_disk_forget(ga);
+	clear_fsinfo_query(ga);
 	buf_free(&ga->addresses.line);
 	free(ga);
 }
 
 /* Lines are collected only while a question about a disk is open. */
-static void guest_agent_disk_feed(struct guest_agent *ga, const char *bytes, size_t n)
+static void parse_fsinfo_reply(struct guest_agent *ga, const char *bytes, size_t n)
 {
-	while (n > 0 && ga->disk.serial && ga->disk.said == QGA_DISK_UNSAID) {
+	while (n > 0 && ga->disk.serial && ga->disk.result == QGA_DISK_PENDING) {
 		const char *end = memchr(bytes, '\n', n);
 		size_t part = end ? (size_t)(end - bytes) : n;
 
@@ -94,56 +94,56 @@ static void guest_agent_disk_feed(struct guest_agent *ga, const char *bytes, siz
 			buf_append(&ga->disk.line, bytes, part);
 		if (!end)
 			return;
-		ga->disk.said =
-			qga_disk_read(buf_str(&ga->disk.line), ga->disk.line.len, ga->disk.serial, &ga->disk.where);
+		ga->disk.result = qga_disk_parse_mounts(buf_str(&ga->disk.line), ga->disk.line.len, ga->disk.serial,
+							&ga->disk.where);
 		buf_free(&ga->disk.line);
 		bytes += part + 1;
 		n -= part + 1;
-		if (ga->disk.said != QGA_DISK_UNSAID)
-			host_wake(ga->domain->host);
+		if (ga->disk.result != QGA_DISK_PENDING)
+			host_schedule_reconcile(ga->domain->host);
 	}
 }
 
-static void freeze_over(struct domain *d)
+static void finish_fsfreeze(struct domain *d)
 {
 	struct port *port = port_of(d);
 
 	if (port->freeze.guard)
-		guest_thaw_dismiss(port->freeze.guard);
+		guest_thaw_stop_helper(port->freeze.guard);
 	memset(&port->freeze, 0, sizeof(port->freeze));
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 }
 
-static void freeze_heard(struct domain *d, enum qga_freeze said)
+static void on_fsfreeze_status(struct domain *d, enum qga_freeze status)
 {
 	struct port *port = port_of(d);
 
-	if (port->freeze.is == GUEST_FREEZE_NONE || said == QGA_FREEZE_UNSAID)
+	if (port->freeze.is == GUEST_FREEZE_NONE || status == QGA_FREEZE_UNSAID)
 		return;
-	if (said == QGA_FREEZE_THAWED || (said == QGA_FREEZE_REFUSED && port->freeze.is == GUEST_FREEZE_ASKED))
-		freeze_over(d);
-	else if (said == QGA_FREEZE_FROZEN)
+	if (status == QGA_FREEZE_THAWED || (status == QGA_FREEZE_REFUSED && port->freeze.is == GUEST_FREEZE_REQUESTED))
+		finish_fsfreeze(d);
+	else if (status == QGA_FREEZE_FROZEN)
 		port->freeze.is = GUEST_FREEZE_DONE;
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 }
 
 /* Returns whether the bytes complete a sign of life. */
-static bool life_feed(struct guest_agent *ga, const char *bytes, size_t n)
+static bool parse_ping_reply(struct guest_agent *ga, const char *bytes, size_t n)
 {
 	struct domain *d = ga->domain;
 
 	if (ga->last_id == 0 || !qga_parser_feed(&ga->parser, bytes, n, ga->first_id, ga->last_id))
 		return false;
-	if (!guest_agent_watch(d)->heard) {
+	if (!guest_agent_liveness(d)->heard) {
 		log_info("domain %s: its guest agent answers", d->name);
-		host_wake(d->host);
+		host_schedule_reconcile(d->host);
 	}
-	guest_watch_answered(guest_agent_watch(d), host_now_ms(d->host));
+	guest_watch_on_ping_reply(guest_agent_liveness(d), host_now_ms(d->host));
 	return true;
 }
 
 /* Takes the bytes up to the end of a line, and returns their number. */
-static size_t addresses_feed(struct guest_agent *ga, const char *bytes, size_t n)
+static size_t parse_addresses_reply(struct guest_agent *ga, const char *bytes, size_t n)
 {
 	const char *end = memchr(bytes, '\n', n);
 	size_t part = end ? (size_t)(end - bytes) + 1 : n;
@@ -151,25 +151,25 @@ static size_t addresses_feed(struct guest_agent *ga, const char *bytes, size_t n
 
 	if (line->len <= LIMIT_QGA_ADDRESSES_BYTES)
 		buf_append(line, bytes, part);
-	ga->addresses.open = !life_feed(ga, bytes, part);
+	ga->addresses.open = !parse_ping_reply(ga, bytes, part);
 	ga->parser.freeze = QGA_FREEZE_UNSAID;
 	if (end && line->len <= LIMIT_QGA_ADDRESSES_BYTES)
-		qga_addresses_read(buf_str(line), line->len - 1, ga->domain->spec, &ga->addresses.said);
+		qga_addresses_parse(buf_str(line), line->len - 1, ga->domain->spec, &ga->addresses.result);
 	if (end)
 		buf_free(line);
 	return part;
 }
 
 /* A guest whose agent has stopped, or that restarts, may get other addresses. */
-static void addresses_forget(struct guest_agent *ga)
+static void clear_guest_addresses(struct guest_agent *ga)
 {
 	if (!ga)
 		return;
-	ga->addresses.said.n = 0;
+	ga->addresses.result.n = 0;
 	ga->addresses.count = 0;
 }
 
-static void guest_agent_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
+static void guest_agent_on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 {
 	struct guest_agent *ga = handle->data;
 
@@ -191,10 +191,10 @@ static void guest_agent_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *
 		return;
 	}
 	while (ga->addresses.open && used < (size_t)n)
-		used += addresses_feed(ga, chunk->base + used, (size_t)n - used);
-	guest_agent_disk_feed(ga, chunk->base + used, (size_t)n - used);
-	life_feed(ga, chunk->base + used, (size_t)n - used);
-	freeze_heard(d, ga->parser.freeze);
+		used += parse_addresses_reply(ga, chunk->base + used, (size_t)n - used);
+	parse_fsinfo_reply(ga, chunk->base + used, (size_t)n - used);
+	parse_ping_reply(ga, chunk->base + used, (size_t)n - used);
+	on_fsfreeze_status(d, ga->parser.freeze);
 	ga->parser.freeze = QGA_FREEZE_UNSAID;
 	ga->budget -= (size_t)n < ga->budget ? (size_t)n : ga->budget;
 	if (ga->budget == 0)
@@ -213,29 +213,29 @@ static void guest_agent_on_connected(uv_connect_t *connect, int status)
 
 /* ---- is the port open in the guest? */
 
-static void guest_agent_port_is(struct domain *d, bool open)
+static void guest_agent_set_port_open(struct domain *d, bool open)
 {
 	if (!port_of(d)->agent)
 		return;
 	/* A guest that closes the port does not hang: its agent was stopped, or the guest shuts down. */
 	if (!open) {
-		guest_watch_reset(guest_agent_watch(d));
-		addresses_forget(port_of(d)->agent);
+		guest_watch_reset(guest_agent_liveness(d));
+		clear_guest_addresses(port_of(d)->agent);
 	}
 	if (open && !port_of(d)->agent->open)
-		port_of(d)->agent->asked_at_ms = 0;
+		port_of(d)->agent->requested_at_ms = 0;
 	port_of(d)->agent->open = open;
 }
 
-static void on_port(struct domain *d, json_t *event_data)
+static void on_vserport_change(struct domain *d, json_t *event_data)
 {
 	const char *id = json_string_value(json_object_get(event_data, "id"));
 
 	if (id && strcmp(id, QEMU_GUEST_AGENT_ID) == 0)
-		guest_agent_port_is(d, json_is_true(json_object_get(event_data, "open")));
+		guest_agent_set_port_open(d, json_is_true(json_object_get(event_data, "open")));
 }
 
-static void guest_agent_chardevs_are(void *data, int rc, json_t *ret, const struct err *err)
+static void guest_agent_on_chardevs(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	json_t *chardev;
@@ -246,14 +246,14 @@ static void guest_agent_chardevs_are(void *data, int rc, json_t *ret, const stru
 	json_array_foreach (ret, i, chardev) {
 		const char *label = json_string_value(json_object_get(chardev, "label"));
 		if (label && strcmp(label, QEMU_GUEST_AGENT_ID) == 0)
-			guest_agent_port_is(d, json_is_true(json_object_get(chardev, "frontend-open")));
+			guest_agent_set_port_open(d, json_is_true(json_object_get(chardev, "frontend-open")));
 	}
 }
 
-void guest_agent_ask_port(struct domain *d)
+void guest_agent_query_port(struct domain *d)
 {
 	if (port_of(d)->agent)
-		domain_ask(d, "query-chardev", NULL, guest_agent_chardevs_are);
+		domain_qmp_execute(d, "query-chardev", NULL, guest_agent_on_chardevs);
 }
 
 /* ---- */
@@ -266,29 +266,29 @@ static void guest_agent_attach(struct domain *d)
 	ga->domain = d;
 	ga->pipe.data = ga;
 	ga->connect.data = ga;
-	ga->asked_at_ms = host_now_ms(d->host);
+	ga->requested_at_ms = host_now_ms(d->host);
 	qga_parser_init(&ga->parser);
 	uv_pipe_init(d->host->loop, &ga->pipe, 0);
 	port_of(d)->agent = ga;
 	uv_pipe_connect(&ga->connect, &ga->pipe, path, guest_agent_on_connected);
-	guest_agent_ask_port(d);
+	guest_agent_query_port(d);
 }
 
 /* The agent must have answered everything before, or those answers would be taken for this one's. */
-static bool addresses_are_due(const struct guest_agent *ga, uint64_t now)
+static bool is_address_query_due(const struct guest_agent *ga, uint64_t now)
 {
 	const struct port *port = port_of(ga->domain);
 
-	if (!port->watch.heard || port->watch.unanswered != 0 || port->freeze.is != GUEST_FREEZE_NONE ||
-	    ga->addresses.open || (ga->disk.serial && ga->disk.said == QGA_DISK_UNSAID))
+	if (!port->watch.heard || port->watch.pending != 0 || port->freeze.is != GUEST_FREEZE_NONE ||
+	    ga->addresses.open || (ga->disk.serial && ga->disk.result == QGA_DISK_PENDING))
 		return false;
-	return ga->addresses.count < ADDRESSES_EARLY || now - ga->addresses.asked_ms >= ADDRESSES_EVERY_MS;
+	return ga->addresses.count < ADDRESSES_EARLY || now - ga->addresses.requested_ms >= ADDRESSES_EVERY_MS;
 }
 
-static void guest_agent_ask(struct guest_agent *ga, uint64_t now)
+static void guest_agent_ping(struct guest_agent *ga, uint64_t now)
 {
-	bool addresses = addresses_are_due(ga, now);
-	char text[sizeof(QGA_ADDRESSES_QUESTION) + QGA_QUESTION_MAX] = QGA_ADDRESSES_QUESTION;
+	bool addresses = is_address_query_due(ga, now);
+	char text[sizeof(QGA_ADDRESSES_QUERY) + QGA_QUERY_MAX] = QGA_ADDRESSES_QUERY;
 	size_t at = addresses ? strlen(text) : 0, budget = GUEST_AGENT_READ_BYTES;
 	uv_buf_t buf;
 
@@ -297,40 +297,40 @@ static void guest_agent_ask(struct guest_agent *ga, uint64_t now)
 		ga->first_id = ga->last_id = (uint32_t)(uv_hrtime() / 1000000) % 1000000000 + 1;
 	else
 		ga->last_id++;
-	buf = uv_buf_init(text, (unsigned)(at + qga_question(text + at, sizeof(text) - at, ga->last_id)));
+	buf = uv_buf_init(text, (unsigned)(at + qga_format_ping(text + at, sizeof(text) - at, ga->last_id)));
 	if (uv_try_write((uv_stream_t *)&ga->pipe, &buf, 1) > 0)
-		guest_watch_asked(guest_agent_watch(ga->domain));
+		guest_watch_on_ping_sent(guest_agent_liveness(ga->domain));
 	else
 		addresses = false;
 	if (addresses) {
 		ga->first_id = ga->last_id;
 		ga->addresses.open = true;
 		ga->addresses.count++;
-		ga->addresses.asked_ms = now;
+		ga->addresses.requested_ms = now;
 	}
 	if (ga->addresses.open)
 		budget += LIMIT_QGA_ADDRESSES_BYTES;
-	ga->asked_at_ms = now;
+	ga->requested_at_ms = now;
 	ga->budget = ga->budget > budget ? ga->budget : budget;
-	uv_read_start((uv_stream_t *)&ga->pipe, guest_agent_alloc, guest_agent_on_read);
+	uv_read_start((uv_stream_t *)&ga->pipe, guest_agent_on_alloc, guest_agent_on_read);
 }
 
 /* ---- frozen file systems */
 
-static bool guest_agent_say(struct domain *d, const char *text)
+static bool guest_agent_send(struct domain *d, const char *text)
 {
 	struct guest_agent *ga = port_of(d)->agent;
-	uv_buf_t question = uv_buf_init((char *)text, (unsigned)strlen(text));
+	uv_buf_t query = uv_buf_init((char *)text, (unsigned)strlen(text));
 
-	if (!ga || !ga->up || !ga->open || ga->failed || !guest_agent_watch(d)->heard ||
-	    uv_try_write((uv_stream_t *)&ga->pipe, &question, 1) != (int)question.len)
+	if (!ga || !ga->up || !ga->open || ga->failed || !guest_agent_liveness(d)->heard ||
+	    uv_try_write((uv_stream_t *)&ga->pipe, &query, 1) != (int)query.len)
 		return false;
 	ga->budget = ga->budget > GUEST_AGENT_READ_BYTES ? ga->budget : GUEST_AGENT_READ_BYTES;
-	uv_read_start((uv_stream_t *)&ga->pipe, guest_agent_alloc, guest_agent_on_read);
+	uv_read_start((uv_stream_t *)&ga->pipe, guest_agent_on_alloc, guest_agent_on_read);
 	return true;
 }
 
-enum guest_freeze guest_agent_freeze_is(const struct domain *d)
+enum guest_freeze guest_agent_freeze_state(const struct domain *d)
 {
 	return port_of(d)->freeze.is;
 }
@@ -341,15 +341,15 @@ void guest_agent_freeze(struct domain *d)
 	struct port *port = port_of(d);
 	struct err err;
 
-	if (port->freeze.is != GUEST_FREEZE_NONE || !guest_agent_watch(d)->heard)
+	if (port->freeze.is != GUEST_FREEZE_NONE || !guest_agent_liveness(d)->heard)
 		return;
-	if (guest_thaw_guard(d->host->loop, path, &port->freeze.guard, &err) < 0) {
+	if (guest_thaw_start_helper(d->host->loop, path, &port->freeze.guard, &err) < 0) {
 		log_warning("domain %s: its file systems are not frozen: %s", d->name, err.text);
 		return;
 	}
-	port->freeze.is = GUEST_FREEZE_ASKED;
-	if (!guest_agent_say(d, QGA_FREEZE QGA_FREEZE_STATUS))
-		freeze_over(d);
+	port->freeze.is = GUEST_FREEZE_REQUESTED;
+	if (!guest_agent_send(d, QGA_FREEZE QGA_FREEZE_STATUS))
+		finish_fsfreeze(d);
 }
 
 void guest_agent_thaw(struct domain *d)
@@ -359,25 +359,25 @@ void guest_agent_thaw(struct domain *d)
 	if (port->freeze.is == GUEST_FREEZE_NONE)
 		return;
 	port->freeze.thaws = true;
-	port->freeze.asked_ms = host_now_ms(d->host);
-	guest_agent_say(d, QGA_THAW QGA_FREEZE_STATUS);
+	port->freeze.requested_ms = host_now_ms(d->host);
+	guest_agent_send(d, QGA_THAW QGA_FREEZE_STATUS);
 }
 
-static void freeze_tend(struct domain *d)
+static void reconcile_fsfreeze(struct domain *d)
 {
 	struct port *port = port_of(d);
 	uint64_t now = host_now_ms(d->host);
 
 	/* An agent that writes the guest's caches answers nothing else meanwhile. */
-	if (port->freeze.is == GUEST_FREEZE_ASKED)
-		guest_watch_answered(guest_agent_watch(d), now);
-	if (port->freeze.thaws && now - port->freeze.asked_ms >= THAW_AGAIN_MS)
+	if (port->freeze.is == GUEST_FREEZE_REQUESTED)
+		guest_watch_on_ping_reply(guest_agent_liveness(d), now);
+	if (port->freeze.thaws && now - port->freeze.requested_ms >= THAW_AGAIN_MS)
 		guest_agent_thaw(d);
 }
 
 /* ---- */
 
-static void detach(struct domain *d)
+static void guest_agent_detach(struct domain *d)
 {
 	struct guest_agent *ga = port_of(d)->agent;
 
@@ -388,73 +388,73 @@ static void detach(struct domain *d)
 	uv_close((uv_handle_t *)&ga->pipe, guest_agent_on_closed);
 }
 
-void guest_agent_tend(struct domain *d, uint32_t hung_s)
+void guest_agent_reconcile(struct domain *d, uint32_t hung_s)
 {
 	struct guest_agent *ga = port_of(d)->agent;
 	uint64_t now = host_now_ms(d->host);
 
-	freeze_tend(d);
+	reconcile_fsfreeze(d);
 	if (!ga) {
 		guest_agent_attach(d);
 	} else if (ga->failed) {
-		if (now - ga->asked_at_ms >= CONNECT_AGAIN_MS) {
-			detach(d);
+		if (now - ga->requested_at_ms >= CONNECT_AGAIN_MS) {
+			guest_agent_detach(d);
 			guest_agent_attach(d);
 		}
 	} else if (ga->up && ga->open && d->life.actual == ACTUAL_RUNNING &&
-		   (ga->asked_at_ms == 0 || now - ga->asked_at_ms >= guest_watch_ask_every_ms(hung_s))) {
-		guest_agent_ask(ga, now);
+		   (ga->requested_at_ms == 0 || now - ga->requested_at_ms >= guest_watch_ping_interval_ms(hung_s))) {
+		guest_agent_ping(ga, now);
 	}
 }
 
 /* The guest restarts. */
 static void on_reset(struct domain *d, json_t *event_data)
 {
-	guest_watch_reset(guest_agent_watch(d));
-	addresses_forget(port_of(d)->agent);
-	freeze_over(d);
+	guest_watch_reset(guest_agent_liveness(d));
+	clear_guest_addresses(port_of(d)->agent);
+	finish_fsfreeze(d);
 }
 
-static void report(const struct domain *d, Gantry__DomainReport *report)
+static void report_guest_agent_status(const struct domain *d, Gantry__DomainReport *report)
 {
 	const struct guest_agent *ga = port_of(d)->agent;
 
-	for (size_t i = 0; ga && i < ga->addresses.said.n; i++)
-		pb_string_append(&report->guest_addresses, &report->n_guest_addresses, ga->addresses.said.text[i]);
+	for (size_t i = 0; ga && i < ga->addresses.result.n; i++)
+		pb_string_append(&report->guest_addresses, &report->n_guest_addresses, ga->addresses.result.text[i]);
 }
 
-static void forget(struct domain *d)
+static void clear_guest_agent_state(struct domain *d)
 {
-	detach(d);
-	freeze_over(d);
+	guest_agent_detach(d);
+	finish_fsfreeze(d);
 }
 
 const struct domain_part guest_agent_part = {
 	.size = sizeof(struct port),
-	.events = (const struct qemu_event[]){{"VSERPORT_CHANGE", on_port}, {"RESET", on_reset}, {0}},
-	.report = report,
-	.forget = forget};
+	.events = (const struct qemu_event[]){{"VSERPORT_CHANGE", on_vserport_change}, {"RESET", on_reset}, {0}},
+	.report = report_guest_agent_status,
+	.forget = clear_guest_agent_state};
 
 /* ---- a disk that is to be detached */
 
-bool guest_agent_ask_disk(struct domain *d, const char *serial)
+bool guest_agent_query_disk_use(struct domain *d, const char *serial)
 {
 	struct guest_agent *ga = port_of(d)->agent;
 
-	if (!guest_agent_say(d, QGA_DISK_QUESTION))
+	if (!guest_agent_send(d, QGA_DISK_QUERY))
 		return false;
-	guest_agent_disk_forget(ga);
+	clear_fsinfo_query(ga);
 	ga->disk.serial = str_dup(serial);
 	ga->budget = LIMIT_QGA_DISKS_BYTES + GUEST_AGENT_READ_BYTES;
 	return true;
 }
 
-enum qga_disk guest_agent_disk_is(const struct domain *d, const char **ret_where)
+enum qga_disk guest_agent_get_disk_use(const struct domain *d, const char **ret_where)
 {
 	const struct guest_agent *ga = port_of(d)->agent;
 
 	if (!ga || ga->failed)
 		return QGA_DISK_UNKNOWN;
 	*ret_where = ga->disk.where;
-	return ga->disk.said;
+	return ga->disk.result;
 }

@@ -10,8 +10,8 @@
 
 #include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/guest/console.h"
-#include "agent/daemon/guest/core_file.h"
-#include "agent/daemon/guest/domain_last.h"
+#include "agent/daemon/guest/core_dump.h"
+#include "agent/daemon/guest/guest_exit.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
@@ -27,7 +27,7 @@
 struct guest_command {
 	struct client *client; /* NULL: the client has disconnected */
 	struct host *host;
-	Gantry__DomainAct *asked;
+	Gantry__DomainAct *request;
 	struct domain *domain;	      /* valid while `calls` is not 0; otherwise the domain is looked up */
 	unsigned calls;		      /* callbacks that will still be called for this command */
 	struct domain_call *qmp_call; /* one at a time */
@@ -52,7 +52,7 @@ static void guest_command_maybe_free(struct guest_command *guest_command)
 		close(guest_command->fd);
 	if (guest_command->path)
 		unlink(guest_command->path);
-	gantry__domain_act__free_unpacked(guest_command->asked, NULL);
+	gantry__domain_act__free_unpacked(guest_command->request, NULL);
 	free(guest_command->part);
 	free(guest_command->path);
 	free(guest_command->uuid);
@@ -69,8 +69,8 @@ void guest_command_client_gone(struct client *c)
 	guest_command_maybe_free(guest_command);
 }
 
-static void guest_command_send(struct guest_command *guest_command, const void *data, size_t len, bool ended,
-			       const char *text)
+static void guest_command_send_reply(struct guest_command *guest_command, const void *data, size_t len, bool ended,
+				     const char *text)
 {
 	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
 	Gantry__DomainActed acted = GANTRY__DOMAIN_ACTED__INIT;
@@ -95,7 +95,7 @@ static void guest_command_fail(struct guest_command *guest_command, int rc, cons
 
 	if (!c)
 		return;
-	client_send_error(c, (Gantry__Status)err_status(err, rc), err->text);
+	client_send_error(c, (Gantry__Status)err_exit_status(err, rc), err->text);
 	guest_command_client_gone(c);
 }
 
@@ -137,24 +137,24 @@ static bool guest_command_check_reply(struct guest_command *guest_command, int r
 static void guest_command_done(void *data, int rc, json_t *ret, const struct err *err)
 {
 	if (guest_command_check_reply(data, rc, err))
-		guest_command_send(data, NULL, 0, true, "");
+		guest_command_send_reply(data, NULL, 0, true, "");
 }
 
-static int guest_command_simple(struct guest_command *guest_command, struct domain *d)
+static int guest_command_run_simple(struct guest_command *guest_command, struct domain *d)
 {
 	static const char *const commands[] = {[GUEST_COMMAND(RESET)] = "system_reset",
 					       [GUEST_COMMAND(POWER)] = "system_powerdown",
 					       [GUEST_COMMAND(WAKE)] = "system_wakeup",
 					       [GUEST_COMMAND(NMI)] = "inject-nmi"};
 
-	return guest_command_qmp(guest_command, d, commands[guest_command->asked->guest_command], NULL,
+	return guest_command_qmp(guest_command, d, commands[guest_command->request->guest_command], NULL,
 				 guest_command_done);
 }
 
 /* ---- keys ---- */
 
 /* Converts "ctrl-alt-delete" to QEMU's form. */
-static json_t *guest_command_chord(const char *text)
+static json_t *parse_key_combination(const char *text)
 {
 	static const char *const also[][2] = {{"enter", "ret"}, {"del", "delete"}, {"escape", "esc"},
 					      {"space", "spc"}, {"win", "meta_l"}, {"print", "sysrq"}};
@@ -173,7 +173,7 @@ static json_t *guest_command_chord(const char *text)
 	return json_pack("{s:o}", "keys", keys);
 }
 
-static void guest_command_key_sent(void *data, int rc, json_t *ret, const struct err *err)
+static void guest_command_on_key_sent(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct guest_command *guest_command = data;
 	struct domain *d = guest_command->domain;
@@ -181,50 +181,50 @@ static void guest_command_key_sent(void *data, int rc, json_t *ret, const struct
 
 	if (!guest_command_check_reply(guest_command, rc, err))
 		return;
-	if (guest_command->next_key >= guest_command->asked->n_keys)
-		guest_command_send(guest_command, NULL, 0, true, "");
+	if (guest_command->next_key >= guest_command->request->n_keys)
+		guest_command_send_reply(guest_command, NULL, 0, true, "");
 	else if (guest_command_qmp(guest_command, d, "send-key",
-				   guest_command_chord(guest_command->asked->keys[guest_command->next_key++]),
-				   guest_command_key_sent) < 0)
+				   parse_key_combination(guest_command->request->keys[guest_command->next_key++]),
+				   guest_command_on_key_sent) < 0)
 		guest_command_fail(guest_command, -ENOTCONN, (err_set(&lost, ENOTCONN, "QEMU does not answer"), &lost));
 }
 
-static int guest_command_keys(struct guest_command *guest_command, struct domain *d)
+static int guest_command_send_keys(struct guest_command *guest_command, struct domain *d)
 {
 	return guest_command_qmp(guest_command, d, "send-key",
-				 guest_command_chord(guest_command->asked->keys[guest_command->next_key++]),
-				 guest_command_key_sent);
+				 parse_key_combination(guest_command->request->keys[guest_command->next_key++]),
+				 guest_command_on_key_sent);
 }
 
 /* A break on a serial line turns the next character into a command to the kernel, as Alt-SysRq does on a keyboard. */
-static void guest_command_break_sent(void *data, int rc, json_t *ret, const struct err *err)
+static void guest_command_on_break_sent(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct guest_command *guest_command = data;
 	struct domain *d = guest_command->domain;
 
 	if (!guest_command_check_reply(guest_command, rc, err))
 		return;
-	console_type(d, guest_command->asked->keys[0], 1);
-	guest_command_send(guest_command, NULL, 0, true, "");
+	console_send_keys(d, guest_command->request->keys[0], 1);
+	guest_command_send_reply(guest_command, NULL, 0, true, "");
 }
 
 static int guest_command_sysrq(struct guest_command *guest_command, struct domain *d)
 {
-	bool screen = d->spec->vga[0] != '\0' && strcmp(d->spec->vga, "none") != 0;
-	_cleanup_free_ char *chord = str_printf("alt-sysrq-%c", guest_command->asked->keys[0][0]);
+	bool has_display = d->spec->vga[0] != '\0' && strcmp(d->spec->vga, "none") != 0;
+	_cleanup_free_ char *chord = str_printf("alt-sysrq-%c", guest_command->request->keys[0][0]);
 
 	for (size_t i = 0; i < d->spec->n_displays; i++)
-		screen |= d->spec->displays[i]->vnc;
-	if (!screen)
+		has_display |= d->spec->displays[i]->vnc;
+	if (!has_display)
 		return guest_command_qmp(guest_command, d, "chardev-send-break", json_pack("{s:s}", "id", "console"),
-					 guest_command_break_sent);
-	guest_command->next_key = guest_command->asked->n_keys;
-	return guest_command_qmp(guest_command, d, "send-key", guest_command_chord(chord), guest_command_key_sent);
+					 guest_command_on_break_sent);
+	guest_command->next_key = guest_command->request->n_keys;
+	return guest_command_qmp(guest_command, d, "send-key", parse_key_combination(chord), guest_command_on_key_sent);
 }
 
 /* ---- files that are sent ---- */
 
-static void guest_command_on_part(uv_fs_t *read)
+static void guest_command_on_chunk_read(uv_fs_t *read)
 {
 	struct guest_command *guest_command = read->data;
 	ssize_t n = read->result;
@@ -244,11 +244,11 @@ static void guest_command_on_part(uv_fs_t *read)
 		return;
 	}
 	guest_command->sent += (uint64_t)n;
-	guest_command_send(guest_command, guest_command->part, (size_t)n,
-			   n == 0 || guest_command->sent >= guest_command->size, "");
+	guest_command_send_reply(guest_command, guest_command->part, (size_t)n,
+				 n == 0 || guest_command->sent >= guest_command->size, "");
 }
 
-void guest_command_more(struct client *c)
+void guest_command_send_next_chunk(struct client *c)
 {
 	struct guest_command *guest_command = c->guest_command;
 	uv_buf_t buf;
@@ -261,19 +261,19 @@ void guest_command_more(struct client *c)
 	guest_command->read.data = guest_command;
 	guest_command->calls++;
 	uv_fs_read(guest_command->host->loop, &guest_command->read, guest_command->fd, &buf, 1,
-		   (int64_t)guest_command->sent, guest_command_on_part);
+		   (int64_t)guest_command->sent, guest_command_on_chunk_read);
 }
 
 /* The first part is sent without a request. */
-static void guest_command_take(struct guest_command *guest_command)
+static void guest_command_send_file(struct guest_command *guest_command)
 {
 	struct stat st;
 
 	guest_command->size = fstat(guest_command->fd, &st) == 0 ? (uint64_t)st.st_size : 0;
-	guest_command_more(guest_command->client);
+	guest_command_send_next_chunk(guest_command->client);
 }
 
-static void guest_command_pictured(void *data, int rc, json_t *ret, const struct err *err)
+static void guest_command_on_screenshot(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct guest_command *guest_command = data;
 	struct err failure;
@@ -288,22 +288,22 @@ static void guest_command_pictured(void *data, int rc, json_t *ret, const struct
 			guest_command, -errno,
 			(err_set(&failure, errno, "QEMU wrote no screenshot: %s", strerror(errno)), &failure));
 	else
-		guest_command_take(guest_command);
+		guest_command_send_file(guest_command);
 }
 
 static int guest_command_screenshot(struct guest_command *guest_command, struct domain *d)
 {
 	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid);
 
-	/* A folder in which QEMU may write, whatever its user is. */
+	/* A directory in which QEMU may write, whatever its user is. */
 	guest_command->path = str_printf("%s/%sscreen-%" PRIxPTR ".png", run_dir,
-					 d->uid != 0 ? QEMU_OWN_FOLDER "/" : "", (uintptr_t)guest_command);
+					 d->uid != 0 ? QEMU_OWN_DIRECTORY "/" : "", (uintptr_t)guest_command);
 	return guest_command_qmp(guest_command, d, "screendump",
 				 json_pack("{s:s, s:s}", "filename", guest_command->path, "format", "png"),
-				 guest_command_pictured);
+				 guest_command_on_screenshot);
 }
 
-static void guest_command_on_core(void *data, int rc, const struct err *err)
+static void guest_command_on_core_dumped(void *data, int rc, const struct err *err)
 {
 	struct guest_command *guest_command = data;
 
@@ -313,22 +313,22 @@ static void guest_command_on_core(void *data, int rc, const struct err *err)
 	else if (rc < 0)
 		guest_command_fail(guest_command, rc, err);
 	else
-		guest_command_take(guest_command);
+		guest_command_send_file(guest_command);
 }
 
-static int guest_command_core(struct guest_command *guest_command, struct domain *d, struct err *err)
+static int guest_command_dump_core(struct guest_command *guest_command, struct domain *d, struct err *err)
 {
-	int rc = core_file_create(d, &guest_command->fd, NULL, err);
+	int rc = core_dump_create_file(d, &guest_command->fd, NULL, err);
 
 	if (rc == 0)
-		rc = core_file_write(d, guest_command->fd, guest_command_on_core, guest_command, err);
+		rc = core_dump_write(d, guest_command->fd, guest_command_on_core_dumped, guest_command, err);
 	guest_command->calls += rc == 0;
 	return rc;
 }
 
 /* ---- restart ---- */
 
-static void guest_command_look_after(struct guest_command *guest_command)
+static void guest_command_poll_reboot(struct guest_command *guest_command)
 {
 	const struct domain *d = host_find_domain(guest_command->host, guest_command->uuid);
 	struct err err;
@@ -338,8 +338,8 @@ static void guest_command_look_after(struct guest_command *guest_command)
 		guest_command_fail(
 			guest_command, -ECANCELED,
 			(err_set(&err, ECANCELED, "the domain has ended instead; see 'clusterctl events'"), &err));
-	else if (domain_last_resets(d) != guest_command->resets && d->life.actual == ACTUAL_RUNNING)
-		guest_command_send(guest_command, NULL, 0, true, "");
+	else if (guest_reset_count(d) != guest_command->resets && d->life.actual == ACTUAL_RUNNING)
+		guest_command_send_reply(guest_command, NULL, 0, true, "");
 	else if (host_now_ms(guest_command->host) >= guest_command->until_ms)
 		guest_command_fail(guest_command, -ETIMEDOUT,
 				   (err_set(&err, ETIMEDOUT,
@@ -354,48 +354,49 @@ void guest_command_update(struct host *h)
 	for (struct client *c = h->clients, *next; c; c = next) {
 		next = c->next;
 		if (c->guest_command && c->guest_command->until_ms != 0)
-			guest_command_look_after(c->guest_command);
+			guest_command_poll_reboot(c->guest_command);
 	}
 }
 
 static int guest_command_reboot(struct guest_command *guest_command, struct domain *d, struct err *err)
 {
-	int rc = domain_last_reboot(d, err);
+	int rc = guest_request_reboot(d, err);
 
 	if (rc < 0)
 		return rc;
-	guest_command->resets = domain_last_resets(d);
+	guest_command->resets = guest_reset_count(d);
 	guest_command->until_ms = host_now_ms(d->host) + REBOOT_PATIENCE_MS;
-	if (guest_command->asked->no_wait)
-		guest_command_send(guest_command, NULL, 0, true, "");
+	if (guest_command->request->no_wait)
+		guest_command_send_reply(guest_command, NULL, 0, true, "");
 	return 0;
 }
 
 /* ---- */
 
-static int guest_command_do(struct guest_command *guest_command, struct domain *d, struct err *err)
+static int guest_command_dispatch(struct guest_command *guest_command, struct domain *d, struct err *err)
 {
 	int rc;
 
-	switch (guest_command->asked->guest_command) {
+	switch (guest_command->request->guest_command) {
 	case GUEST_COMMAND(REBOOT):
 		return guest_command_reboot(guest_command, d, err);
 	case GUEST_COMMAND(CORE):
-		return guest_command_core(guest_command, d, err);
+		return guest_command_dump_core(guest_command, d, err);
 	case GUEST_COMMAND(RESET):
 	case GUEST_COMMAND(POWER):
 	case GUEST_COMMAND(WAKE):
 	case GUEST_COMMAND(NMI):
-		rc = guest_command_simple(guest_command, d);
+		rc = guest_command_run_simple(guest_command, d);
 		break;
 	case GUEST_COMMAND(SLEEP):
-		rc = guest_command_qmp(guest_command, d, "send-key", guest_command_chord("sleep"), guest_command_done);
+		rc = guest_command_qmp(guest_command, d, "send-key", parse_key_combination("sleep"),
+				       guest_command_done);
 		break;
 	case GUEST_COMMAND(SYSRQ):
 		rc = guest_command_sysrq(guest_command, d);
 		break;
 	case GUEST_COMMAND(KEYS):
-		rc = guest_command_keys(guest_command, d);
+		rc = guest_command_send_keys(guest_command, d);
 		break;
 	case GUEST_COMMAND(SCREENSHOT):
 		rc = guest_command_screenshot(guest_command, d);
@@ -420,13 +421,13 @@ static int guest_command_check(const struct client *c, const struct domain *d, c
 			       d->life.actual == ACTUAL_OUTGOING
 				       ? "domain '%s' on host '%s' is just being moved (%s): wait for it"
 				       : "domain '%s' is busy on host '%s' (%s): try again",
-			       d->name, c->host->conf.name, reconcile_state_word(d->life.actual));
+			       d->name, c->host->conf.name, reconcile_state_to_string(d->life.actual));
 	if (act->guest_command == GUEST_COMMAND(SCREENSHOT) && d->spec->n_displays == 0 &&
 	    d->spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM)
 		return err_set(err, EINVAL,
-			       "domain '%s' has no screen: 'clusterctl edit %s vnc=1' adds one at its next start",
+			       "domain '%s' has no display: 'clusterctl edit %s vnc=1' adds one at its next start",
 			       d->name, d->name);
-	if (domain_last_has_ended(d) && !takes)
+	if (guest_exit_has_occurred(d) && !takes)
 		return err_set(err, EINVAL, "domain '%s': its guest has ended, and is only kept for examination",
 			       d->name);
 	if (keys && (act->n_keys == 0 || act->keys[0][0] == '\0'))
@@ -446,13 +447,13 @@ int guest_command_begin(struct client *c, const Gantry__DomainAct *act, struct e
 	guest_command = mem_alloc(sizeof(*guest_command));
 	*guest_command = (struct guest_command){.client = c,
 						.host = c->host,
-						.asked = pb_clone(act),
+						.request = pb_clone(act),
 						.uuid = str_dup(d->uuid),
 						.generation = d->life.generation,
 						.fd = -1};
 	c->guest_command = guest_command;
 	log_info("domain %s: guest_command %d is requested", d->name, act->guest_command);
-	rc = guest_command_do(guest_command, d, err);
+	rc = guest_command_dispatch(guest_command, d, err);
 	if (rc < 0)
 		guest_command_client_gone(c);
 	return rc;

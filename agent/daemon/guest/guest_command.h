@@ -7,10 +7,10 @@
 
 /* Starts a client's command for a guest. -ENOENT: the domain does not run here; -EBUSY: the client has a command in
  * progress; -EAGAIN: the domain's state does not allow it now; -EINVAL: the command does not apply to it. Also fails
- * like qmp_execute(), core_file_create() or core_file_write(). */
+ * like qmp_execute(), core_dump_create_file() or core_dump_write(). */
 int guest_command_begin(struct client *c, const Gantry__DomainAct *act, struct err *err);
 /* Sends the next part of the file. */
-void guest_command_more(struct client *c);
+void guest_command_send_next_chunk(struct client *c);
 /* Called once per pass: checks the guests that were asked to restart. */
 void guest_command_update(struct host *h);
 void guest_command_client_gone(struct client *c);

@@ -7,14 +7,14 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 
-static void forget(struct domain *d)
+static void clear_disk_activation_state(struct domain *d)
 {
 	str_set(d->parts[PART_guest_disks], NULL);
 }
 
-const struct domain_part guest_disks_part = {.size = sizeof(char *), .forget = forget};
+const struct domain_part guest_disks_part = {.size = sizeof(char *), .forget = clear_disk_activation_state};
 
-static void note_error(struct domain *d, const char *text)
+static void record_error(struct domain *d, const char *text)
 {
 	_cleanup_free_ char *why = str_printf("QEMU cannot use its disks again while the guest is paused: %s", text);
 
@@ -24,31 +24,31 @@ static void note_error(struct domain *d, const char *text)
 		*error = TAKE_PTR(why);
 }
 
-static void on_exported(void *data, int rc, json_t *ret, const struct err *err)
+static void on_disk_exported(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
 	if (rc < 0)
-		note_error(d, err->text);
+		record_error(d, err->text);
 }
 
-static void taken(struct domain *d)
+static void finish_disk_activation(struct domain *d)
 {
 	_cleanup_free_ char *why = TAKE_PTR(*(char **)d->parts[PART_guest_disks]);
 
-	domain_event(d, (struct life_event){.kind = LIFE_DISKS_TAKEN, .rc = why ? -EIO : 0, .text = why}, NULL);
+	domain_handle_event(d, (struct life_event){.kind = LIFE_DISKS_TAKEN, .rc = why ? -EIO : 0, .text = why}, NULL);
 }
 
-static void on_closed(void *data, int rc, json_t *ret, const struct err *err)
+static void on_nbd_server_stopped(void *data, int rc, json_t *ret, const struct err *err)
 {
 	if (rc < 0)
-		note_error(data, err->text);
+		record_error(data, err->text);
 	if (domain_is_alive(data))
-		taken(data);
+		finish_disk_activation(data);
 }
 
-/* Nobody connects: the socket is in a folder that is closed to others, and exists only for a moment. */
-static void on_blocks(void *data, int rc, json_t *ret, const struct err *err)
+/* Nobody connects: the socket is in a directory that is closed to others, and exists only for a moment. */
+static void on_query_block(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid);
@@ -58,31 +58,31 @@ static void on_blocks(void *data, int rc, json_t *ret, const struct err *err)
 	if (!domain_is_alive(d))
 		return;
 	if (rc < 0)
-		note_error(d, err->text);
-	domain_ask(d, "nbd-server-stop", NULL, NULL); /* a previous agent may have left an export */
-	domain_ask(d, "nbd-server-start",
-		   json_pack("{s:{s:s, s:{s:s++}}}", "addr", "type", "unix", "data", "path", run_dir,
-			     d->uid != 0 ? "/" QEMU_OWN_FOLDER : "", "/disks.sock"),
-		   on_exported);
+		record_error(d, err->text);
+	domain_qmp_execute(d, "nbd-server-stop", NULL, NULL); /* a previous agent may have left an export */
+	domain_qmp_execute(d, "nbd-server-start",
+			   json_pack("{s:{s:s, s:{s:s++}}}", "addr", "type", "unix", "data", "path", run_dir,
+				     d->uid != 0 ? "/" QEMU_OWN_DIRECTORY : "", "/disks.sock"),
+			   on_disk_exported);
 	json_array_foreach (ret, i, block) {
 		json_t *node = json_object_get(json_object_get(block, "inserted"), "node-name");
 		_cleanup_free_ char *id = str_printf("active-%zu", i);
 
 		if (node)
-			domain_ask(d, "block-export-add",
-				   json_pack("{s:s, s:s, s:O}", "type", "nbd", "id", id, "node-name", node),
-				   on_exported);
+			domain_qmp_execute(d, "block-export-add",
+					   json_pack("{s:s, s:s, s:O}", "type", "nbd", "id", id, "node-name", node),
+					   on_disk_exported);
 	}
-	if (domain_ask(d, "nbd-server-stop", NULL, on_closed) < 0) {
-		note_error(d, "it does not answer");
-		taken(d);
+	if (domain_qmp_execute(d, "nbd-server-stop", NULL, on_nbd_server_stopped) < 0) {
+		record_error(d, "it does not answer");
+		finish_disk_activation(d);
 	}
 }
 
-void guest_disks_take(struct domain *d)
+void guest_disks_activate(struct domain *d)
 {
-	if (domain_ask(d, "query-block", NULL, on_blocks) == 0)
+	if (domain_qmp_execute(d, "query-block", NULL, on_query_block) == 0)
 		return;
-	note_error(d, "it does not answer");
-	taken(d);
+	record_error(d, "it does not answer");
+	finish_disk_activation(d);
 }

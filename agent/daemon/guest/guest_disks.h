@@ -6,4 +6,4 @@
 #include "agent/daemon/domain/domain.h"
 
 /* Results in LIFE_DISKS_TAKEN. */
-void guest_disks_take(struct domain *d);
+void guest_disks_activate(struct domain *d);

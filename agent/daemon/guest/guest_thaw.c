@@ -23,7 +23,7 @@ struct guest_thaw {
 	bool dismissed;
 };
 
-static void thaw_on_end(void *data, const struct subprocess_result *result)
+static void on_thaw_helper_exit(void *data, const struct subprocess_result *result)
 {
 	struct guest_thaw *guard = data;
 
@@ -32,13 +32,13 @@ static void thaw_on_end(void *data, const struct subprocess_result *result)
 		free(guard);
 }
 
-int guest_thaw_guard(uv_loop_t *loop, const char *socket, struct guest_thaw **ret, struct err *err)
+int guest_thaw_start_helper(uv_loop_t *loop, const char *socket, struct guest_thaw **ret, struct err *err)
 {
 	const char *const argv[] = {"/proc/self/exe", "--thaw", socket, NULL};
 	struct guest_thaw *guard = mem_alloc(sizeof(*guard));
 	int rc = subprocess_run(loop,
 				&(struct subprocess_options){.argv = argv, .stdin_text = "\n", .stdin_stays = true},
-				thaw_on_end, guard, &guard->process, err);
+				on_thaw_helper_exit, guard, &guard->process, err);
 
 	if (rc < 0)
 		free(guard);
@@ -47,7 +47,7 @@ int guest_thaw_guard(uv_loop_t *loop, const char *socket, struct guest_thaw **re
 	return rc;
 }
 
-void guest_thaw_dismiss(struct guest_thaw *guard)
+void guest_thaw_stop_helper(struct guest_thaw *guard)
 {
 	guard->dismissed = true;
 	if (guard->process)
@@ -59,7 +59,7 @@ void guest_thaw_dismiss(struct guest_thaw *guard)
 /* ---- the process ---- */
 
 /* QEMU accepts the connection when that of the dead agent is closed. */
-static bool thaw_try(int fd, struct qga_parser *answers)
+static bool thaw_try(int fd, struct qga_parser *replies)
 {
 	static const char text[] = QGA_THAW QGA_FREEZE_STATUS;
 	struct pollfd wait = {.fd = fd, .events = POLLIN};
@@ -70,17 +70,17 @@ static bool thaw_try(int fd, struct qga_parser *answers)
 		poll(NULL, 0, TRY_MS);
 		return false;
 	}
-	while (answers->freeze != QGA_FREEZE_THAWED && poll(&wait, 1, TRY_MS) > 0 &&
+	while (replies->freeze != QGA_FREEZE_THAWED && poll(&wait, 1, TRY_MS) > 0 &&
 	       (n = read(fd, chunk, sizeof(chunk))) > 0)
-		qga_parser_feed(answers, chunk, (size_t)n, 0, 0);
-	return answers->freeze == QGA_FREEZE_THAWED;
+		qga_parser_feed(replies, chunk, (size_t)n, 0, 0);
+	return replies->freeze == QGA_FREEZE_THAWED;
 }
 
-int guest_thaw_run(const char *socket_path)
+int guest_thaw_helper_main(const char *socket_path)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	struct qga_parser answers = {0};
+	struct qga_parser replies = {0};
 	char byte;
 
 	while (read(STDIN_FILENO, &byte, 1) > 0)
@@ -89,7 +89,7 @@ int guest_thaw_run(const char *socket_path)
 	if (connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0)
 		return 1;
 	for (int i = 0; i < TRIES; i++)
-		if (thaw_try(fd, &answers))
+		if (thaw_try(fd, &replies))
 			return 0;
 	return 1;
 }

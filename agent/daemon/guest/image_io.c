@@ -47,8 +47,8 @@ struct image_io {
 	size_t taken;	   /* of the data that was read ahead */
 };
 
-/* A file of this host outside of any pool: its folder is treated as a pool (image_io_place). */
-static bool image_io_is_plain(const struct image_io *io)
+/* A file of this host outside of any pool: its directory is treated as a pool (image_io_place). */
+static bool image_io_is_local_file(const struct image_io *io)
 {
 	return io->pool->name[0] == '/';
 }
@@ -65,7 +65,7 @@ static int image_io_flush(struct image_io *io, struct err *err)
 	return rc;
 }
 
-static int image_io_sink(void *data, const void *bytes, size_t len, struct err *err)
+static int image_io_write_cb(void *data, const void *bytes, size_t len, struct err *err)
 {
 	struct image_io *io = data;
 
@@ -73,7 +73,7 @@ static int image_io_sink(void *data, const void *bytes, size_t len, struct err *
 	return io->buffer.len >= UNIT_BYTES ? image_io_flush(io, err) : 0;
 }
 
-static ssize_t image_io_source(void *data, void *into, size_t max, struct err *err)
+static ssize_t image_io_read_cb(void *data, void *into, size_t max, struct err *err)
 {
 	struct image_io *io = data;
 	size_t left = io->buffer.len - io->taken;
@@ -132,12 +132,12 @@ static int image_io_step_abandon(struct image_io *io, struct err *err)
 	return image_io_discard(io, 0);
 }
 
-static int image_io_begin_part(struct image_io *io, struct err *err)
+static int image_io_create_temp_file(struct image_io *io, struct err *err)
 {
 	int rc = pool_fs_open(io->pool, &io->fs, err);
 
-	if (rc < 0 && image_io_is_plain(io))
-		return err_set(err, -rc, "the domain is on %s, where the folder %s cannot be used: %s",
+	if (rc < 0 && image_io_is_local_file(io))
+		return err_set(err, -rc, "the domain is on %s, where the directory %s cannot be used: %s",
 			       io->header->host, io->pool->name, strerror(-rc));
 	if (rc < 0)
 		return rc;
@@ -157,10 +157,10 @@ static int image_io_begin_part(struct image_io *io, struct err *err)
 
 static int image_io_step_create(struct image_io *io, struct err *err)
 {
-	int rc = image_io_begin_part(io, err);
+	int rc = image_io_create_temp_file(io, err);
 
 	if (rc == 0)
-		rc = image_writer_new(io->header, true, image_io_sink, io, &io->writer, err);
+		rc = image_writer_new(io->header, true, image_io_write_cb, io, &io->writer, err);
 	return rc < 0 ? image_io_discard(io, rc) : 0;
 }
 
@@ -177,7 +177,7 @@ static int image_io_copy(struct image_io *io, uint8_t *chunk, struct err *err)
 			return err_set(err, errno, "QEMU's stream: %s", strerror(errno));
 		if (n == 0)
 			return 0;
-		int rc = image_writer_chunk(io->writer, chunk, (size_t)n, err);
+		int rc = image_writer_add_chunk(io->writer, chunk, (size_t)n, err);
 		if (rc < 0)
 			return rc;
 		io->moved += (uint64_t)n;
@@ -230,7 +230,7 @@ static int image_io_read_all(struct image_io *io, struct err *err)
 }
 
 /* Only data that the disk or the server returns counts. */
-static int image_io_read_back(struct image_io *io, struct err *err)
+static int image_io_verify_written(struct image_io *io, struct err *err)
 {
 	int rc;
 
@@ -240,7 +240,7 @@ static int image_io_read_back(struct image_io *io, struct err *err)
 	io->writer = NULL;
 	rc = pool_stream_open(io->fs, io->part, &io->stream, err);
 	if (rc == 0)
-		rc = image_reader_new(image_io_source, io, &io->reader, err);
+		rc = image_reader_new(image_io_read_cb, io, &io->reader, err);
 	io->moved = io->chunks = 0;
 	if (rc == 0)
 		rc = image_io_read_all(io, err);
@@ -256,7 +256,7 @@ static int image_io_step_finish(struct image_io *io, struct err *err)
 	if (rc == 0)
 		rc = pool_stream_sync(io->stream, err);
 	if (rc == 0)
-		rc = image_io_read_back(io, err);
+		rc = image_io_verify_written(io, err);
 	if (rc < 0) {
 		if (!io->stream)
 			pool_fs_remove(io->fs, io->part, NULL);
@@ -282,7 +282,7 @@ static int image_io_step_open(struct image_io *io, struct err *err)
 	if (rc == 0)
 		rc = pool_stream_open(io->fs, io->file, &io->stream, err);
 	if (rc == 0)
-		rc = image_reader_new(image_io_source, io, &io->reader, err);
+		rc = image_reader_new(image_io_read_cb, io, &io->reader, err);
 	io->file_bytes = size;
 	if (rc < 0)
 		image_io_close(io);
@@ -290,7 +290,7 @@ static int image_io_step_open(struct image_io *io, struct err *err)
 }
 
 /* The header is still needed afterwards: the reader stays until the end. */
-static int image_io_step_feed(struct image_io *io, struct err *err)
+static int image_io_step_stream_out(struct image_io *io, struct err *err)
 {
 	int rc = image_io_read_all(io, err);
 
@@ -303,10 +303,10 @@ static int image_io_step_remove(struct image_io *io, struct err *err)
 {
 	int rc = pool_fs_open(io->pool, &io->fs, err);
 
-	/* If its folder is missing, so is a plain file. A missing folder of a pool rather means that the pool is not
-	 * mounted. */
+	/* If its directory is missing, so is a plain file. A missing directory of a pool rather means that the pool is
+	 * not mounted. */
 	if (rc < 0)
-		return rc == -ENOENT && image_io_is_plain(io) ? 0 : rc;
+		return rc == -ENOENT && image_io_is_local_file(io) ? 0 : rc;
 	rc = pool_fs_remove(io->fs, io->part, err);
 	if (rc == 0 || rc == -ENOENT)
 		rc = pool_fs_remove(io->fs, io->file, err);
@@ -316,7 +316,7 @@ static int image_io_step_remove(struct image_io *io, struct err *err)
 
 /* ---- the thread ---- */
 
-static void image_io_on_thread(void *data)
+static void image_io_thread_main(void *data)
 {
 	struct image_io *io = data;
 
@@ -324,14 +324,14 @@ static void image_io_on_thread(void *data)
 	uv_async_send(&io->done);
 }
 
-static void image_io_run(struct image_io *io, image_step step, int fd)
+static void image_io_start_step(struct image_io *io, image_step step, int fd)
 {
 	io->step = step;
 	io->fd = fd;
 	io->moved = io->chunks = 0;
 	io->running = true;
 	/* No thread can be created: the host is out of resources, and a save must not end the agent. */
-	if (uv_thread_create(&io->thread, image_io_on_thread, io) < 0) {
+	if (uv_thread_create(&io->thread, image_io_thread_main, io) < 0) {
 		io->thread = 0;
 		io->rc = err_set(&io->err, EAGAIN, "no thread can be created for the image");
 		uv_async_send(&io->done);
@@ -372,7 +372,7 @@ static void image_io_on_done(uv_async_t *done)
 
 /* ---- called from the loop ---- */
 
-static void image_io_place(struct image_io *io, const Gantry__SavedImage *image, const Gantry__Pool *pool)
+static void image_io_resolve_location(struct image_io *io, const Gantry__SavedImage *image, const Gantry__Pool *pool)
 {
 	const char *slash = strrchr(image->path, '/');
 
@@ -380,15 +380,15 @@ static void image_io_place(struct image_io *io, const Gantry__SavedImage *image,
 		io->pool = pb_clone(pool);
 		io->file = str_printf("%s%s", image->name, image->firmware ? "" : FILE_END);
 	} else {
-		/* The folder of a path is treated as a pool. */
-		char *folder = slash == image->path ? str_dup("/")
-						    : str_printf("%.*s", (int)(slash - image->path), image->path);
+		/* The directory of a path is treated as a pool. */
+		char *directory = slash == image->path ? str_dup("/")
+						       : str_printf("%.*s", (int)(slash - image->path), image->path);
 		io->pool = PB_NEW(Gantry__Pool, gantry__pool__init);
 		io->pool->type = GANTRY__POOL_TYPE__POOL_TYPE_DIR;
-		pb_set_string(&io->pool->name, folder);
-		pb_set_string(&io->pool->target, folder);
+		pb_set_string(&io->pool->name, directory);
+		pb_set_string(&io->pool->target, directory);
 		io->file = str_dup(slash + 1);
-		free(folder);
+		free(directory);
 	}
 	io->part = str_printf("%s" PART_END, io->file);
 }
@@ -403,7 +403,7 @@ struct image_io *image_io_new(uv_loop_t *loop, const Gantry__SavedImage *image, 
 	io->data = data;
 	io->fd = -1;
 	io->done.data = io;
-	image_io_place(io, image, pool);
+	image_io_resolve_location(io, image, pool);
 	uv_async_init(loop, &io->done, image_io_on_done);
 	return io;
 }
@@ -411,22 +411,22 @@ struct image_io *image_io_new(uv_loop_t *loop, const Gantry__SavedImage *image, 
 void image_io_create(struct image_io *io, const Gantry__ImageHeader *header)
 {
 	io->header = pb_clone(header);
-	image_io_run(io, image_io_step_create, -1);
+	image_io_start_step(io, image_io_step_create, -1);
 }
 
 void image_io_write(struct image_io *io, int fd)
 {
-	image_io_run(io, image_io_step_write, fd);
+	image_io_start_step(io, image_io_step_write, fd);
 }
 
 void image_io_finish(struct image_io *io)
 {
-	image_io_run(io, image_io_step_finish, -1);
+	image_io_start_step(io, image_io_step_finish, -1);
 }
 
 void image_io_open(struct image_io *io)
 {
-	image_io_run(io, image_io_step_open, -1);
+	image_io_start_step(io, image_io_step_open, -1);
 }
 
 const Gantry__ImageHeader *image_io_header(const struct image_io *io)
@@ -434,29 +434,29 @@ const Gantry__ImageHeader *image_io_header(const struct image_io *io)
 	return image_reader_header(io->reader);
 }
 
-void image_io_feed(struct image_io *io, int fd)
+void image_io_stream_out(struct image_io *io, int fd)
 {
-	image_io_run(io, image_io_step_feed, fd);
+	image_io_start_step(io, image_io_step_stream_out, fd);
 }
 
 void image_io_remove(struct image_io *io)
 {
-	image_io_run(io, image_io_step_remove, -1);
+	image_io_start_step(io, image_io_step_remove, -1);
 }
 
-void image_io_stop(struct image_io *io)
+void image_io_cancel(struct image_io *io)
 {
 	io->stop = true;
 	if (io->running && io->fd >= 0)
 		shutdown(io->fd, SHUT_RDWR);
 }
 
-uint64_t image_io_moved(const struct image_io *io)
+uint64_t image_io_bytes_done(const struct image_io *io)
 {
 	return io->moved;
 }
 
-uint64_t image_io_chunks(const struct image_io *io)
+uint64_t image_io_chunks_done(const struct image_io *io)
 {
 	return io->chunks;
 }
@@ -472,9 +472,9 @@ void image_io_free(struct image_io *io)
 		return;
 	io->dropped = true;
 	if (io->running)
-		image_io_stop(io);
+		image_io_cancel(io);
 	else if (io->fs)
-		image_io_run(io, io->writer ? image_io_step_abandon : image_io_step_close, -1);
+		image_io_start_step(io, io->writer ? image_io_step_abandon : image_io_step_close, -1);
 	else
 		uv_close((uv_handle_t *)&io->done, image_io_on_closed);
 }

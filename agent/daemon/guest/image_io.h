@@ -30,14 +30,14 @@ void image_io_open(struct image_io *io);
 const Gantry__ImageHeader *image_io_header(const struct image_io *io);
 /* Checks each chunk, then writes it to fd (taken over; -1: nowhere). 0 only if the whole file is valid. -EPIPE: QEMU
  * read no more. */
-void image_io_feed(struct image_io *io, int fd);
+void image_io_stream_out(struct image_io *io, int fd);
 /* A missing file is success. */
 void image_io_remove(struct image_io *io);
 /* Makes the current step fail soon, with -ECANCELED. */
-void image_io_stop(struct image_io *io);
+void image_io_cancel(struct image_io *io);
 /* Bytes and chunks of guest memory that were moved or checked so far, also during a step. */
-uint64_t image_io_moved(const struct image_io *io);
-uint64_t image_io_chunks(const struct image_io *io);
+uint64_t image_io_bytes_done(const struct image_io *io);
+uint64_t image_io_chunks_done(const struct image_io *io);
 /* Size of the file, once it is open or finished. */
 uint64_t image_io_file_bytes(const struct image_io *io);
 /* Stops the work, abandons an incomplete image, and frees io, which may be NULL. */

@@ -66,7 +66,7 @@ void vnc_relay_detach(struct domain *d, const char *why)
 	}
 }
 
-static void vnc_relay_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
+static void vnc_relay_on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 {
 	struct vnc_relay *r = handle->data;
 
@@ -82,7 +82,7 @@ static void vnc_relay_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *ch
 	if (!r->client || n == 0)
 		return;
 	if (n < 0) {
-		vnc_relay_end(r, "QEMU closed the screen");
+		vnc_relay_end(r, "QEMU closed the display");
 		return;
 	}
 	body.data.data = (uint8_t *)chunk->base;
@@ -90,14 +90,14 @@ static void vnc_relay_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *ch
 	message.body_case = GANTRY__AGENT_MESSAGE__BODY_CONSOLE_DATA;
 	message.console_data = &body;
 	client_send(r->client, &message);
-	if (r->client && r->client->conn && rpc_conn_queued(r->client->conn) > LIMIT_CONSOLE_QUEUE_BYTES)
+	if (r->client && r->client->conn && rpc_conn_queued_bytes(r->client->conn) > LIMIT_CONSOLE_QUEUE_BYTES)
 		uv_read_stop(stream);
 }
 
 void vnc_relay_client_drained(struct client *c)
 {
 	if (c->vnc && c->vnc->up)
-		uv_read_start((uv_stream_t *)&c->vnc->tcp, vnc_relay_alloc, vnc_relay_on_read);
+		uv_read_start((uv_stream_t *)&c->vnc->tcp, vnc_relay_on_alloc, vnc_relay_on_read);
 }
 
 static void vnc_relay_on_written(uv_write_t *write, int status)
@@ -147,7 +147,7 @@ static void vnc_relay_on_connected(uv_connect_t *connect, int status)
 }
 
 /* QEMU reports "127.0.0.1:5901", "0.0.0.0:5901" or "::1:5901". */
-static int vnc_relay_address(const char *vnc, struct sockaddr_storage *ret)
+static int vnc_relay_parse_address(const char *vnc, struct sockaddr_storage *ret)
 {
 	const char *colon = strrchr(vnc, ':');
 	_cleanup_free_ char *host = colon ? str_printf("%.*s", (int)(colon - vnc), vnc) : NULL;
@@ -172,11 +172,11 @@ int vnc_relay_open(struct client *c, const Gantry__ConsoleOpen *open, struct err
 
 	if (!domain_has_qemu(d))
 		return err_set(err, ENOENT, "domain '%s' does not run on host '%s'", open->domain, c->host->conf.name);
-	if (!d->vnc || vnc_relay_address(d->vnc, &to) < 0)
-		return err_set(err, ENOENT, "domain '%s' has no VNC screen: it needs vnc=1 in its configuration",
+	if (!d->vnc || vnc_relay_parse_address(d->vnc, &to) < 0)
+		return err_set(err, ENOENT, "domain '%s' has no VNC display: it needs vnc=1 in its configuration",
 			       d->name);
 	if (c->vnc)
-		return err_set(err, EBUSY, "this connection shows a screen already");
+		return err_set(err, EBUSY, "this connection shows a display already");
 	r = mem_alloc(sizeof(*r));
 	uv_tcp_init(c->host->loop, &r->tcp);
 	r->tcp.data = r;
@@ -187,7 +187,7 @@ int vnc_relay_open(struct client *c, const Gantry__ConsoleOpen *open, struct err
 	rc = uv_tcp_connect(&r->connect, &r->tcp, (const struct sockaddr *)&to, vnc_relay_on_connected);
 	if (rc < 0) {
 		vnc_relay_client_gone(c);
-		return err_set(err, -rc, "domain '%s': its screen at %s cannot be reached: %s", d->name, d->vnc,
+		return err_set(err, -rc, "domain '%s': its display at %s cannot be reached: %s", d->name, d->vnc,
 			       uv_strerror(rc));
 	}
 	return 0;

@@ -30,14 +30,14 @@
 #define CHANNEL_HELD_MS 10000 /* how much earlier the source may have its goals than the destination */
 #define TLS_AGAIN_MS 1000
 #define BODY(x) GANTRY__AGENT_MESSAGE__BODY_##x
-#define STRANGERS_LOGGED_MS 60000 /* one log line for all refusals in this time */
+#define REFUSAL_LOG_INTERVAL_MS 60000 /* one log line for all refusals in this time */
 
 static void agent_clients_free(struct client *c)
 {
 	for (struct client **p = &c->host->clients; *p; p = &(*p)->next)
 		if (*p == c) {
 			*p = c->next;
-			agent_of(c->host)->n_clients--;
+			agent_from_host(c->host)->n_clients--;
 			break;
 		}
 	console_client_gone(c);
@@ -50,14 +50,14 @@ static void agent_clients_free(struct client *c)
 	vnc_relay_client_gone(c);
 	if (c->hello)
 		gantry__migration_hello__free_unpacked(c->hello, NULL);
-	if (agent_of(c->host)->stopping && agent_of(c->host)->n_clients == 0)
+	if (agent_from_host(c->host)->stopping && agent_from_host(c->host)->n_clients == 0)
 		uv_stop(c->host->loop);
 	free(c);
 }
 
 /* The certificate of a removed host is still signed by the cluster, but gives no access. Without goals no host is
  * known. */
-static bool agent_clients_is_member(const struct client *c)
+static bool is_cluster_member(const struct client *c)
 {
 	const Gantry__AgentGoals *goals = c->host->goals;
 	const char *peer = c->conn ? rpc_conn_peer(c->conn) : NULL;
@@ -69,30 +69,30 @@ static bool agent_clients_is_member(const struct client *c)
 }
 
 /* A host of another cluster has no certificate. It may only open the channels of a migration, with its token. */
-static bool agent_clients_is_foreign(const struct client *c)
+static bool is_from_other_cluster(const struct client *c)
 {
 	return c->remote && c->conn && !rpc_conn_peer(c->conn);
 }
 
-static bool agent_clients_expects_foreign(const struct host *h)
+static bool expects_other_cluster(const struct host *h)
 {
 	return h->goals && h->goals->other_clusters;
 }
 
-static void agent_clients_refuse_stranger(struct client *c)
+static void reject_non_member(struct client *c)
 {
 	rpc_conn_close(c->conn, c->host->goals ? "the host that asks does not belong to the cluster"
 					       : "this agent does not know the cluster's hosts yet: try again");
 }
 
-void agent_clients_review(struct agent *a)
+void agent_clients_drop_non_members(struct agent *a)
 {
 	for (struct client *c = a->host.clients; c; c = c->next)
-		if (c->remote && c->conn && !c->hello && rpc_conn_peer(c->conn) && !agent_clients_is_member(c))
-			agent_clients_refuse_stranger(c);
+		if (c->remote && c->conn && !c->hello && rpc_conn_peer(c->conn) && !is_cluster_member(c))
+			reject_non_member(c);
 }
 
-static void agent_clients_hello(struct client *c, const Gantry__AgentHello *hello)
+static void handle_hello(struct client *c, const Gantry__AgentHello *hello)
 {
 	Gantry__AgentHello mine = GANTRY__AGENT_HELLO__INIT;
 	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
@@ -100,23 +100,23 @@ static void agent_clients_hello(struct client *c, const Gantry__AgentHello *hell
 	mine.program = "gantry-agent";
 	mine.version = GANTRY_VERSION;
 	mine.host = c->host->conf.name;
-	mine.level = level_supported();
+	mine.level = feature_level_supported();
 	message.body_case = BODY(HELLO);
 	message.hello = &mine;
 	client_send(c, &message);
 	if (!c->remote && strcmp(hello->program, "clusterd") == 0) {
 		log_notice("clusterd %s has connected", hello->version);
 		c->wants_reports = true;
-		agent_of(c->host)->facts_reported = false;
-		selffence_clusterd(&agent_of(c->host)->selffence, true, clock_boot_ms());
-		reporter_send_now(agent_of(c->host));
+		agent_from_host(c->host)->facts_reported = false;
+		selffence_set_clusterd_present(&agent_from_host(c->host)->selffence, true, clock_boot_ms());
+		reporter_send_now(agent_from_host(c->host));
 	}
 }
 
 /* Complete goals, or the next part of them: incomplete goals are never applied. */
 static void agent_clients_on_goals(struct client *c, Gantry__AgentMessage *message)
 {
-	Gantry__AgentMessage answer = GANTRY__AGENT_MESSAGE__INIT;
+	Gantry__AgentMessage reply = GANTRY__AGENT_MESSAGE__INIT;
 	Gantry__AgentError refusal = GANTRY__AGENT_ERROR__INIT;
 	Gantry__AgentGoals *goals = NULL;
 	struct err err;
@@ -126,25 +126,25 @@ static void agent_clients_on_goals(struct client *c, Gantry__AgentMessage *messa
 		goals = TAKE_PTR(message->goals);
 		message->body_case = GANTRY__AGENT_MESSAGE__BODY__NOT_SET;
 	} else {
-		rc = goals_parts_add(&c->parts, message->goals_part, &goals, &err);
+		rc = goals_parts_reassemble(&c->parts, message->goals_part, &goals, &err);
 	}
 	if (goals) {
 		refusal.goals_index = goals->index;
-		rc = agent_goals_take(agent_of(c->host), goals, &err);
+		rc = agent_goals_apply(agent_from_host(c->host), goals, &err);
 	}
 	if (rc == 0) {
-		agent_clients_review(agent_of(c->host));
+		agent_clients_drop_non_members(agent_from_host(c->host));
 		return;
 	}
-	refusal.status = (Gantry__Status)err_status(&err, rc);
+	refusal.status = (Gantry__Status)err_exit_status(&err, rc);
 	refusal.text = err.text;
-	answer.body_case = BODY(ERROR);
-	answer.error = &refusal;
-	client_send(c, &answer);
+	reply.body_case = BODY(ERROR);
+	reply.error = &refusal;
+	client_send(c, &reply);
 }
 
 /* Messages that are accepted only from this host. */
-static void agent_clients_on_clusterd(struct client *c, Gantry__AgentMessage *message)
+static void on_clusterd_message(struct client *c, Gantry__AgentMessage *message)
 {
 	if (c->remote)
 		rpc_conn_close(c->conn, "other hosts may only use consoles, guest commands and images, and check "
@@ -152,23 +152,23 @@ static void agent_clients_on_clusterd(struct client *c, Gantry__AgentMessage *me
 	else if (message->body_case == BODY(GOALS) || message->body_case == BODY(GOALS_PART))
 		agent_clients_on_goals(c, message);
 	else if (message->body_case == BODY(QUORUM))
-		agent_goals_heartbeat(agent_of(c->host), message->quorum);
+		agent_goals_heartbeat(agent_from_host(c->host), message->quorum);
 	else
 		rpc_conn_close(c->conn, "this message is not for an agent");
 }
 
-static void agent_clients_on_agent(struct client *c, Gantry__AgentMessage *message)
+static void on_agent_message(struct client *c, Gantry__AgentMessage *message)
 {
 	struct err err;
 	int rc = 0;
 
-	if (c->remote && message->body_case != BODY(HELLO) && !agent_clients_is_member(c)) {
-		agent_clients_refuse_stranger(c);
+	if (c->remote && message->body_case != BODY(HELLO) && !is_cluster_member(c)) {
+		reject_non_member(c);
 		return;
 	}
 	switch (message->body_case) {
 	case BODY(HELLO):
-		agent_clients_hello(c, message->hello);
+		handle_hello(c, message->hello);
 		break;
 	case BODY(CONSOLE_OPEN):
 		rc = message->console_open->vnc ? vnc_relay_open(c, message->console_open, &err)
@@ -188,10 +188,10 @@ static void agent_clients_on_agent(struct client *c, Gantry__AgentMessage *messa
 		rc = guest_command_begin(c, message->domain_act, &err);
 		break;
 	case BODY(DOMAIN_ACT_MORE):
-		guest_command_more(c);
+		guest_command_send_next_chunk(c);
 		break;
 	case BODY(MIGRATION_CHECK):
-		rc = migration_facts_ask(c, message->migration_check, &err);
+		rc = migration_facts_collect(c, message->migration_check, &err);
 		break;
 	case BODY(IMAGE_READ):
 		rc = image_task_read(c, message->image_read, &err);
@@ -202,22 +202,22 @@ static void agent_clients_on_agent(struct client *c, Gantry__AgentMessage *messa
 	case BODY(NETWORK_CHECK):
 		rc = network_task_check(c, message->network_check, &err);
 		break;
-	case BODY(FIREWALL_ASK):
-		domain_firewall_answer(c, message->firewall_ask);
+	case BODY(FIREWALL_REQUEST):
+		domain_firewall_handle_query(c, message->firewall_request);
 		break;
 	default:
-		agent_clients_on_clusterd(c, message);
+		on_clusterd_message(c, message);
 	}
 	if (rc < 0)
-		client_send_error(c, (Gantry__Status)err_status(&err, rc), err.text);
+		client_send_error(c, (Gantry__Status)err_exit_status(&err, rc), err.text);
 }
 
 /* Returns 0 if the channel was taken over or is kept waiting. */
-static int agent_clients_channel(struct client *c, struct err *err)
+static int accept_migration_channel(struct client *c, struct err *err)
 {
 	/* The source's goals may be newer than those of this host. */
-	int rc = agent_clients_is_member(c) || agent_clients_is_foreign(c)
-			 ? migration_host_accept(c->host, c->conn, c->hello, err)
+	int rc = is_cluster_member(c) || is_from_other_cluster(c)
+			 ? migration_host_accept_channel(c->host, c->conn, c->hello, err)
 			 : 1;
 
 	if (rc == 0) {
@@ -236,19 +236,19 @@ static void agent_clients_refuse_channel(struct client *c, const char *why)
 }
 
 /* Counts the waiting channels of the same kind, so that strangers do not take the places of the cluster's hosts. */
-static size_t agent_clients_held(const struct client *like)
+static size_t count_waiting_channels(const struct client *like)
 {
 	size_t n = 0;
 
 	for (struct client *c = like->host->clients; c; c = c->next)
-		n += c->hello && agent_clients_is_foreign(c) == agent_clients_is_foreign(like);
+		n += c->hello && is_from_other_cluster(c) == is_from_other_cluster(like);
 	return n;
 }
 
 /* c may be freed afterwards. */
-static void agent_clients_probe(struct client *c)
+static void accept_bandwidth_probe(struct client *c)
 {
-	if (!agent_clients_is_member(c)) {
+	if (!is_cluster_member(c)) {
 		agent_clients_refuse_channel(c, "the bandwidth is measured for hosts of the cluster only");
 		return;
 	}
@@ -257,23 +257,23 @@ static void agent_clients_probe(struct client *c)
 }
 
 /* c may be freed afterwards. */
-static void agent_clients_on_migration(struct client *c, const struct frame *frame)
+static void on_migration_message(struct client *c, const struct frame *frame)
 {
 	Gantry__MigrationMessage *message =
 		pb_unpack(&gantry__migration_message__descriptor, frame->len, frame->payload);
 	struct err err;
 
 	if (message && message->body_case == GANTRY__MIGRATION_MESSAGE__BODY_PROBE && !c->hello) {
-		agent_clients_probe(c);
+		accept_bandwidth_probe(c);
 	} else if (!message || message->body_case != GANTRY__MIGRATION_MESSAGE__BODY_HELLO || c->hello) {
 		agent_clients_refuse_channel(c, "a migration channel begins with its hello and waits for the answer");
-	} else if (agent_clients_held(c) >= LIMIT_AGENT_CHANNELS_HELD) {
+	} else if (count_waiting_channels(c) >= LIMIT_AGENT_CHANNELS_HELD) {
 		agent_clients_refuse_channel(c, "too many migration channels are waiting here; try again");
 	} else {
 		c->hello = TAKE_PTR(message->hello);
 		message->body_case = GANTRY__MIGRATION_MESSAGE__BODY__NOT_SET;
 		c->hello_until_ms = host_now_ms(c->host) + CHANNEL_HELD_MS;
-		if (agent_clients_channel(c, &err) < 0)
+		if (accept_migration_channel(c, &err) < 0)
 			agent_clients_refuse_channel(c, err.text);
 	}
 	if (message)
@@ -288,7 +288,7 @@ void agent_clients_retry_channels(struct agent *a)
 		next = c->next;
 		if (!c->hello || !c->conn || c->hello_until_ms == 0)
 			continue;
-		int rc = agent_clients_channel(c, &err);
+		int rc = accept_migration_channel(c, &err);
 		if (rc > 0 && host_now_ms(&a->host) >= c->hello_until_ms)
 			rc = err_set(&err, ENOENT, "host '%s' has no such migration task", a->host.conf.name);
 		if (rc < 0)
@@ -302,10 +302,10 @@ static void agent_clients_on_frame(struct rpc_conn *conn, const struct frame *fr
 	Gantry__AgentMessage *message;
 
 	if (frame->kind == FRAME_MIGRATION && c->remote) {
-		agent_clients_on_migration(c, frame);
+		on_migration_message(c, frame);
 		return;
 	}
-	if (frame->kind != FRAME_AGENT || agent_clients_is_foreign(c)) {
+	if (frame->kind != FRAME_AGENT || is_from_other_cluster(c)) {
 		rpc_conn_close(conn, "this kind of frame is not valid here");
 		return;
 	}
@@ -317,11 +317,11 @@ static void agent_clients_on_frame(struct rpc_conn *conn, const struct frame *fr
 			gantry__agent_message__free_unpacked(message, NULL);
 		return;
 	}
-	agent_clients_on_agent(c, message);
+	on_agent_message(c, message);
 	gantry__agent_message__free_unpacked(message, NULL);
 }
 
-static bool agent_clients_other_clusterd(const struct client *gone)
+static bool has_other_clusterd(const struct client *gone)
 {
 	for (const struct client *c = gone->host->clients; c; c = c->next)
 		if (c != gone && c->wants_reports)
@@ -339,7 +339,8 @@ static void agent_clients_on_close(struct rpc_conn *conn, int rc, const struct e
 	else if (rc < 0)
 		log_info("a client was disconnected: %s", err->text);
 	if (c->wants_reports)
-		selffence_clusterd(&agent_of(c->host)->selffence, agent_clients_other_clusterd(c), clock_boot_ms());
+		selffence_set_clusterd_present(&agent_from_host(c->host)->selffence, has_other_clusterd(c),
+					       clock_boot_ms());
 	c->conn = NULL;
 	agent_clients_free(c);
 }
@@ -353,8 +354,8 @@ static void agent_clients_on_open(struct rpc_conn *conn, void *data)
 {
 	const struct client *c = data;
 
-	if (agent_clients_is_foreign(c) && !agent_clients_expects_foreign(c->host))
-		rpc_conn_turn_away(conn, "this host requires a certificate of its cluster");
+	if (is_from_other_cluster(c) && !expects_other_cluster(c->host))
+		rpc_conn_reject(conn, "this host requires a certificate of its cluster");
 }
 
 static const struct rpc_callbacks client_callbacks = {
@@ -377,19 +378,19 @@ static void agent_clients_add(struct agent *a, struct rpc_conn *conn, bool remot
 	rpc_conn_set_callbacks(conn, &client_callbacks, c);
 }
 
-static void agent_clients_on_local(struct rpc_conn *conn, void *data)
+static void on_local_connection(struct rpc_conn *conn, void *data)
 {
 	agent_clients_add(data, conn, false);
 }
 
-static void agent_clients_on_remote(struct rpc_conn *conn, void *data)
+static void on_remote_connection(struct rpc_conn *conn, void *data)
 {
 	agent_clients_add(data, conn, true);
 }
 
 int agent_clients_listen(struct agent *a, struct err *err)
 {
-	return rpc_listen_unix(a->host.loop, PATH_AGENT_SOCKET, 1u << FRAME_AGENT, agent_clients_on_local, a, &a->local,
+	return rpc_listen_unix(a->host.loop, PATH_AGENT_SOCKET, 1u << FRAME_AGENT, on_local_connection, a, &a->local,
 			       err);
 }
 
@@ -399,18 +400,18 @@ static bool agent_clients_is_allowed(const struct agent *a, const char *ip)
 {
 	const struct hostconf *conf = &a->host.conf;
 
-	if (ip_prefix_has(conf->address, ip) || ip_prefix_has(conf->migration_address, ip))
+	if (ip_prefix_contains(conf->address, ip) || ip_prefix_contains(conf->migration_address, ip))
 		return true;
 	for (unsigned i = 0; i < conf->migration_hosts_allow_count; i++)
-		if (ip_prefix_has(conf->migration_hosts_allow[i], ip))
+		if (ip_prefix_contains(conf->migration_hosts_allow[i], ip))
 			return true;
 	if (conf->migration_hosts_allow_count != 0)
 		return false;
 	for (size_t i = 0; a->host.goals && i < a->host.goals->n_peers; i++)
-		if (ip_prefix_has(a->host.goals->peers[i]->address, ip) ||
-		    ip_prefix_has(a->host.goals->peers[i]->migration_address, ip))
+		if (ip_prefix_contains(a->host.goals->peers[i]->address, ip) ||
+		    ip_prefix_contains(a->host.goals->peers[i]->migration_address, ip))
 			return true;
-	return !a->host.goals || a->host.goals->n_peers == 0 || agent_clients_expects_foreign(&a->host);
+	return !a->host.goals || a->host.goals->n_peers == 0 || expects_other_cluster(&a->host);
 }
 
 static bool agent_clients_admit(void *data, const char *ip)
@@ -420,11 +421,11 @@ static bool agent_clients_admit(void *data, const char *ip)
 
 	if (agent_clients_is_allowed(a, ip))
 		return true;
-	if (a->stranger_ms == 0 || now - a->stranger_ms >= STRANGERS_LOGGED_MS) {
+	if (a->refusal_logged_ms == 0 || now - a->refusal_logged_ms >= REFUSAL_LOG_INTERVAL_MS) {
 		log_warning("%s tried to connect and was refused: it is %s; see migration_hosts_allow in %s", ip,
 			    a->host.conf.migration_hosts_allow_count ? "not in the list" : "not a host of the cluster",
 			    PATH_HOST_CONFIG);
-		a->stranger_ms = now;
+		a->refusal_logged_ms = now;
 	}
 	return false;
 }
@@ -437,18 +438,18 @@ static int agent_clients_listen_at(struct agent *a, const char *address, struct 
 
 	if (*ret || *address == '\0')
 		return 0;
-	rc = rpc_listen_tls(a->host.loop, address, PORT_MIGRATION, a->host.tls, false, kinds, agent_clients_on_remote,
-			    a, ret, err);
+	rc = rpc_listen_tls(a->host.loop, address, PORT_MIGRATION, a->host.tls, false, kinds, on_remote_connection, a,
+			    ret, err);
 	if (rc < 0)
 		return rc;
-	rpc_listener_set_admit(*ret, agent_clients_admit);
+	rpc_listener_set_ip_filter(*ret, agent_clients_admit);
 	log_notice("listening for migrations at %s port %d", address, PORT_MIGRATION);
 	return 0;
 }
 
 void agent_clients_listen_remote(struct agent *a)
 {
-	bool own_network = !ip_prefix_has(a->host.conf.address, a->host.conf.migration_address);
+	bool own_network = !ip_prefix_contains(a->host.conf.address, a->host.conf.migration_address);
 	const char *second = own_network ? a->host.conf.migration_address : "";
 	uint64_t now = host_now_ms(&a->host);
 	struct err err;

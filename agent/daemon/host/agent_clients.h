@@ -14,5 +14,5 @@ void agent_clients_listen_remote(struct agent *a);
 /* Offers waiting channels to their engines again, or refuses them when their time is over. */
 void agent_clients_retry_channels(struct agent *a);
 /* After new goals: disconnects hosts that no longer belong to the cluster. */
-void agent_clients_review(struct agent *a);
+void agent_clients_drop_non_members(struct agent *a);
 void agent_clients_close(struct agent *a);

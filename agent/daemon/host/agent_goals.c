@@ -12,7 +12,7 @@
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 
-static const Gantry__DomainSpec *agent_goals_running(void *data, const char *uuid)
+static const Gantry__DomainSpec *running_domain_spec(void *data, const char *uuid)
 {
 	const struct agent *a = data;
 	const struct domain *d = host_find_domain(&a->host, uuid);
@@ -21,11 +21,11 @@ static const Gantry__DomainSpec *agent_goals_running(void *data, const char *uui
 }
 
 /* Invalid domains are refused alone: one of them does not block all others of the host. */
-static void agent_goals_take_out_bad(struct agent *a, Gantry__AgentGoals *goals)
+static void remove_invalid_goals(struct agent *a, Gantry__AgentGoals *goals)
 {
 	Gantry__AgentReport *refused = PB_NEW(Gantry__AgentReport, gantry__agent_report__init);
 
-	goals_check(goals, agent_goals_running, a, refused);
+	goals_validate(goals, running_domain_spec, a, refused);
 	for (size_t i = 0; i < refused->n_domains && !pb_equal(refused, a->refused); i++)
 		log_error("the goal of domain %s is refused: %s", refused->domains[i]->uuid,
 			  refused->domains[i]->reason);
@@ -45,18 +45,18 @@ static int agent_goals_check(const struct agent *a, const Gantry__AgentGoals *go
 	return 0;
 }
 
-int agent_goals_take(struct agent *a, Gantry__AgentGoals *goals, struct err *err)
+int agent_goals_apply(struct agent *a, Gantry__AgentGoals *goals, struct err *err)
 {
 	int rc = agent_goals_check(a, goals, err);
 
 	if (rc == 0)
-		rc = goals_record_check(a, goals, err);
+		rc = goals_record_check_stale(a, goals, err);
 	if (rc < 0) {
 		log_error("goals were refused: %s", err->text);
 		gantry__agent_goals__free_unpacked(goals, NULL);
 		return rc;
 	}
-	agent_goals_take_out_bad(a, goals);
+	remove_invalid_goals(a, goals);
 	log_debug("goals of epoch %" PRIu64 " index %" PRIu64 ": %zu domains, %zu migrations, %zu volumes",
 		  goals->epoch, goals->index, goals->n_domains, goals->n_migrations, goals->n_volumes);
 	if (a->host.goals)
@@ -64,10 +64,10 @@ int agent_goals_take(struct agent *a, Gantry__AgentGoals *goals, struct err *err
 	a->host.goals = goals;
 	a->host.goals_count++;
 	agent_link_goals(a);
-	goals_record_seen(a, goals);
-	storage_set_known(a->host.storage, goals);
+	goals_record_update(a, goals);
+	storage_set_cluster_info(a->host.storage, goals);
 	storage_set_pools(a->host.storage, goals->pools, goals->n_pools);
-	host_wake(&a->host);
+	host_schedule_reconcile(&a->host);
 	return 0;
 }
 
@@ -76,7 +76,7 @@ void agent_goals_heartbeat(struct agent *a, const Gantry__AgentQuorum *quorum)
 	struct goals_order known = {a->known_cluster, a->known_epoch, a->known_index};
 	uint64_t now = clock_boot_ms();
 
-	if (!goals_order_quorum_counts(&known, a->host.goals != NULL, quorum))
+	if (!goals_order_is_quorum_current(&known, a->host.goals != NULL, quorum))
 		return;
 	selffence_heartbeat(&a->selffence, quorum->quorate, now);
 	if (!quorum->quorate)
@@ -84,6 +84,6 @@ void agent_goals_heartbeat(struct agent *a, const Gantry__AgentQuorum *quorum)
 	goals_record_quorum_store(now);
 	if (a->fenced) {
 		log_notice("quorum is back");
-		host_wake(&a->host);
+		host_schedule_reconcile(&a->host);
 	}
 }

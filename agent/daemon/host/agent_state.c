@@ -5,14 +5,14 @@
 #include <string.h>
 #include <time.h>
 
-#include "agent/daemon/domain/ended_record.h"
+#include "agent/daemon/domain/exit_record.h"
 #include "lib/base/buf.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
 #include "hypervisor/qemu/qemu_args.h"
 
-static void on_wake(uv_idle_t *idle)
+static void on_reconcile_wakeup(uv_idle_t *idle)
 {
 	struct agent *a = idle->data;
 
@@ -20,19 +20,19 @@ static void on_wake(uv_idle_t *idle)
 	a->pass(a);
 }
 
-static void wake_passes(struct host *h)
+static void schedule_reconcile(struct host *h)
 {
-	struct agent *a = agent_of(h);
+	struct agent *a = agent_from_host(h);
 
 	a->woken = true;
 	if (!a->stopping)
-		uv_idle_start(&a->wake, on_wake);
+		uv_idle_start(&a->wake, on_reconcile_wakeup);
 }
 
-void agent_on_wake(struct agent *a, void (*pass)(struct agent *a))
+void agent_set_reconcile_cb(struct agent *a, void (*pass)(struct agent *a))
 {
 	a->pass = pass;
-	a->host.wake = wake_passes;
+	a->host.wake = schedule_reconcile;
 	uv_idle_init(a->host.loop, &a->wake);
 	a->wake.data = a;
 }
@@ -45,18 +45,18 @@ void agent_link_goals(struct agent *a)
 	a->goals_short = false;
 	for (size_t i = 0; i < a->host.goals->n_domains; i++) {
 		const Gantry__DomainSpec *spec = a->host.goals->domains[i]->spec;
-		if (host_get_domain(&a->host, spec->uuid, spec->name, &d, &err) < 0) {
+		if (host_find_or_add_domain(&a->host, spec->uuid, spec->name, &d, &err) < 0) {
 			log_error("%s", err.text);
 			a->goals_short = true;
 		}
 	}
 	for (d = a->host.domains; d; d = d->next)
-		d->life.goal = host_goal(&a->host, d->uuid);
+		d->life.goal = host_find_domain_goal(&a->host, d->uuid);
 }
 
 static void agent_free_domain(struct domain *d)
 {
-	domain_parts_forget(d);
+	domain_reset_subsystems(d);
 	for (size_t i = 0; i < N_DOMAIN_PARTS; i++)
 		free(d->parts[i]);
 	free(d->uuid);
@@ -69,7 +69,7 @@ static void agent_free_domain(struct domain *d)
 	free(d);
 }
 
-void agent_forget_domains(struct agent *a)
+void agent_free_unused_domains(struct agent *a)
 {
 	for (struct domain **p = &a->host.domains; *p;) {
 		struct domain *d = *p;
@@ -80,7 +80,7 @@ void agent_forget_domains(struct agent *a)
 			continue;
 		}
 		*p = d->next;
-		ended_record_remove(d->uuid);
+		exit_record_remove(d->uuid);
 		agent_free_domain(d);
 	}
 }

@@ -6,7 +6,7 @@
 
 #include "agent/core/selffence.h"
 #include "agent/daemon/domain/domain.h"
-#include "agent/daemon/host/boot_mark.h"
+#include "agent/daemon/host/boot_id.h"
 #include "lib/rpc/rpc.h"
 
 struct replica_receiver;
@@ -30,7 +30,7 @@ struct agent {
 	struct host host;
 	struct {
 		bool alone;
-		uint64_t looked_ms;
+		uint64_t checked_ms;
 	} bridge;			/* host_bridge.c */
 	struct host_networks *networks; /* host_networks.h; NULL: not checked yet */
 	char boot[BOOT_MARK_CHARS + 1];
@@ -41,7 +41,7 @@ struct agent {
 	uint64_t facts_retry_ms;
 	struct rpc_listener *local, *remote;
 	struct rpc_listener *migration; /* on the migration network; NULL: none, or not yet */
-	uint64_t stranger_ms;		/* when a refusal was last logged */
+	uint64_t refusal_logged_ms;	/* when a refusal was last logged */
 	size_t n_clients;
 
 	Gantry__AgentReport *refused; /* invalid domains and migrations of the goals; NULL: no goals yet */
@@ -52,7 +52,7 @@ struct agent {
 	struct selffence selffence;
 	bool fenced;
 	struct host_watchdog watchdog;
-	struct disk_key *disk_keys; /* disk_keys.h */
+	struct disk_key *disk_keys; /* fence_keys.h */
 
 	struct volume_task *volumes;
 	struct volume_replica *replicas;    /* volume_replicas.h */
@@ -60,14 +60,14 @@ struct agent {
 	struct replica_receiver *receivers; /* replica_receivers.h */
 	bool receivers_pruned;
 	struct image_removal *removals;
-	unsigned n_questions; /* image_task.h */
+	unsigned n_queries; /* image_task.h */
 	struct reporter *reporter;
 	struct usage_meter *usage;
 	struct {
-		Gantry__MaintenanceReport *said; /* NULL: nothing yet */
-		uint64_t look_ms, rebooted;	 /* the goal for which the host was rebooted */
-		pid_t child;			 /* runs the steps; 0: none of this agent */
-	} maintenance;				 /* maintenance.c */
+		Gantry__MaintenanceReport *report; /* NULL: nothing yet */
+		uint64_t check_ms, rebooted;	   /* the goal for which the host was rebooted */
+		pid_t child;			   /* runs the steps; 0: none of this agent */
+	} maintenance;				   /* maintenance.c */
 	bool taps_pruned;
 	uint64_t tls_retry_ms;
 
@@ -79,14 +79,14 @@ struct agent {
 	bool stopping;
 };
 
-static inline struct agent *agent_of(struct host *h)
+static inline struct agent *agent_from_host(struct host *h)
 {
 	return (struct agent *)((char *)h - offsetof(struct agent, host));
 }
 
-/* Sets the function that runs in the next iteration of the loop after host_wake(). */
-void agent_on_wake(struct agent *a, void (*pass)(struct agent *a));
+/* Sets the function that runs in the next iteration of the loop after host_schedule_reconcile(). */
+void agent_set_reconcile_cb(struct agent *a, void (*pass)(struct agent *a));
 /* Creates the domains of new goals, and links each to its goal. Must come first: the old goals are freed. */
 void agent_link_goals(struct agent *a);
 /* Frees the domains that nothing refers to any more. */
-void agent_forget_domains(struct agent *a);
+void agent_free_unused_domains(struct agent *a);

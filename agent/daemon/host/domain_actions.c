@@ -8,17 +8,17 @@
 #include "agent/daemon/domain/domain_hotplug.h"
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/domain_leases.h"
-#include "agent/daemon/domain/domain_plugs.h"
+#include "agent/daemon/domain/hotplug_devs.h"
 #include "agent/daemon/domain/domain_record.h"
-#include "agent/daemon/domain/ended_record.h"
+#include "agent/daemon/domain/exit_record.h"
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/domain_backup.h"
-#include "agent/daemon/guest/domain_fill.h"
+#include "agent/daemon/guest/domain_live_restore.h"
 #include "agent/daemon/guest/domain_io.h"
-#include "agent/daemon/guest/domain_last.h"
+#include "agent/daemon/guest/guest_exit.h"
 #include "agent/daemon/guest/domain_restore.h"
 #include "agent/daemon/guest/domain_snapshot.h"
-#include "agent/daemon/guest/guest_begin.h"
+#include "agent/daemon/guest/guest_start.h"
 #include "agent/daemon/guest/guest_disks.h"
 #include "agent/daemon/guest/vnc_relay.h"
 #include "agent/daemon/migration/migration_host.h"
@@ -30,7 +30,7 @@
 
 /* ---- start ---- */
 
-static void do_check(struct domain *d)
+static void do_prelaunch_check(struct domain *d)
 {
 	domain_restore_plan(d);
 	domain_launch_check(d);
@@ -39,58 +39,59 @@ static void do_check(struct domain *d)
 /* The disks may have to be reverted, backed up or served first. */
 static void do_launch(struct domain *d)
 {
-	if (d->life.run.incoming || (!domain_snapshot_first(d) && !domain_backup_first(d) && !domain_fill_first(d)))
+	if (d->life.run.incoming ||
+	    (!domain_snapshot_before_start(d) && !domain_backup_before_start(d) && !domain_live_restore_prepare(d)))
 		domain_launch(d);
 }
 
 /* ---- run and pause ---- */
 
-static void answered(struct domain *d, enum life_event_kind kind, int rc, const struct err *err)
+static void post_qmp_result(struct domain *d, enum life_event_kind kind, int rc, const struct err *err)
 {
-	domain_event(d, (struct life_event){.kind = kind, .rc = rc, .text = rc < 0 ? err->text : ""}, NULL);
+	domain_handle_event(d, (struct life_event){.kind = kind, .rc = rc, .text = rc < 0 ? err->text : ""}, NULL);
 }
 
-static void tell(struct domain *d, const char *command, enum life_event_kind kind, qmp_reply_cb cb)
+static void send_qmp_command(struct domain *d, const char *command, enum life_event_kind kind, qmp_reply_cb cb)
 {
 	struct err err;
-	int rc = domain_ask(d, command, NULL, cb);
+	int rc = domain_qmp_execute(d, command, NULL, cb);
 
 	if (rc < 0)
-		answered(d, kind, rc, (err_set(&err, -rc, "QEMU cannot be told to '%s'", command), &err));
+		post_qmp_result(d, kind, rc, (err_set(&err, -rc, "QEMU cannot be told to '%s'", command), &err));
 }
 
-static void on_runs(void *data, int rc, json_t *ret, const struct err *err)
+static void on_cont_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	if (domain_is_alive(data))
-		answered(data, LIFE_RUNS, rc, err);
+		post_qmp_result(data, LIFE_RUNS, rc, err);
 }
 
 static void do_cont(struct domain *d)
 {
-	tell(d, "cont", LIFE_RUNS, on_runs);
-	domain_io_goes_on(d);
+	send_qmp_command(d, "cont", LIFE_RUNS, on_cont_reply);
+	domain_io_on_resumed(d);
 }
 
-static void on_stopped(void *data, int rc, json_t *ret, const struct err *err)
+static void on_stop_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	if (domain_is_alive(data))
-		answered(data, LIFE_STOPPED, rc, err);
+		post_qmp_result(data, LIFE_STOPPED, rc, err);
 }
 
-static void do_stop(struct domain *d)
+static void do_pause(struct domain *d)
 {
-	tell(d, "stop", LIFE_STOPPED, on_stopped);
+	send_qmp_command(d, "stop", LIFE_STOPPED, on_stop_reply);
 }
 
-static void do_stop_again(struct domain *d)
+static void do_pause_again(struct domain *d)
 {
 	log_error("domain %s: QEMU resumed an undecided source: stopped again", d->name);
-	domain_ask(d, "stop", NULL, domain_minor_done);
+	domain_qmp_execute(d, "stop", NULL, domain_log_qmp_failure);
 }
 
 static void do_powerdown(struct domain *d)
 {
-	domain_ask(d, "system_powerdown", NULL, domain_minor_done);
+	domain_qmp_execute(d, "system_powerdown", NULL, domain_log_qmp_failure);
 }
 
 static void do_kill(struct domain *d)
@@ -110,13 +111,13 @@ static void do_quit(struct domain *d)
 /* ---- QEMU's status ---- */
 
 /* Updates the state, and handles what only the status shows. */
-static void look(struct domain *d, const char *status)
+static void apply_qemu_status(struct domain *d, const char *status)
 {
 	if (strcmp(status, "io-error") == 0)
 		domain_io_error_found(d);
 	else if (d->life.actual == ACTUAL_PAUSED &&
 		 (strcmp(status, "watchdog") != 0 || !migration_host_awaits_memory(d)))
-		domain_last_found(d, status);
+		guest_exit_detect_from_status(d, status);
 }
 
 static void on_status(void *data, int rc, json_t *ret, const struct err *err)
@@ -130,19 +131,19 @@ static void on_status(void *data, int rc, json_t *ret, const struct err *err)
 		return;
 	if (!domain_is_alive(d) || !status || (d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED))
 		return;
-	domain_event(d, (struct life_event){.kind = LIFE_STATUS, .runs = runs}, NULL);
+	domain_handle_event(d, (struct life_event){.kind = LIFE_STATUS, .runs = runs}, NULL);
 	if (runs)
 		str_set(&d->life.error, NULL);
 	else
-		look(d, status);
+		apply_qemu_status(d, status);
 }
 
-static void do_ask_status(struct domain *d)
+static void do_query_status(struct domain *d)
 {
-	domain_ask(d, "query-status", NULL, on_status);
+	domain_qmp_execute(d, "query-status", NULL, on_status);
 }
 
-static void on_found(void *data, int rc, json_t *ret, const struct err *err)
+static void on_adopted_status(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	const char *status = rc == 0 ? json_string_value(json_object_get(ret, "status")) : NULL;
@@ -150,32 +151,32 @@ static void on_found(void *data, int rc, json_t *ret, const struct err *err)
 	if (!domain_is_alive(d))
 		return;
 	log_info("domain %s: QEMU says '%s'", d->name, status ? status : err->text);
-	domain_event(d,
-		     (struct life_event){.kind = LIFE_FOUND,
-					 .rc = rc,
-					 .text = rc < 0 ? err->text : "",
-					 .runs = status && strcmp(status, "running") == 0},
-		     NULL);
+	domain_handle_event(d,
+			    (struct life_event){.kind = LIFE_FOUND,
+						.rc = rc,
+						.text = rc < 0 ? err->text : "",
+						.runs = status && strcmp(status, "running") == 0},
+			    NULL);
 	if (status)
-		look(d, status);
+		apply_qemu_status(d, status);
 	if (d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED)
-		guest_begin_ask_vnc(d);
+		guest_start_query_vnc(d);
 }
 
-static void do_ask_found(struct domain *d)
+static void do_query_adopted_status(struct domain *d)
 {
-	tell(d, "query-status", LIFE_FOUND, on_found);
+	send_qmp_command(d, "query-status", LIFE_FOUND, on_adopted_status);
 }
 
 /* ---- migration ---- */
 
-static void do_tell_activating(struct domain *d)
+static void do_report_activating(struct domain *d)
 {
 	fault_point("migrate.destination.activation");
-	migration_host_activating(d);
+	migration_host_on_activating(d);
 }
 
-static void do_leave(struct domain *d)
+static void do_detach_migrated_clients(struct domain *d)
 {
 	const Gantry__MigrationGoal *goal = host_migration_goal(d->host, d->uuid);
 	_cleanup_free_ char *why = str_printf("the domain has moved to %s", goal ? goal->peer_host : "its host");
@@ -187,7 +188,7 @@ static void do_leave(struct domain *d)
 
 /* ---- records and the end ---- */
 
-static int do_record(struct domain *d, const struct life_event *e, struct err *err)
+static int do_write_record(struct domain *d, const struct life_event *e, struct err *err)
 {
 	struct err local;
 	int rc = domain_record_write(d, &local);
@@ -199,11 +200,11 @@ static int do_record(struct domain *d, const struct life_event *e, struct err *e
 	return rc;
 }
 
-static int do_record_end(struct domain *d, const struct life_event *e, struct err *err)
+static int do_write_exit_record(struct domain *d, const struct life_event *e, struct err *err)
 {
 	struct err local;
 
-	if (ended_record_write(d, &local) < 0) {
+	if (exit_record_write(d, &local) < 0) {
 		/* An end that is not on record is not reported: the domain is started here again, which is safe. */
 		log_error("domain %s: its end cannot be put on record, and so not be reported: %s", d->name,
 			  local.text);
@@ -212,7 +213,7 @@ static int do_record_end(struct domain *d, const struct life_event *e, struct er
 	return 0;
 }
 
-static void do_detach(struct domain *d)
+static void do_detach_console(struct domain *d)
 {
 	_cleanup_free_ char *why = !d->life.goal ? str_dup("the domain is no longer on this host")
 						 : str_printf("the domain ended: %s", d->life.run.end_reason);
@@ -220,51 +221,51 @@ static void do_detach(struct domain *d)
 	console_detach(d, why);
 }
 
-static void do_remove(struct domain *d)
+static void do_cleanup(struct domain *d)
 {
-	domain_launch_remove(d);
+	domain_launch_cleanup(d);
 	str_set(&d->vnc, NULL);
-	domain_parts_forget(d);
+	domain_reset_subsystems(d);
 	d->status_at_ms = 0;
 }
 
 /* ---- the table ---- */
 
-static void release(void *d, int rc, const struct err *err)
+static void release_leases(void *d, int rc, const struct err *err)
 {
 	domain_leases_release(d, false);
 }
 
-static void drop(void *d, int rc, const struct err *err)
+static void drop_leases(void *d, int rc, const struct err *err)
 {
 	domain_leases_release(d, true);
 }
 
 /* Scripts remove their devices before the end is reported: the next host may need them. */
-static void unplug(struct domain *d, storage_cb then)
+static void run_unplug_scripts(struct domain *d, storage_cb then)
 {
-	domain_plugs_drop(d, NULL);
-	if (!domain_hotplug_run(d, JOB_NONE, then))
+	hotplug_devs_mark_for_removal(d, NULL);
+	if (!domain_hotplug_run_scripts(d, JOB_NONE, then))
 		then(d, 0, NULL);
 }
 
-static void do_release(struct domain *d)
+static void do_release_leases(struct domain *d)
 {
-	unplug(d, release);
+	run_unplug_scripts(d, release_leases);
 }
 
-static void do_drop(struct domain *d)
+static void do_drop_leases(struct domain *d)
 {
-	unplug(d, drop);
+	run_unplug_scripts(d, drop_leases);
 }
 
-static int do_tell_reserved(struct domain *d, const struct life_event *e, struct err *err)
+static int do_report_reserved(struct domain *d, const struct life_event *e, struct err *err)
 {
 	struct err why = {0};
 
 	if (e->rc < 0)
 		err_set(&why, -e->rc, "%s", e->text);
-	migration_host_reserved(d, e->rc, &why);
+	migration_host_on_reserved(d, e->rc, &why);
 	return 0;
 }
 
@@ -272,36 +273,36 @@ static const struct {
 	void (*fn)(struct domain *d);
 	int (*with)(struct domain *d, const struct life_event *e, struct err *err);
 } table[LIFE_ACTIONS] = {
-	[DO_CHECK] = {do_check},
-	[DO_TAKE_LEASES] = {domain_leases_take},
-	[DO_TAKE_LEASES_BACK] = {domain_leases_take_back},
-	[DO_RELEASE_LEASES] = {do_release},
-	[DO_DROP_LEASES] = {do_drop},
+	[DO_CHECK] = {do_prelaunch_check},
+	[DO_TAKE_LEASES] = {domain_leases_acquire},
+	[DO_TAKE_LEASES_BACK] = {domain_leases_reclaim},
+	[DO_RELEASE_LEASES] = {do_release_leases},
+	[DO_DROP_LEASES] = {do_drop_leases},
 	[DO_LAUNCH] = {do_launch},
 	[DO_RESTORE] = {domain_restore_begin},
-	[DO_PREPARE] = {guest_begin_prepare},
+	[DO_PREPARE] = {guest_start_prepare},
 	[DO_CONT] = {do_cont},
-	[DO_STOP] = {do_stop},
-	[DO_STOP_AGAIN] = {do_stop_again},
+	[DO_STOP] = {do_pause},
+	[DO_STOP_AGAIN] = {do_pause_again},
 	[DO_POWERDOWN] = {do_powerdown},
 	[DO_QUIT] = {do_quit},
 	[DO_KILL] = {do_kill},
-	[DO_ASK_STATUS] = {do_ask_status},
-	[DO_ASK_FOUND] = {do_ask_found},
-	[DO_TAKE_DISKS] = {guest_disks_take},
-	[DO_ARRIVED] = {guest_begin_arrived},
-	[DO_RECORD] = {.with = do_record},
-	[DO_RECORD_END] = {.with = do_record_end},
-	[DO_DETACH] = {do_detach},
-	[DO_REMOVE] = {do_remove},
-	[DO_TELL_RESERVED] = {.with = do_tell_reserved},
-	[DO_TELL_ACTIVATING] = {do_tell_activating},
-	[DO_TELL_ACTIVATED] = {migration_host_activated},
+	[DO_QUERY_STATUS] = {do_query_status},
+	[DO_QUERY_ADOPTED] = {do_query_adopted_status},
+	[DO_TAKE_DISKS] = {guest_disks_activate},
+	[DO_ARRIVED] = {guest_start_on_running},
+	[DO_RECORD] = {.with = do_write_record},
+	[DO_RECORD_END] = {.with = do_write_exit_record},
+	[DO_DETACH] = {do_detach_console},
+	[DO_REMOVE] = {do_cleanup},
+	[DO_REPORT_RESERVED] = {.with = do_report_reserved},
+	[DO_REPORT_ACTIVATING] = {do_report_activating},
+	[DO_REPORT_ACTIVATED] = {migration_host_on_activated},
 	[DO_UNDO_MIGRATION] = {migration_host_abort_source},
-	[DO_LEAVE] = {do_leave},
+	[DO_LEAVE] = {do_detach_migrated_clients},
 };
 
-int domain_actions_do(struct domain *d, enum life_action action, const struct life_event *e, struct err *err)
+int domain_actions_execute(struct domain *d, enum life_action action, const struct life_event *e, struct err *err)
 {
 	if (table[action].with)
 		return table[action].with(d, e, err);

@@ -13,12 +13,12 @@
 
 #include "agent/core/goals_check.h"
 #include "agent/daemon/domain/domain_event.h"
-#include "agent/daemon/domain/domain_plugs.h"
+#include "agent/daemon/domain/hotplug_devs.h"
 #include "agent/daemon/domain/domain_record.h"
-#include "agent/daemon/domain/ended_record.h"
+#include "agent/daemon/domain/exit_record.h"
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/domain_io.h"
-#include "agent/daemon/guest/domain_last.h"
+#include "agent/daemon/guest/guest_exit.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
@@ -30,8 +30,8 @@
 #define CMDLINE_BYTES_MAX (256u << 10)
 #define STRAY_DIES_MS 1000
 
-/* Whether the process of this pidfd was started for this run folder: its arguments name the sockets there. */
-static bool domain_adopt_is_for(pid_t pid, const char *run_dir)
+/* Whether the process of this pidfd was started for this run directory: its arguments name the sockets there. */
+static bool is_qemu_of_run_dir(pid_t pid, const char *run_dir)
 {
 	_cleanup_free_ char *path = str_printf("/proc/%d/cmdline", (int)pid),
 			    *socket = str_printf("%s/qmp.sock", run_dir);
@@ -62,7 +62,7 @@ static void domain_adopt_kill_strays(const struct domain *d, const char *run_dir
 		if (pid <= 1)
 			continue;
 		_cleanup_close_ int pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
-		if (pidfd < 0 || !domain_adopt_is_for(pid, run_dir))
+		if (pidfd < 0 || !is_qemu_of_run_dir(pid, run_dir))
 			continue;
 		log_warning("domain %s: process %d was started for it but is not on record: killed", d->name, (int)pid);
 		syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, NULL, 0);
@@ -81,9 +81,10 @@ static void domain_adopt_one(struct agent *a, const char *uuid, unsigned *found)
 	int rc = domain_record_read(uuid, &note, &err);
 
 	if (rc == 0)
-		rc = host_get_domain(&a->host, uuid, note.spec->name, &d, &err);
+		rc = host_find_or_add_domain(&a->host, uuid, note.spec->name, &d, &err);
 	if (rc < 0) {
-		log_error("a domain's folder cannot be used: %s; its QEMU, if there is one, is left alone", err.text);
+		log_error("a domain's directory cannot be used: %s; its QEMU, if there is one, is left alone",
+			  err.text);
 		domain_record_free(&note);
 		return;
 	}
@@ -93,7 +94,7 @@ static void domain_adopt_one(struct agent *a, const char *uuid, unsigned *found)
 	d->mirrored_task = note.mirrored_task;
 	d->running_since_ms = note.running_since_ms;
 	d->taps = TAKE_PTR(note.taps);
-	domain_plugs_adopt(d);
+	hotplug_devs_load(d);
 	d->life.generation = note.generation;
 	d->life.ha = note.ha;
 	d->life.left = note.left;
@@ -121,7 +122,7 @@ unsigned domain_adopt_all(struct agent *a)
 	unsigned found = 0;
 	struct dirent *e;
 
-	ended_record_load_all(&a->host);
+	exit_record_load_all(&a->host);
 	if (!dir)
 		return 0;
 	while ((e = readdir(dir))) {
@@ -130,7 +131,7 @@ unsigned domain_adopt_all(struct agent *a)
 		if (goals_uuid_valid(e->d_name))
 			domain_adopt_one(a, e->d_name, &found);
 		else
-			log_warning(PATH_DOMAINS "/%s is not a domain's folder", e->d_name);
+			log_warning(PATH_DOMAINS "/%s is not a domain's directory", e->d_name);
 	}
 	closedir(dir);
 	return found;

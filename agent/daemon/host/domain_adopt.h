@@ -1,4 +1,4 @@
-/* Finds the domains of this host after a restart of the agent: every folder of PATH_DOMAINS has a record. Before the
+/* Finds the domains of this host after a restart of the agent: every directory of PATH_DOMAINS has a record. Before the
  * first goals arrive only QEMUs that never ran a guest are killed (an interrupted start or incoming migration). */
 #pragma once
 

@@ -7,7 +7,7 @@
 
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/guest/console.h"
-#include "agent/daemon/guest/core_file.h"
+#include "agent/daemon/guest/core_dump.h"
 #include "agent/daemon/guest/domain_growth.h"
 #include "agent/daemon/guest/domain_save.h"
 #include "agent/daemon/guest/guest_agent.h"
@@ -24,16 +24,16 @@
 /* The guest may come from another host, where its disks had thresholds. */
 static void on_resume(struct domain *d, json_t *event_data)
 {
-	domain_event(d, (struct life_event){.kind = LIFE_GUEST_RESUMES}, NULL);
-	domain_growth_look(d);
+	domain_handle_event(d, (struct life_event){.kind = LIFE_GUEST_RESUMES}, NULL);
+	domain_growth_request_check(d);
 }
 
 static void on_stop(struct domain *d, json_t *event_data)
 {
-	domain_event(d, (struct life_event){.kind = LIFE_GUEST_STOPS}, NULL);
+	domain_handle_event(d, (struct life_event){.kind = LIFE_GUEST_STOPS}, NULL);
 }
 
-static void on_event(void *data, struct qemu_process *qp, const char *event, json_t *event_data)
+static void on_qmp_event(void *data, struct qemu_process *qp, const char *event, json_t *event_data)
 {
 	struct domain *d = data;
 
@@ -42,29 +42,29 @@ static void on_event(void *data, struct qemu_process *qp, const char *event, jso
 			if (strcmp(e->name, event) == 0)
 				e->fn(d, event_data);
 	migration_host_qemu_event(d, event, event_data);
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 }
 
-static void on_ready(void *data, struct qemu_process *qp)
+static void on_qmp_ready(void *data, struct qemu_process *qp)
 {
 	struct domain *d = data;
 	bool first = !d->qmp_ready;
 
 	d->qmp_ready = true;
-	domain_growth_look(d);
+	domain_growth_request_check(d);
 	str_set(&d->life.error, NULL);
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 	if (!first) {
 		d->status_at_ms = 0;
-		guest_agent_ask_port(d);
+		guest_agent_query_port(d);
 		return;
 	}
 	if (d->life.run.adopted && d->life.actual != ACTUAL_SERVING && d->life.actual != ACTUAL_STOPPING)
 		console_attach(d, true);
-	domain_event(d, (struct life_event){.kind = LIFE_READY}, NULL);
+	domain_handle_event(d, (struct life_event){.kind = LIFE_READY}, NULL);
 }
 
-static void on_error(void *data, struct qemu_process *qp, const struct err *err)
+static void on_qmp_error(void *data, struct qemu_process *qp, const struct err *err)
 {
 	struct domain *d = data;
 
@@ -75,14 +75,14 @@ static void on_error(void *data, struct qemu_process *qp, const struct err *err)
 	/* A running guest is not ended because QMP does not answer: the last bytes of a migration may block it for
 	 * long. */
 	log_warning("domain %s: QEMU does not answer: %s", d->name, err->text);
-	core_file_lost(d, "QEMU stopped answering");
+	core_dump_on_qemu_lost(d, "QEMU stopped answering");
 	str_set(&d->life.error, err->text);
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 }
 
 /* ---- the end of the process ---- */
 
-static char *how_it_ended(int status, const char *log_tail)
+static char *describe_qemu_exit(int status, const char *log_tail)
 {
 	bool tail = log_tail && log_tail[0] != '\0';
 	_cleanup_free_ char *how = NULL;
@@ -101,7 +101,7 @@ static char *how_it_ended(int status, const char *log_tail)
 /* Whether QEMU exited because of a locked image. The leases are held here, so the lock belongs to an older QEMU that is
  * ending, or the server still remembers one of a host that died (an NFS server keeps such locks for a while). Only
  * QEMU's output tells. */
-static bool image_was_busy(const struct domain *d, const char *log_tail)
+static bool was_image_locked(const struct domain *d, const char *log_tail)
 {
 	const struct life_run *run = &d->life.run;
 
@@ -109,26 +109,26 @@ static bool image_was_busy(const struct domain *d, const char *log_tail)
 	       qemu_errno(log_tail) == EAGAIN;
 }
 
-static void on_ended(void *data, struct qemu_process *qp, int exit_status, const char *log_tail)
+static void on_qemu_exit(void *data, struct qemu_process *qp, int exit_status, const char *log_tail)
 {
 	struct domain *d = data;
-	bool busy = image_was_busy(d, log_tail);
+	bool busy = was_image_locked(d, log_tail);
 	_cleanup_free_ char *text =
 		busy ? str_printf("domain '%s': another process still holds an image of it: %s", d->name, log_tail)
-		     : how_it_ended(exit_status, log_tail);
+		     : describe_qemu_exit(exit_status, log_tail);
 
 	d->qemu_dead = true;
 	domain_save_qemu_died(d);
-	core_file_lost(d, "QEMU ended");
-	domain_event(d, (struct life_event){.kind = LIFE_EXITED, .rc = busy ? -EBUSY : 0, .text = text}, NULL);
+	core_dump_on_qemu_lost(d, "QEMU ended");
+	domain_handle_event(d, (struct life_event){.kind = LIFE_EXITED, .rc = busy ? -EBUSY : 0, .text = text}, NULL);
 	migration_host_qemu_died(d, d->life.run.end_reason);
 }
 
 const struct qemu_process_callbacks domain_qemu_callbacks = {
-	.on_ready = on_ready,
-	.on_event = on_event,
-	.on_exit = on_ended,
-	.on_error = on_error,
+	.on_ready = on_qmp_ready,
+	.on_event = on_qmp_event,
+	.on_exit = on_qemu_exit,
+	.on_error = on_qmp_error,
 };
 
 /* ---- once per pass ---- */
@@ -142,11 +142,11 @@ void domain_qemu_reap(struct domain *d)
 		d->qemu_dead = d->qmp_ready = false;
 	}
 	if (d->life.actual == ACTUAL_STOPPING)
-		domain_event(d, (struct life_event){.kind = LIFE_REAP}, NULL);
+		domain_handle_event(d, (struct life_event){.kind = LIFE_REAP}, NULL);
 }
 
 /* Asks QEMU for its status, in case an event was missed. */
-static void tend(struct domain *d)
+static void poll_qemu_status(struct domain *d)
 {
 	uint64_t now = host_now_ms(d->host);
 
@@ -154,15 +154,15 @@ static void tend(struct domain *d)
 	    now - d->status_at_ms < STATUS_EVERY_MS || d->life.pending != 0)
 		return;
 	d->status_at_ms = now;
-	d->host->act(d, DO_ASK_STATUS, &(struct life_event){0}, NULL);
+	d->host->act(d, DO_QUERY_STATUS, &(struct life_event){0}, NULL);
 }
 
-static const char *reason(const struct domain *d)
+static const char *qemu_status_reason(const struct domain *d)
 {
 	return d->life.error;
 }
 
 const struct domain_part domain_qemu_part = {
 	.events = (const struct qemu_event[]){{"STOP", on_stop}, {"RESUME", on_resume}, {0}},
-	.tend = tend,
-	.reason = reason};
+	.reconcile = poll_qemu_status,
+	.reason = qemu_status_reason};

@@ -62,11 +62,11 @@ int goals_record_load(struct agent *a, struct err *err)
 	return rc;
 }
 
-int goals_record_check(const struct agent *a, const Gantry__AgentGoals *goals, struct err *err)
+int goals_record_check_stale(const struct agent *a, const Gantry__AgentGoals *goals, struct err *err)
 {
 	struct goals_order known = {a->known_cluster, a->known_epoch, a->known_index};
 
-	if (!goals_order_older(&known, goals))
+	if (!goals_order_is_stale(&known, goals))
 		return 0;
 	return err_set(err, ESTALE,
 		       "goals of epoch %" PRIu64 " index %" PRIu64 " are older than those applied here (epoch %" PRIu64
@@ -81,9 +81,9 @@ static void goals_record_write(uv_work_t *work)
 	w->rc = atomic_file_write(GOALS_NOTE, w->text, strlen(w->text), 0600, &w->err);
 }
 
-static void goals_record_start(struct goals_writer *w);
+static void goals_record_start_write(struct goals_writer *w);
 
-static void goals_record_written(uv_work_t *work, int status)
+static void goals_record_on_written(uv_work_t *work, int status)
 {
 	struct goals_writer *w = work->data;
 
@@ -91,10 +91,10 @@ static void goals_record_written(uv_work_t *work, int status)
 	if (w->rc < 0)
 		log_warning("the newest goals could not be put on record: %s", w->err.text);
 	if (w->again)
-		goals_record_start(w);
+		goals_record_start_write(w);
 }
 
-static void goals_record_start(struct goals_writer *w)
+static void goals_record_start_write(struct goals_writer *w)
 {
 	struct agent *a = w->agent;
 
@@ -104,17 +104,17 @@ static void goals_record_start(struct goals_writer *w)
 	w->busy = true;
 	snprintf(w->text, sizeof(w->text), "%s %" PRIu64 " %" PRIu64 "\n", a->known_cluster, a->known_epoch,
 		 a->known_index);
-	uv_queue_work(a->host.loop, &w->work, goals_record_write, goals_record_written);
+	uv_queue_work(a->host.loop, &w->work, goals_record_write, goals_record_on_written);
 }
 
-static void goals_record_due(uv_timer_t *timer)
+static void goals_record_on_write_due(uv_timer_t *timer)
 {
-	goals_record_start(timer->data);
+	goals_record_start_write(timer->data);
 }
 
 /* The goals are applied without waiting for the write: it guards against a clusterd that is behind, which the log
  * already prevents, and the commit of a migration must not wait for this disk. */
-void goals_record_seen(struct agent *a, const Gantry__AgentGoals *goals)
+void goals_record_update(struct agent *a, const Gantry__AgentGoals *goals)
 {
 	struct goals_writer *w = a->goals_writer;
 	bool same = a->known_cluster && strcmp(a->known_cluster, goals->cluster_uuid) == 0 &&
@@ -132,7 +132,7 @@ void goals_record_seen(struct agent *a, const Gantry__AgentGoals *goals)
 		w->delay.data = w->work.data = w;
 	}
 	if (!uv_is_active((uv_handle_t *)&w->delay))
-		uv_timer_start(&w->delay, goals_record_due, WRITE_AFTER_MS, 0);
+		uv_timer_start(&w->delay, goals_record_on_write_due, WRITE_AFTER_MS, 0);
 }
 
 /* /run is empty after a boot, and the boot clock never goes back within one. A time in the future is not from this

@@ -7,7 +7,7 @@
 #include "hypervisor/network/bridge.h"
 #include "lib/pb/pb.h"
 
-#define LOOK_EVERY_MS 5000
+#define POLL_MS 5000
 
 void host_bridge_init(struct agent *a)
 {
@@ -15,34 +15,34 @@ void host_bridge_init(struct agent *a)
 
 	if (a->host.conf.uplink[0] != '\0' && bridge_ensure(a->host.conf.bridge, a->host.conf.uplink, &err) < 0)
 		log_error("bridge '%s': %s", a->host.conf.bridge, err.text);
-	host_bridge_look(a);
+	host_bridge_check(a);
 }
 
-void host_bridge_look(struct agent *a)
+void host_bridge_check(struct agent *a)
 {
 	uint64_t now = host_now_ms(&a->host);
 
-	if (a->bridge.looked_ms != 0 && now - a->bridge.looked_ms < LOOK_EVERY_MS)
+	if (a->bridge.checked_ms != 0 && now - a->bridge.checked_ms < POLL_MS)
 		return;
-	a->bridge.looked_ms = now;
-	a->bridge.alone = !bridge_leads_out(a->host.conf.bridge);
+	a->bridge.checked_ms = now;
+	a->bridge.alone = !bridge_has_outside_access(a->host.conf.bridge);
 }
 
 void host_bridge_report(const struct agent *a, Gantry__AgentReport *report)
 {
-	Gantry__HostTrouble *trouble;
+	Gantry__HostProblem *problem;
 	char text[256];
 
 	if (!a->bridge.alone)
 		return;
-	trouble = PB_NEW(Gantry__HostTrouble, gantry__host_trouble__init);
+	problem = PB_NEW(Gantry__HostProblem, gantry__host_problem__init);
 	snprintf(text, sizeof(text),
 		 "its bridge '%s' has no uplink: domains whose NICs name no other bridge reach only each other",
 		 a->host.conf.bridge);
-	pb_set_string(&trouble->kind, "bridge-alone");
-	pb_set_string(&trouble->text, text);
-	pb_set_string(&trouble->remedy,
-		      "set 'uplink' to a free network card in " PATH_HOST_CONFIG
+	pb_set_string(&problem->kind, "bridge-alone");
+	pb_set_string(&problem->text, text);
+	pb_set_string(&problem->remedy,
+		      "set 'uplink' to a free NIC in " PATH_HOST_CONFIG
 		      ", or 'bridge' to a bridge that has a network; then 'systemctl restart gantry-agent'");
-	PB_APPEND(report, troubles, trouble);
+	PB_APPEND(report, problems, problem);
 }

@@ -8,19 +8,19 @@
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
 #include "lib/pb/pb.h"
-#include "hypervisor/qemu/host_nodes.h"
+#include "hypervisor/qemu/host_numa.h"
 #include "hypervisor/qemu/qemu_facts.h"
 
 #define PROBE_AGAIN_MS 5000
 #define SIZE_EVERY_MS 1000
 #define FACTS_AGAIN_MS 60000
 
-static void host_info_probed(void *data, int rc, const struct accel_info *info, const struct err *err)
+static void on_accel_probed(void *data, int rc, const struct accel_info *info, const struct err *err)
 {
 	struct agent *a = data;
 
 	a->accel_busy = false;
-	host_wake(&a->host);
+	host_schedule_reconcile(&a->host);
 	if (rc < 0) {
 		log_error("no accelerator yet: %s", err->text);
 		str_set(&a->host.accel_error, err->text);
@@ -33,7 +33,7 @@ static void host_info_probed(void *data, int rc, const struct accel_info *info, 
 	log_notice("QEMU %s with %s (%s)", info->qemu_version_text, info->accel, info->why);
 }
 
-static void host_info_facts_known(void *data, int rc, Gantry__HostFacts *facts, const struct err *err)
+static void on_qemu_facts(void *data, int rc, Gantry__HostFacts *facts, const struct err *err)
 {
 	struct agent *a = data;
 
@@ -45,7 +45,7 @@ static void host_info_facts_known(void *data, int rc, Gantry__HostFacts *facts, 
 	}
 	a->facts = facts;
 	a->facts_reported = false;
-	host_wake(&a->host);
+	host_schedule_reconcile(&a->host);
 }
 
 /* Domains do not wait for it: until it is known every host counts as suitable. */
@@ -57,12 +57,12 @@ static void host_info_probe_facts(struct agent *a)
 	if (a->facts || a->facts_busy || host_now_ms(&a->host) < a->facts_retry_ms)
 		return;
 	a->facts_busy = true;
-	rc = qemu_facts_probe(a->host.loop, a->host.conf.qemu_binary, &a->host.accel, host_info_facts_known, a, &err);
+	rc = qemu_facts_probe(a->host.loop, a->host.conf.qemu_binary, &a->host.accel, on_qemu_facts, a, &err);
 	if (rc < 0)
-		host_info_facts_known(a, rc, NULL, &err);
+		on_qemu_facts(a, rc, NULL, &err);
 }
 
-static void host_info_read_size(struct agent *a)
+static void read_host_capacity(struct agent *a)
 {
 	uint64_t now = host_now_ms(&a->host);
 
@@ -72,7 +72,7 @@ static void host_info_read_size(struct agent *a)
 	a->host.size.memory_bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
 	a->host.size.cpus = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);
 	for (unsigned pages = 0; pages < HUGE_PAGES_KINDS; pages++)
-		a->host.size.huge_bytes[pages] = host_huge_bytes(PATH_SYS, (Gantry__HugePages)pages);
+		a->host.size.huge_bytes[pages] = host_hugepage_bytes(PATH_SYS, (Gantry__HugePages)pages);
 }
 
 void host_info_probe(struct agent *a)
@@ -80,20 +80,20 @@ void host_info_probe(struct agent *a)
 	struct err err;
 	int rc;
 
-	host_info_read_size(a);
+	read_host_capacity(a);
 	if (a->host.accel_known)
 		host_info_probe_facts(a);
 	if (a->host.accel_known || a->accel_busy || host_now_ms(&a->host) < a->accel_retry_ms)
 		return;
 	a->accel_busy = true;
-	rc = accel_probe(a->host.loop, a->host.conf.qemu_binary, a->host.conf.accel, host_info_probed, a, &err);
+	rc = accel_probe(a->host.loop, a->host.conf.qemu_binary, a->host.conf.accel, on_accel_probed, a, &err);
 	if (rc < 0)
-		host_info_probed(a, rc, NULL, &err);
+		on_accel_probed(a, rc, NULL, &err);
 }
 
 /* QEMUs that the goals in force do not own and no migration explains. Before the first goals there are none, because
  * their owners are unknown. */
-static uint32_t host_info_leftovers(const struct agent *a)
+static uint32_t report_orphaned_domains(const struct agent *a)
 {
 	uint32_t n = 0;
 
@@ -105,22 +105,22 @@ static uint32_t host_info_leftovers(const struct agent *a)
 	return n;
 }
 
-Gantry__Host *host_info_message(const struct agent *a)
+Gantry__Host *host_info_to_message(const struct agent *a)
 {
 	Gantry__Host *host = PB_NEW(Gantry__Host, gantry__host__init);
 
 	pb_set_string(&host->name, a->host.conf.name);
 	pb_set_string(&host->address, a->host.conf.address);
 	pb_set_string(&host->agent_version, GANTRY_VERSION);
-	host->level = level_supported();
+	host->level = feature_level_supported();
 	pb_set_string(&host->default_bridge, a->host.conf.bridge);
 	pb_set_string(&host->migration_address, a->host.conf.migration_address);
-	pb_set_string(&host->watchdog, host_watchdog_guard(a));
-	host->leftovers = host_info_leftovers(a);
+	pb_set_string(&host->watchdog, host_watchdog_armed_path(a));
+	host->leftovers = report_orphaned_domains(a);
 	host->runs_dlm = access(PATH_DLM_PID, F_OK) == 0;
 	host->huge_2m_bytes = a->host.size.huge_bytes[GANTRY__HUGE_PAGES__HUGE_PAGES_2M];
 	host->huge_1g_bytes = a->host.size.huge_bytes[GANTRY__HUGE_PAGES__HUGE_PAGES_1G];
-	host->memory_bytes = host_memory(&a->host);
+	host->memory_bytes = host_get_memory_usage(&a->host);
 	pb_set_string(&host->boot, a->boot);
 	host->cpus = a->host.conf.cpus != 0 ? a->host.conf.cpus : a->host.size.cpus;
 	host->agent_connected = true;

@@ -22,7 +22,7 @@
 #include "hypervisor/network/nft_table.h"
 #include "lib/pb/pb.h"
 
-#define LOOK_EVERY_MS 5000
+#define POLL_MS 5000
 #define LEASES_BYTES_MAX (16u << 20)
 #define DNSMASQ_MS 10000 /* before the process is in the background */
 
@@ -40,24 +40,24 @@ struct made {
 struct host_networks {
 	struct made *made;
 	struct nft_table rules;
-	uint64_t look_ms, goals_index;
+	uint64_t check_ms, goals_index;
 	struct buf goals; /* the networks of the last goals, packed */
 };
 
 /* ---- dnsmasq */
 
-static char *file_of(const struct made *m, const char *end)
+static char *dnsmasq_file_path(const struct made *m, const char *end)
 {
 	char bridge[NETWORK_IFNAME_BYTES];
 
 	network_bridge_name(m->network, bridge);
-	return str_printf(GATEWAY_FOLDER "/%s%s", bridge, end);
+	return str_printf(GATEWAY_DIRECTORY "/%s%s", bridge, end);
 }
 
 /* 0: dnsmasq does not run. A pid that belongs to another process by now does not count. */
 static pid_t dnsmasq_pid(const struct made *m)
 {
-	_cleanup_free_ char *note = file_of(m, ".pid"), *config = file_of(m, ".conf"), *path = NULL;
+	_cleanup_free_ char *note = dnsmasq_file_path(m, ".pid"), *config = dnsmasq_file_path(m, ".conf"), *path = NULL;
 	struct buf text = {0}, command = {0};
 	long pid = atomic_file_read(note, 32, &text, NULL) < 0 ? 0 : strtol(buf_str(&text), NULL, 10);
 	bool ours;
@@ -70,24 +70,24 @@ static pid_t dnsmasq_pid(const struct made *m)
 	return ours ? (pid_t)pid : 0;
 }
 
-static void on_started(void *data, const struct subprocess_result *result)
+static void on_dnsmasq_started(void *data, const struct subprocess_result *result)
 {
 	struct made *m = data;
 	struct err err;
 
 	m->starting = false;
-	if (subprocess_check(result, "dnsmasq", &err) < 0)
+	if (subprocess_check_exit(result, "dnsmasq", &err) < 0)
 		log_error("network %s: its domains get no addresses: %s", m->network->name, err.text);
 }
 
 static void start_dnsmasq(struct made *m)
 {
-	_cleanup_free_ char *config = file_of(m, ".conf"), *option = str_printf("--conf-file=%s", config);
+	_cleanup_free_ char *config = dnsmasq_file_path(m, ".conf"), *option = str_printf("--conf-file=%s", config);
 	const char *const argv[] = {"dnsmasq", option, NULL};
 	const struct subprocess_options options = {.argv = argv, .timeout_ms = DNSMASQ_MS};
 	struct err err;
 
-	m->starting = subprocess_run(m->agent->host.loop, &options, on_started, m, NULL, &err) == 0;
+	m->starting = subprocess_run(m->agent->host.loop, &options, on_dnsmasq_started, m, NULL, &err) == 0;
 	if (!m->starting)
 		log_error("network %s: its domains get no addresses: %s", m->network->name, err.text);
 }
@@ -95,19 +95,19 @@ static void start_dnsmasq(struct made *m)
 /* Sets *changed if the text is new. Takes the text over. */
 static int write_file(const struct made *m, const char *end, char *text, bool *changed, struct err *err)
 {
-	_cleanup_free_ char *path = file_of(m, end), *now = text;
+	_cleanup_free_ char *path = dnsmasq_file_path(m, end), *now = text;
 
-	if (atomic_file_is(path, now))
+	if (atomic_file_has_content(path, now))
 		return 0;
 	*changed = true;
 	return atomic_file_write(path, now, strlen(now), 0644, err);
 }
 
 /* A new NIC gets the address of a removed one at once. dnsmasq writes each lease as "UNTIL MAC IP NAME ID". */
-static void give_back_leases(const struct made *m)
+static void release_stale_dhcp_leases(const struct made *m)
 {
 	const Gantry__AgentGoals *goals = m->agent->host.goals;
-	_cleanup_free_ char *path = file_of(m, ".leases");
+	_cleanup_free_ char *path = dnsmasq_file_path(m, ".leases");
 	char bridge[NETWORK_IFNAME_BYTES], router[16], mac[18], ip[16], *rest = NULL;
 	struct buf text = {0};
 	struct subnet subnet;
@@ -116,7 +116,7 @@ static void give_back_leases(const struct made *m)
 	if (!subnet_parse(m->network->subnet, &subnet) || atomic_file_read(path, LEASES_BYTES_MAX, &text, NULL) < 0)
 		return;
 	network_bridge_name(m->network, bridge);
-	ipv4_text(subnet.first - 1, router);
+	ipv4_to_string(subnet.first - 1, router);
 	buf_str(&text);
 	for (char *line = strtok_r((char *)text.data, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest))
 		if (sscanf(line, "%*s %17s %15s", mac, ip) == 2 &&
@@ -126,29 +126,31 @@ static void give_back_leases(const struct made *m)
 	buf_free(&text);
 }
 
-static void serve(struct made *m)
+static void ensure_dnsmasq(struct made *m)
 {
 	const Gantry__AgentGoals *goals = m->agent->host.goals;
 	bool other = false, more = false;
 	pid_t pid = dnsmasq_pid(m);
 	struct err err;
-	int rc = path_make_dirs(GATEWAY_FOLDER, 0755, &err);
+	int rc = path_make_dirs(GATEWAY_DIRECTORY, 0755, &err);
 
 	if (m->starting)
 		return;
 	if (rc == 0)
-		rc = write_file(m, ".conf", gateway_config(m->network), &other, &err);
+		rc = write_file(m, ".conf", gateway_dnsmasq_config(m->network), &other, &err);
 	if (rc == 0)
-		rc = write_file(m, ".hosts", gateway_hosts(m->network, goals->leases, goals->n_leases), &more, &err);
+		rc = write_file(m, ".hosts", gateway_dhcp_hosts(m->network, goals->leases, goals->n_leases), &more,
+				&err);
 	if (rc == 0)
-		rc = write_file(m, ".names", gateway_names(m->network, goals->leases, goals->n_leases), &more, &err);
+		rc = write_file(m, ".names", gateway_dns_names(m->network, goals->leases, goals->n_leases), &more,
+				&err);
 	if (rc < 0) {
 		log_error("network %s: %s", m->network->name, err.text);
 		return;
 	}
 	m->serves = true;
 	if (pid != 0)
-		give_back_leases(m);
+		release_stale_dhcp_leases(m);
 	if (pid != 0 && other)
 		kill(pid, SIGTERM); /* the next check starts it */
 	else if (pid != 0 && more)
@@ -157,7 +159,7 @@ static void serve(struct made *m)
 		start_dnsmasq(m);
 }
 
-static void serve_no_more(struct made *m)
+static void stop_dnsmasq(struct made *m)
 {
 	pid_t pid = dnsmasq_pid(m);
 
@@ -168,7 +170,7 @@ static void serve_no_more(struct made *m)
 
 /* ---- routes */
 
-static void switch_on(const char *path)
+static void enable_sysctl(const char *path)
 {
 	_cleanup_close_ int fd = open(path, O_WRONLY | O_CLOEXEC);
 
@@ -176,7 +178,7 @@ static void switch_on(const char *path)
 		log_warning("%s: %s", path, strerror(errno));
 }
 
-static void set_rules(struct agent *a)
+static void set_gateway_rules(struct agent *a)
 {
 	struct host_networks *all = a->networks;
 	struct gateway_rules rules = {0};
@@ -190,18 +192,18 @@ static void set_rules(struct agent *a)
 		gateway_rules_add(&rules, m->network);
 		routes |= m->network->type != GANTRY__NETWORK_TYPE__NETWORK_TYPE_ISOLATED;
 	}
-	text = gateway_rules_end(&rules);
-	if (nft_table_set(&all->rules, text, &err) < 0 || nft_table_keep(&all->rules, &mended, &err) < 0)
+	text = gateway_rules_finish(&rules);
+	if (nft_table_set(&all->rules, text, &err) < 0 || nft_table_repair(&all->rules, &mended, &err) < 0)
 		log_error("networks: %s", err.text);
 	else if (mended)
 		log_warning("the nftables table 'ip gantry_networks' was modified externally; restored");
 	if (routes)
-		switch_on("/proc/sys/net/ipv4/ip_forward");
+		enable_sysctl("/proc/sys/net/ipv4/ip_forward");
 }
 
 /* ---- networks */
 
-static struct made *find(struct agent *a, const Gantry__Network *n)
+static struct made *find_network(struct agent *a, const Gantry__Network *n)
 {
 	struct made *m = a->networks->made;
 
@@ -222,7 +224,7 @@ static bool is_gateway(const struct agent *a, const Gantry__Network *n)
 	return strcmp(n->gateway, a->host.conf.name) == 0 && !a->fenced;
 }
 
-static void tend(struct made *m, const Gantry__Network *n)
+static void reconcile_network(struct made *m, const Gantry__Network *n)
 {
 	const struct agent *a = m->agent;
 	const Gantry__AgentGoals *goals = a->host.goals;
@@ -245,7 +247,7 @@ static void tend(struct made *m, const Gantry__Network *n)
 			place.known_peers = m->n_peers;
 	}
 	place.peers = peers;
-	rc = network_is_sriov(n) ? domain_devices_check_card(n->bridge, &err) : network_up(n, &place, &err);
+	rc = network_is_sriov(n) ? domain_devices_check_sriov_nic(n->bridge, &err) : network_up(n, &place, &err);
 	free(peers);
 	m->n_peers = rc == 0 ? place.n_peers : 0;
 	m->peers_hash = hash;
@@ -253,12 +255,12 @@ static void tend(struct made *m, const Gantry__Network *n)
 		log_error("network %s: %s", n->name, err.text);
 	str_set(&m->error, rc < 0 ? err.text : NULL);
 	if (rc == 0 && place.gateway)
-		serve(m);
+		ensure_dnsmasq(m);
 	else if (m->serves || dnsmasq_pid(m) != 0)
-		serve_no_more(m);
+		stop_dnsmasq(m);
 }
 
-static void take_away(struct agent *a)
+static void tear_down_network(struct agent *a)
 {
 	struct made **at = &a->networks->made;
 
@@ -267,7 +269,7 @@ static void take_away(struct agent *a)
 		struct err err;
 
 		if (m->unwanted && (m->serves || dnsmasq_pid(m) != 0))
-			serve_no_more(m);
+			stop_dnsmasq(m);
 		if (!m->unwanted || m->serves || m->starting) {
 			at = &m->next;
 			continue;
@@ -282,13 +284,13 @@ static void take_away(struct agent *a)
 }
 
 /* Removes networks that were deleted while no agent ran. */
-static void find_leftovers(struct agent *a)
+static void remove_orphaned_networks(struct agent *a)
 {
 	const Gantry__AgentGoals *goals = a->host.goals;
 	uint32_t *numbers = NULL;
 	size_t n = 0;
 
-	if (network_numbers(&numbers, &n, NULL) < 0)
+	if (network_list_local_ids(&numbers, &n, NULL) < 0)
 		return;
 	for (size_t i = 0; i < n; i++) {
 		Gantry__Network left = GANTRY__NETWORK__INIT;
@@ -299,7 +301,7 @@ static void find_leftovers(struct agent *a)
 		left.type = GANTRY__NETWORK_TYPE__NETWORK_TYPE_ISOLATED;
 		left.number = numbers[i];
 		if (!known)
-			find(a, &left)->unwanted = true;
+			find_network(a, &left)->unwanted = true;
 	}
 	free(numbers);
 }
@@ -338,19 +340,19 @@ void host_networks_update(struct agent *a)
 	if (!a->networks) {
 		a->networks = mem_alloc(sizeof(*a->networks));
 		a->networks->rules = (struct nft_table){.family = "ip", .name = "gantry_networks"};
-		find_leftovers(a);
+		remove_orphaned_networks(a);
 	}
-	if (!has_new_goals(a->networks, goals) && now < a->networks->look_ms)
+	if (!has_new_goals(a->networks, goals) && now < a->networks->check_ms)
 		return;
-	a->networks->look_ms = now + LOOK_EVERY_MS;
+	a->networks->check_ms = now + POLL_MS;
 	for (struct made *m = a->networks->made; m; m = m->next)
 		m->unwanted = true;
 	for (size_t i = 0; i < goals->n_networks; i++)
-		find(a, goals->networks[i])->unwanted = false;
-	take_away(a);
+		find_network(a, goals->networks[i])->unwanted = false;
+	tear_down_network(a);
 	for (size_t i = 0; i < goals->n_networks; i++)
-		tend(find(a, goals->networks[i]), goals->networks[i]);
-	set_rules(a);
+		reconcile_network(find_network(a, goals->networks[i]), goals->networks[i]);
+	set_gateway_rules(a);
 }
 
 const char *host_networks_error(const struct agent *a, const Gantry__Network *n)
@@ -364,15 +366,15 @@ const char *host_networks_error(const struct agent *a, const Gantry__Network *n)
 void host_networks_report(const struct agent *a, Gantry__AgentReport *report)
 {
 	for (const struct made *m = a->networks ? a->networks->made : NULL; m; m = m->next) {
-		Gantry__NetworkReport *said;
+		Gantry__NetworkReport *entry;
 
 		if (m->unwanted)
 			continue;
-		said = PB_NEW(Gantry__NetworkReport, gantry__network_report__init);
-		pb_set_string(&said->name, m->network->name);
-		said->number = m->network->number;
-		said->ok = !m->error;
-		pb_set_string(&said->reason, m->error);
-		PB_APPEND(report, networks, said);
+		entry = PB_NEW(Gantry__NetworkReport, gantry__network_report__init);
+		pb_set_string(&entry->name, m->network->name);
+		entry->number = m->network->number;
+		entry->ok = !m->error;
+		pb_set_string(&entry->reason, m->error);
+		PB_APPEND(report, networks, entry);
 	}
 }

@@ -20,13 +20,13 @@ void host_watchdog_init(struct agent *a)
 	a->watchdog.fd = -1;
 	if (a->host.conf.watchdog[0] == '\0')
 		return;
-	selffence_be_strict(&a->selffence);
+	selffence_set_strict(&a->selffence);
 	/* No keepalive here: whether this host is fenced is known in the first pass. */
 	a->watchdog.wanted = access(ARMED_NOTE, F_OK) == 0;
 }
 
 /* Sets the time-out of a real watchdog and reads back the result; a FIFO has no time-out. */
-static int host_watchdog_set(const struct agent *a, int fd, struct err *err)
+static int host_watchdog_set_timeout(const struct agent *a, int fd, struct err *err)
 {
 	const char *path = a->host.conf.watchdog;
 	int timeout_s = (int)a->host.conf.watchdog_timeout_s;
@@ -58,7 +58,7 @@ static int host_watchdog_open(struct agent *a, struct err *err)
 			       "watchdog %s cannot be opened: %s; load its driver (softdog needs no hardware), and "
 			       "make sure that no other program uses it",
 			       path, strerror(errno));
-	rc = host_watchdog_set(a, fd, err);
+	rc = host_watchdog_set_timeout(a, fd, err);
 	/* The record comes first: a restarted agent must know that the armed device needs keepalives. */
 	if (rc == 0)
 		rc = atomic_file_write(ARMED_NOTE, path, strlen(path), 0600, err);
@@ -107,12 +107,12 @@ void host_watchdog_update(struct agent *a)
 		host_watchdog_lost(a);
 }
 
-const char *host_watchdog_guard(const struct agent *a)
+const char *host_watchdog_armed_path(const struct agent *a)
 {
 	return a->watchdog.fd >= 0 ? a->host.conf.watchdog : "";
 }
 
-void host_watchdog_leave(struct agent *a)
+void host_watchdog_shutdown(struct agent *a)
 {
 	if (a->watchdog.fd < 0)
 		return;

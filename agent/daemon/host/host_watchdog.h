@@ -15,7 +15,7 @@ void host_watchdog_init(struct agent *a);
  * sends keepalives. */
 void host_watchdog_update(struct agent *a);
 /* The device's path while it guards this host, otherwise "". */
-const char *host_watchdog_guard(const struct agent *a);
+const char *host_watchdog_armed_path(const struct agent *a);
 /* The agent ends in an orderly way: disarms the watchdog if no HA domain is left here; otherwise it stays armed for the
  * next agent. */
-void host_watchdog_leave(struct agent *a);
+void host_watchdog_shutdown(struct agent *a);

@@ -12,7 +12,7 @@
 #include "lib/pb/pb.h"
 
 #define REMOVE_AGAIN_MS 5000
-#define TELL_EVERY_MS 200
+#define REPORT_EVERY_MS 200
 
 /* ---- deleting ---- */
 
@@ -36,7 +36,7 @@ static void image_task_on_removed(void *data, int rc, const struct err *err)
 	if (rc < 0 && !r->logged)
 		log_warning("image %s cannot be deleted yet: %s", r->image->place, err->text);
 	r->logged = rc < 0;
-	host_wake(&r->agent->host);
+	host_schedule_reconcile(&r->agent->host);
 }
 
 static void image_task_remove(struct image_removal *r)
@@ -55,18 +55,18 @@ static void image_task_remove(struct image_removal *r)
 	image_io_remove(r->io);
 }
 
-static bool image_task_is(const struct image_removal *r, const Gantry__SavedImage *image)
+static bool image_task_matches(const struct image_removal *r, const Gantry__SavedImage *image)
 {
 	return r->image->task_id == image->task_id && strcmp(r->image->place, image->place) == 0;
 }
 
-static void image_task_forget(struct agent *a)
+static void image_task_prune(struct agent *a)
 {
 	for (struct image_removal **p = &a->removals; *p;) {
 		struct image_removal *r = *p;
 		bool wanted = false;
 		for (size_t i = 0; i < a->host.goals->n_images_to_remove; i++)
-			wanted |= image_task_is(r, a->host.goals->images_to_remove[i]);
+			wanted |= image_task_matches(r, a->host.goals->images_to_remove[i]);
 		if (wanted || r->io) {
 			p = &r->next;
 			continue;
@@ -78,7 +78,7 @@ static void image_task_forget(struct agent *a)
 }
 
 /* A save of this host that still writes the file has to end first. */
-static bool image_task_is_written(const struct agent *a, const Gantry__SavedImage *image)
+static bool image_task_is_being_written(const struct agent *a, const Gantry__SavedImage *image)
 {
 	for (const struct domain *d = a->host.domains; d; d = d->next)
 		if (d->save && strcmp(d->uuid, image->domain_uuid) == 0)
@@ -90,11 +90,11 @@ void image_task_update(struct agent *a)
 {
 	if (!a->host.goals)
 		return;
-	image_task_forget(a);
+	image_task_prune(a);
 	for (size_t i = 0; i < a->host.goals->n_images_to_remove; i++) {
 		const Gantry__SavedImage *image = a->host.goals->images_to_remove[i];
 		struct image_removal *r = a->removals;
-		while (r && !image_task_is(r, image))
+		while (r && !image_task_matches(r, image))
 			r = r->next;
 		if (!r) {
 			r = mem_alloc(sizeof(*r));
@@ -103,7 +103,7 @@ void image_task_update(struct agent *a)
 			r->next = a->removals;
 			a->removals = r;
 		}
-		if (!image_task_is_written(a, image))
+		if (!image_task_is_being_written(a, image))
 			image_task_remove(r);
 	}
 }
@@ -113,32 +113,32 @@ void image_task_report(const struct agent *a, Gantry__AgentReport *report)
 	for (const struct image_removal *r = a->removals; r; r = r->next) {
 		if (!r->gone)
 			continue;
-		Gantry__ImageReport *said = PB_NEW(Gantry__ImageReport, gantry__image_report__init);
-		said->task_id = r->image->task_id;
-		said->gone = true;
-		pb_set_string(&said->place, r->image->place);
-		PB_APPEND(report, images, said);
+		Gantry__ImageReport *entry = PB_NEW(Gantry__ImageReport, gantry__image_report__init);
+		entry->task_id = r->image->task_id;
+		entry->gone = true;
+		pb_set_string(&entry->place, r->image->place);
+		PB_APPEND(report, images, entry);
 	}
 }
 
 /* ---- reading an image ---- */
 
-struct image_question {
+struct image_query {
 	struct client *client;
 	struct image_io *io;
 	uv_timer_t timer;
 	bool whole, opened;
 };
 
-static void image_task_tell(const struct image_question *q, bool ended)
+static void image_task_send_progress(const struct image_query *q, bool ended)
 {
 	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
 	Gantry__ImageIs is = GANTRY__IMAGE_IS__INIT;
 
 	is.header = (Gantry__ImageHeader *)image_io_header(q->io);
 	is.file_bytes = image_io_file_bytes(q->io);
-	is.memory_bytes = image_io_moved(q->io);
-	is.chunks = image_io_chunks(q->io);
+	is.memory_bytes = image_io_bytes_done(q->io);
+	is.chunks = image_io_chunks_done(q->io);
 	is.ended = ended;
 	message.body_case = GANTRY__AGENT_MESSAGE__BODY_IMAGE_IS;
 	message.image_is = &is;
@@ -147,10 +147,10 @@ static void image_task_tell(const struct image_question *q, bool ended)
 
 static void image_task_on_tick(uv_timer_t *timer)
 {
-	const struct image_question *q = timer->data;
+	const struct image_query *q = timer->data;
 
 	if (q->opened)
-		image_task_tell(q, false);
+		image_task_send_progress(q, false);
 }
 
 static void image_task_on_closed(uv_handle_t *handle)
@@ -160,29 +160,29 @@ static void image_task_on_closed(uv_handle_t *handle)
 
 void image_task_client_gone(struct client *c)
 {
-	struct image_question *q = c->question;
+	struct image_query *q = c->query;
 
 	if (!q)
 		return;
-	c->question = NULL;
-	agent_of(c->host)->n_questions--;
+	c->query = NULL;
+	agent_from_host(c->host)->n_queries--;
 	image_io_free(q->io);
 	uv_close((uv_handle_t *)&q->timer, image_task_on_closed);
 }
 
 static void image_task_on_read(void *data, int rc, const struct err *err)
 {
-	struct image_question *q = data;
+	struct image_query *q = data;
 
 	if (rc == 0 && q->whole && !q->opened) {
 		q->opened = true;
-		image_io_feed(q->io, -1);
+		image_io_stream_out(q->io, -1);
 		return;
 	}
 	if (rc == 0)
-		image_task_tell(q, true);
+		image_task_send_progress(q, true);
 	else
-		client_send_error(q->client, (Gantry__Status)err_status(err, rc), err->text);
+		client_send_error(q->client, (Gantry__Status)err_exit_status(err, rc), err->text);
 	image_task_client_gone(q->client);
 }
 
@@ -191,22 +191,22 @@ int image_task_read(struct client *c, const Gantry__ImageRead *request, struct e
 	const Gantry__SavedImage *image = request->image;
 	const Gantry__Pool *pool =
 		image && image->pool[0] != '\0' ? storage_find_pool(c->host->storage, image->pool) : NULL;
-	struct image_question *q;
+	struct image_query *q;
 
 	if (!image || (image->pool[0] != '\0' ? image->name[0] == '\0' : image->path[0] != '/'))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "an image is POOL/NAME or an absolute path");
 	if (image->pool[0] != '\0' && !pool)
 		return err_set(err, ENOENT, "pool '%s' is not known on host '%s'", image->pool, c->host->conf.name);
-	if (c->question || agent_of(c->host)->n_questions >= LIMIT_IMAGE_READS)
+	if (c->query || agent_from_host(c->host)->n_queries >= LIMIT_IMAGE_READS)
 		return err_set(err, EBUSY, "host '%s' reads %u images already: try again later", c->host->conf.name,
-			       agent_of(c->host)->n_questions);
-	q = c->question = mem_alloc(sizeof(*q));
-	agent_of(c->host)->n_questions++;
+			       agent_from_host(c->host)->n_queries);
+	q = c->query = mem_alloc(sizeof(*q));
+	agent_from_host(c->host)->n_queries++;
 	q->client = c;
 	q->whole = request->whole;
 	uv_timer_init(c->host->loop, &q->timer);
 	q->timer.data = q;
-	uv_timer_start(&q->timer, image_task_on_tick, TELL_EVERY_MS, TELL_EVERY_MS);
+	uv_timer_start(&q->timer, image_task_on_tick, REPORT_EVERY_MS, REPORT_EVERY_MS);
 	q->io = image_io_new(c->host->loop, image, pool, image_task_on_read, q);
 	image_io_open(q->io);
 	return 0;

@@ -9,12 +9,12 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_resources.h"
-#include "agent/daemon/domain/domain_store.h"
+#include "agent/daemon/domain/domain_xenstore.h"
 #include "agent/daemon/guest/guest_thaw.h"
 #include "agent/daemon/host/agent_clients.h"
-#include "agent/daemon/host/agent_pass.h"
+#include "agent/daemon/host/agent_reconcile.h"
 #include "agent/daemon/host/agent_state.h"
-#include "agent/daemon/host/boot_mark.h"
+#include "agent/daemon/host/boot_id.h"
 #include "agent/daemon/host/domain_actions.h"
 #include "agent/daemon/host/domain_adopt.h"
 #include "agent/daemon/host/domain_qemu.h"
@@ -98,26 +98,26 @@ static int read_options(int argc, char **argv, struct main_options *o)
 
 static void main_on_tick(uv_timer_t *timer)
 {
-	agent_pass(timer->data);
+	agent_reconcile(timer->data);
 }
 
-static void main_on_alive(uv_timer_t *timer)
+static void on_systemd_watchdog(uv_timer_t *timer)
 {
 	sd_notify(0, "WATCHDOG=1");
 }
 
 /* The service manager restarts an agent whose loop hangs, and the next one finds the QEMUs. This happens before the
  * host's own watchdog would reset the host (WatchdogSec in debian/systemd/gantry-agent.service). */
-static void main_start_alive(uv_loop_t *loop, uv_timer_t *timer)
+static void start_systemd_watchdog(uv_loop_t *loop, uv_timer_t *timer)
 {
 	uint64_t interval_us = 0;
 
 	uv_timer_init(loop, timer);
 	if (sd_watchdog_enabled(0, &interval_us) > 0 && interval_us > 3000)
-		uv_timer_start(timer, main_on_alive, 0, interval_us / 3000);
+		uv_timer_start(timer, on_systemd_watchdog, 0, interval_us / 3000);
 }
 
-static void main_on_deadline(uv_timer_t *timer)
+static void on_shutdown_deadline(uv_timer_t *timer)
 {
 	uv_stop(timer->loop);
 }
@@ -131,22 +131,22 @@ static void main_on_signal(uv_signal_t *signal, int number)
 	log_notice("signal %d: the agent ends, the domains continue", number);
 	sd_notify(0, "STOPPING=1");
 	a->stopping = true;
-	host_watchdog_leave(a);
+	host_watchdog_shutdown(a);
 	agent_clients_close(a);
-	uv_timer_start(&a->tick, main_on_deadline, a->n_clients > 0 ? STOP_TAKES_MS : 0, 0);
+	uv_timer_start(&a->tick, on_shutdown_deadline, a->n_clients > 0 ? STOP_TAKES_MS : 0, 0);
 }
 
-static void main_on_dump(uv_signal_t *signal, int number)
+static void on_dump_signal(uv_signal_t *signal, int number)
 {
 	log_dump_blackbox();
 }
 
-static int main_signals(struct agent *a, uv_signal_t *signals)
+static int install_signal_handlers(struct agent *a, uv_signal_t *signals)
 {
 	static const struct {
 		int number;
 		uv_signal_cb cb;
-	} wanted[SIGNALS] = {{SIGTERM, main_on_signal}, {SIGINT, main_on_signal}, {SIGUSR1, main_on_dump}};
+	} wanted[SIGNALS] = {{SIGTERM, main_on_signal}, {SIGINT, main_on_signal}, {SIGUSR1, on_dump_signal}};
 
 	for (size_t i = 0; i < SIGNALS; i++) {
 		uv_signal_init(a->host.loop, &signals[i]);
@@ -157,7 +157,7 @@ static int main_signals(struct agent *a, uv_signal_t *signals)
 	return 0;
 }
 
-static int main_prepare(struct agent *a, const char *config, struct err *err)
+static int init_agent(struct agent *a, const char *config, struct err *err)
 {
 	uint64_t now = clock_boot_ms();
 	int rc = hostconf_read(config, &a->host.conf, err);
@@ -171,17 +171,17 @@ static int main_prepare(struct agent *a, const char *config, struct err *err)
 	if (rc == 0)
 		rc = goals_record_load(a, err);
 	if (rc == 0)
-		rc = boot_mark_load(a->boot, err);
+		rc = boot_id_load(a->boot, err);
 	if (rc < 0)
 		return rc;
 	rc = storage_new(a->host.loop, a->host.conf.name, &a->host.storage);
 	if (rc < 0)
 		return err_set(err, -rc, "storage: %s", strerror(-rc));
 	selffence_init(&a->selffence, goals_record_quorum_load(now));
-	selffence_clusterd(&a->selffence, false, clock_boot_ms());
+	selffence_set_clusterd_present(&a->selffence, false, clock_boot_ms());
 	a->reporter = reporter_new(a);
 	a->usage = usage_meter_new();
-	agent_on_wake(a, agent_pass);
+	agent_set_reconcile_cb(a, agent_reconcile);
 	uv_timer_init(a->host.loop, &a->tick);
 	a->tick.data = a;
 	/* Two agents would compete for every QEMU: the socket is taken before anything else is touched. */
@@ -189,11 +189,11 @@ static int main_prepare(struct agent *a, const char *config, struct err *err)
 	if (rc == 0) {
 		host_watchdog_init(a);
 		host_bridge_init(a);
-		a->host.act = domain_actions_do;
+		a->host.act = domain_actions_execute;
 		a->host.qemu_callbacks = &domain_qemu_callbacks;
 		a->host.parts = parts;
 		domain_resources_init(&a->host);
-		domain_store_init(&a->host);
+		domain_xenstore_init(&a->host);
 	}
 	return rc;
 }
@@ -212,7 +212,7 @@ int main(int argc, char **argv)
 	if (options.maintenance)
 		return maintenance_run(options.maintenance);
 	if (options.thaw)
-		return guest_thaw_run(options.thaw);
+		return guest_thaw_helper_main(options.thaw);
 	/* If a peer closes its socket, only that write fails, and not the agent. */
 	signal(SIGPIPE, SIG_IGN);
 	/* libuv reads this once, at its first use: each stalled pool blocks one thread, and there may be many pools. */
@@ -221,18 +221,18 @@ int main(int argc, char **argv)
 	if (fault_init())
 		log_notice("fault injection is enabled by the environment");
 	a.host.loop = uv_default_loop();
-	rc = main_prepare(&a, options.config, &err);
-	if (rc == 0 && main_signals(&a, signals) < 0)
+	rc = init_agent(&a, options.config, &err);
+	if (rc == 0 && install_signal_handlers(&a, signals) < 0)
 		rc = err_set(&err, EINVAL, "signals cannot be handled");
 	if (rc < 0) {
 		log_error("%s", err.text);
 		fprintf(stderr, "gantry-agent: %s\n", err.text);
-		return err_status(&err, rc);
+		return err_exit_status(&err, rc);
 	}
 	log_notice("gantry-agent " GANTRY_VERSION " on host %s: %u domains found", a.host.conf.name,
 		   domain_adopt_all(&a));
 	uv_timer_start(&a.tick, main_on_tick, 0, AGENT_TICK_MS);
-	main_start_alive(a.host.loop, &alive);
+	start_systemd_watchdog(a.host.loop, &alive);
 	sd_notify(0, "READY=1");
 	uv_run(a.host.loop, UV_RUN_DEFAULT);
 	/* All state is on disk or in the QEMUs. No return: libuv would wait for a thread that is blocked by a dead NFS

@@ -19,31 +19,31 @@
 #include "lib/base/subprocess.h"
 #include "lib/pb/pb.h"
 
-#define LOOK_EVERY_MS 500
+#define POLL_MS 500
 #define RESULT_MAX 4096
 #define REBOOT_TAKES_MS 30000 /* for the request of the reboot, not for the reboot itself */
 
 /* ---- steps ------------------------------------------------------------------------------ */
 
 /* Reads the result of the run with this number, "ID ok TEXT" or "ID failed TEXT" (maintenance_run.c). */
-static bool maintenance_ended(uint64_t id, Gantry__MaintenanceReport *ret)
+static bool maintenance_read_result(uint64_t id, Gantry__MaintenanceReport *ret)
 {
 	struct buf text = {0};
 	uint64_t of = 0;
 	int at = 0;
-	char word[8];
+	char status[8];
 	bool found = atomic_file_read(PATH_MAINTENANCE_STATE "/result", RESULT_MAX, &text, NULL) == 0 &&
-		     sscanf(buf_str(&text), "%" SCNu64 " %7s %n", &of, word, &at) >= 2 && of == id;
+		     sscanf(buf_str(&text), "%" SCNu64 " %7s %n", &of, status, &at) >= 2 && of == id;
 
 	if (found) {
-		ret->ok = strcmp(word, "ok") == 0;
+		ret->ok = strcmp(status, "ok") == 0;
 		pb_set_string(&ret->text, buf_str(&text) + at);
 	}
 	buf_free(&text);
 	return found;
 }
 
-static bool maintenance_begun(uint64_t id)
+static bool maintenance_has_started(uint64_t id)
 {
 	struct buf text = {0};
 	bool begun = atomic_file_read(PATH_MAINTENANCE_STATE "/begun", RESULT_MAX, &text, NULL) == 0 &&
@@ -53,7 +53,7 @@ static bool maintenance_begun(uint64_t id)
 	return begun;
 }
 
-static bool maintenance_at_work(void)
+static bool maintenance_is_running(void)
 {
 	int fd = open(PATH_MAINTENANCE_STATE "/lock", O_RDWR | O_CLOEXEC);
 	bool held = fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) < 0;
@@ -72,53 +72,55 @@ static int maintenance_spawn(struct agent *a, uint64_t id, struct err *err)
 	return spawn_start(&options, &a->maintenance.child, err);
 }
 
-static void maintenance_say(struct agent *a, uint64_t id, bool ok, const char *text)
+static void maintenance_set_report(struct agent *a, uint64_t id, bool ok, const char *text)
 {
-	Gantry__MaintenanceReport *said = PB_NEW(Gantry__MaintenanceReport, gantry__maintenance_report__init);
+	Gantry__MaintenanceReport *update = PB_NEW(Gantry__MaintenanceReport, gantry__maintenance_report__init);
 
-	said->id = id;
-	said->ok = ok;
-	pb_set_string(&said->text, text);
-	if (a->maintenance.said)
-		gantry__maintenance_report__free_unpacked(a->maintenance.said, NULL);
-	a->maintenance.said = said;
-	host_wake(&a->host);
+	update->id = id;
+	update->ok = ok;
+	pb_set_string(&update->text, text);
+	if (a->maintenance.report)
+		gantry__maintenance_report__free_unpacked(a->maintenance.report, NULL);
+	a->maintenance.report = update;
+	host_schedule_reconcile(&a->host);
 }
 
-static void maintenance_steps(struct agent *a, uint64_t id)
+static void maintenance_run_hooks(struct agent *a, uint64_t id)
 {
 	Gantry__MaintenanceReport result = GANTRY__MAINTENANCE_REPORT__INIT;
 	struct err err;
 
-	if (a->maintenance.child || maintenance_at_work())
+	if (a->maintenance.child || maintenance_is_running())
 		return;
-	if (maintenance_ended(id, &result)) {
+	if (maintenance_read_result(id, &result)) {
 		log_notice("maintenance: %s", result.text);
-		maintenance_say(a, id, result.ok, result.text);
+		maintenance_set_report(a, id, result.ok, result.text);
 		pb_set_string(&result.text, NULL);
 		return;
 	}
 	/* The steps are not repeated automatically: one that takes the host down would do so for ever. */
-	if (maintenance_begun(id)) {
-		maintenance_say(a, id, false,
-				"its maintenance steps were interrupted: see " PATH_MAINTENANCE_STATE "/log there");
+	if (maintenance_has_started(id)) {
+		maintenance_set_report(a, id, false,
+				       "its maintenance steps were interrupted: see " PATH_MAINTENANCE_STATE
+				       "/log there");
 		return;
 	}
 	if (maintenance_spawn(a, id, &err) < 0)
-		maintenance_say(a, id, false, err.text);
+		maintenance_set_report(a, id, false, err.text);
 }
 
 /* ---- reboot ------------------------------------------------------------------------------------ */
 
-static void maintenance_on_asked(void *data, const struct subprocess_result *result)
+static void maintenance_on_reboot_sent(void *data, const struct subprocess_result *result)
 {
 	struct agent *a = data;
 	struct err err;
 
-	if (subprocess_check(result, "systemctl reboot", &err) == 0 || !a->host.goals || !a->host.goals->maintenance)
+	if (subprocess_check_exit(result, "systemctl reboot", &err) == 0 || !a->host.goals ||
+	    !a->host.goals->maintenance)
 		return;
 	log_error("the host cannot be rebooted: %s", err.text);
-	maintenance_say(a, a->host.goals->maintenance->id, false, err.text);
+	maintenance_set_report(a, a->host.goals->maintenance->id, false, err.text);
 }
 
 static void maintenance_reboot(struct agent *a, const Gantry__MaintenanceGoal *goal)
@@ -132,8 +134,8 @@ static void maintenance_reboot(struct agent *a, const Gantry__MaintenanceGoal *g
 		return;
 	a->maintenance.rebooted = goal->id;
 	log_notice("a rolling maintenance reboots this host");
-	if (subprocess_run(a->host.loop, &options, maintenance_on_asked, a, NULL, &err) < 0)
-		maintenance_say(a, goal->id, false, err.text);
+	if (subprocess_run(a->host.loop, &options, maintenance_on_reboot_sent, a, NULL, &err) < 0)
+		maintenance_set_report(a, goal->id, false, err.text);
 }
 
 /* ---- the goals ------------------------------------------------------------------------------------ */
@@ -145,21 +147,21 @@ void maintenance_update(struct agent *a)
 
 	if (a->maintenance.child && waitpid(a->maintenance.child, NULL, WNOHANG) != 0) {
 		a->maintenance.child = 0;
-		a->maintenance.look_ms = 0;
+		a->maintenance.check_ms = 0;
 	}
-	if (!goal || (a->maintenance.said && a->maintenance.said->id == goal->id) || now < a->maintenance.look_ms)
+	if (!goal || (a->maintenance.report && a->maintenance.report->id == goal->id) || now < a->maintenance.check_ms)
 		return;
-	a->maintenance.look_ms = now + LOOK_EVERY_MS;
+	a->maintenance.check_ms = now + POLL_MS;
 	if (goal->reboot[0] != '\0')
 		maintenance_reboot(a, goal);
 	else
-		maintenance_steps(a, goal->id);
+		maintenance_run_hooks(a, goal->id);
 }
 
 void maintenance_report(const struct agent *a, Gantry__AgentReport *report)
 {
 	const Gantry__MaintenanceGoal *goal = a->host.goals ? a->host.goals->maintenance : NULL;
 
-	if (goal && a->maintenance.said && a->maintenance.said->id == goal->id)
-		report->maintenance = pb_clone(a->maintenance.said);
+	if (goal && a->maintenance.report && a->maintenance.report->id == goal->id)
+		report->maintenance = pb_clone(a->maintenance.report);
 }

@@ -18,20 +18,20 @@
 #include "lib/base/paths.h"
 #include "lib/base/spawn.h"
 
-#define LAST_WORDS 300
+#define LOG_TAIL_BYTES 300
 
 /* Skips files that editors and packages leave behind. */
-static int run_is_step(const struct dirent *e)
+static int is_hook_file(const struct dirent *e)
 {
 	size_t len = strlen(e->d_name);
 
 	return e->d_name[0] != '.' && e->d_name[len - 1] != '~' && !strstr(e->d_name, ".dpkg-");
 }
 
-/* Lists the steps by name, without files that are not executable. A missing folder has none. */
-static int run_steps(struct dirent ***ret)
+/* Lists the steps by name, without files that are not executable. A missing directory has none. */
+static int list_hooks(struct dirent ***ret)
 {
-	int n = scandir(PATH_MAINTENANCE, ret, run_is_step, alphasort), kept = 0;
+	int n = scandir(PATH_MAINTENANCE, ret, is_hook_file, alphasort), kept = 0;
 
 	for (int i = 0; i < n; i++) {
 		_cleanup_free_ char *path = str_printf(PATH_MAINTENANCE "/%s", (*ret)[i]->d_name);
@@ -46,7 +46,7 @@ static int run_steps(struct dirent ***ret)
 }
 
 /* Returns the exit status (waitpid), or -errno. */
-static int run_step(const char *name, int log)
+static int run_hook(const char *name, int log)
 {
 	_cleanup_free_ char *path = str_printf(PATH_MAINTENANCE "/%s", name);
 	const char *argv[] = {path, NULL};
@@ -56,11 +56,11 @@ static int run_step(const char *name, int log)
 }
 
 /* Returns the end of the log from an offset on, as one line of plain text. */
-static void run_last_words(int log, off_t from, struct buf *ret)
+static void read_log_tail(int log, off_t from, struct buf *ret)
 {
-	char text[LAST_WORDS + 1];
-	off_t end = lseek(log, 0, SEEK_END), at = end - LAST_WORDS > from ? end - LAST_WORDS : from;
-	ssize_t n = pread(log, text, LAST_WORDS, at);
+	char text[LOG_TAIL_BYTES + 1];
+	off_t end = lseek(log, 0, SEEK_END), at = end - LOG_TAIL_BYTES > from ? end - LOG_TAIL_BYTES : from;
+	ssize_t n = pread(log, text, LOG_TAIL_BYTES, at);
 
 	while (n > 0 && text[n - 1] == '\n')
 		n--;
@@ -71,11 +71,11 @@ static void run_last_words(int log, off_t from, struct buf *ret)
 			buf_printf(ret, "%c", text[i] < ' ' || text[i] > '~' ? '?' : text[i]);
 }
 
-static bool run_all(int log, struct buf *ret)
+static bool run_all_hooks(int log, struct buf *ret)
 {
 	struct dirent **steps;
-	int n = run_steps(&steps), status = 0, i = 0;
-	struct buf words = {0};
+	int n = list_hooks(&steps), status = 0, i = 0;
+	struct buf tail = {0};
 
 	for (; i < n && status == 0; i++) {
 		const char *name = steps[i]->d_name;
@@ -83,9 +83,9 @@ static bool run_all(int log, struct buf *ret)
 
 		dprintf(log, "\n");
 		from = lseek(log, 0, SEEK_END) + (off_t)strlen("---- \n") + (off_t)strlen(name);
-		status = run_step(name, log);
-		words.len = 0;
-		run_last_words(log, from, &words);
+		status = run_hook(name, log);
+		tail.len = 0;
+		read_log_tail(log, from, &tail);
 		if (status < 0)
 			buf_printf(ret, "%s could not be run: %s", name, strerror(-status));
 		else if (WIFSIGNALED(status))
@@ -97,9 +97,9 @@ static bool run_all(int log, struct buf *ret)
 		buf_printf(ret, "there are no steps in " PATH_MAINTENANCE);
 	else if (status == 0)
 		buf_printf(ret, "%d step%s done, the last one %s", n, n == 1 ? "" : "s", steps[n - 1]->d_name);
-	if (words.len != 0)
-		buf_printf(ret, ": %s", buf_str(&words));
-	buf_free(&words);
+	if (tail.len != 0)
+		buf_printf(ret, ": %s", buf_str(&tail));
+	buf_free(&tail);
 	for (i = 0; i < n; i++)
 		free(steps[i]);
 	if (n > 0)
@@ -107,7 +107,7 @@ static bool run_all(int log, struct buf *ret)
 	return status == 0;
 }
 
-static bool run_is_new(const char *id)
+static bool claim_new_run(const char *id)
 {
 	struct buf begun = {0};
 	bool new = atomic_file_read(PATH_MAINTENANCE_STATE "/begun", 64, &begun, NULL) < 0 ||
@@ -127,12 +127,12 @@ int maintenance_run(const char *id)
 		return EXIT_FAILURE;
 	/* The lock is held until this process ends, and not inherited by the steps. */
 	lock = open(PATH_MAINTENANCE_STATE "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-	if (lock < 0 || flock(lock, LOCK_EX | LOCK_NB) < 0 || !run_is_new(id))
+	if (lock < 0 || flock(lock, LOCK_EX | LOCK_NB) < 0 || !claim_new_run(id))
 		return EXIT_FAILURE;
 	log = open(PATH_MAINTENANCE_STATE "/log", O_RDWR | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0600);
 	if (log < 0)
 		return EXIT_FAILURE;
-	ok = run_all(log, &text);
+	ok = run_all_hooks(log, &text);
 	buf_printf(&result, "%s %s %s", id, ok ? "ok" : "failed", buf_str(&text));
 	rc = atomic_file_write(PATH_MAINTENANCE_STATE "/result", result.data, result.len, 0600, NULL);
 	buf_free(&text);

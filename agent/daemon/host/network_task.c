@@ -12,16 +12,16 @@
 #include "lib/base/log.h"
 #include "hypervisor/network/bridge.h"
 #include "hypervisor/network/nft_table.h"
-#include "hypervisor/network/owner_probe.h"
-#include "hypervisor/network/segment_mark.h"
+#include "hypervisor/network/arp_probe.h"
+#include "hypervisor/network/l2_probe.h"
 #include "lib/pb/pb.h"
 
 #define TURN_MS 100
-#define TURNS 20    /* the other hosts may begin a little earlier or later */
-#define ASK_TURNS 6 /* between two requests for the same address: one may be lost */
+#define TURNS 20      /* the other hosts may begin a little earlier or later */
+#define QUERY_TURNS 6 /* between two requests for the same address: one may be lost */
 #define RUN_BYTES 8
 
-struct network_question {
+struct network_query {
 	struct check base;
 	Gantry__NetworkCheck *check;
 	Gantry__NetworkFacts *facts;
@@ -41,20 +41,20 @@ _Static_assert(sizeof(struct mark) == SEGMENT_MARK_BYTES, "a mark has its place 
 
 static void on_closed(uv_handle_t *handle)
 {
-	struct network_question *q = handle->data;
+	struct network_query *q = handle->data;
 
 	gantry__network_check__free_unpacked(q->check, NULL);
 	gantry__network_facts__free_unpacked(q->facts, NULL);
 	free(q);
 }
 
-static void answer(struct network_question *q)
+static void send_check_result(struct network_query *q)
 {
 	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
 
 	message.body_case = GANTRY__AGENT_MESSAGE__BODY_NETWORK_FACTS;
 	message.network_facts = q->facts;
-	client_end_check(&q->base, &message);
+	client_send_check_result(&q->base, &message);
 	if (q->marks >= 0)
 		close(q->marks);
 	if (q->owners >= 0)
@@ -62,23 +62,23 @@ static void answer(struct network_question *q)
 	uv_close((uv_handle_t *)&q->timer, on_closed);
 }
 
-static void send_marks(struct network_question *q)
+static void send_l2_probes(struct network_query *q)
 {
 	struct mark mark = {.node_id = q->check->node_id};
 
 	memcpy(mark.run, q->check->run.data, RUN_BYTES);
-	(void)segment_mark_send(q->marks, q->vlan, (uint8_t *)&mark, 0, NULL);
+	(void)l2_probe_send(q->marks, q->vlan, (uint8_t *)&mark, 0, NULL);
 	mark.is_long = 1;
-	(void)segment_mark_send(q->marks, q->vlan, (uint8_t *)&mark, q->longest, NULL);
+	(void)l2_probe_send(q->marks, q->vlan, (uint8_t *)&mark, q->longest, NULL);
 }
 
-static void hear_marks(struct network_question *q)
+static void receive_l2_probes(struct network_query *q)
 {
 	Gantry__NetworkNeighbour *neighbour;
 	struct mark mark;
 	uint32_t bytes;
 
-	while (segment_mark_next(q->marks, (uint8_t *)&mark, &bytes)) {
+	while (l2_probe_receive(q->marks, (uint8_t *)&mark, &bytes)) {
 		size_t i = 0;
 
 		if (memcmp(mark.run, q->check->run.data, RUN_BYTES) != 0 || mark.node_id == q->check->node_id)
@@ -94,16 +94,16 @@ static void hear_marks(struct network_question *q)
 	}
 }
 
-static void hear_owners(struct network_question *q)
+static void receive_arp_replies(struct network_query *q)
 {
 	Gantry__NetworkOwner *owner;
 	uint32_t address;
 	char mac[18], ip[16];
 
-	while (owner_probe_next(q->owners, &address, mac)) {
+	while (arp_probe_read_reply(q->owners, &address, mac)) {
 		size_t i = 0;
 
-		ipv4_text(address, ip);
+		ipv4_to_string(address, ip);
 		while (i < q->facts->n_owners &&
 		       (strcmp(q->facts->owners[i]->ip, ip) != 0 || strcmp(q->facts->owners[i]->mac, mac) != 0))
 			i++;
@@ -116,25 +116,25 @@ static void hear_owners(struct network_question *q)
 	}
 }
 
-static void on_turn(uv_timer_t *timer)
+static void on_probe_tick(uv_timer_t *timer)
 {
-	struct network_question *q = timer->data;
+	struct network_query *q = timer->data;
 
 	if (q->marks < 0 || q->owners < 0 || q->turn == TURNS) {
-		answer(q);
+		send_check_result(q);
 		return;
 	}
-	for (size_t i = 0; q->turn % ASK_TURNS == 0 && i < q->check->n_addresses; i++)
-		(void)owner_probe_ask(q->owners, ipv4_parse(q->check->addresses[i]), NULL);
-	send_marks(q);
-	hear_marks(q);
-	hear_owners(q);
+	for (size_t i = 0; q->turn % QUERY_TURNS == 0 && i < q->check->n_addresses; i++)
+		(void)arp_probe_send(q->owners, ipv4_parse(q->check->addresses[i]), NULL);
+	send_l2_probes(q);
+	receive_l2_probes(q);
+	receive_arp_replies(q);
 	q->turn++;
 }
 
 /* The internal port of an Open vSwitch bridge is in all VLANs, tagged. Address owners are queried untagged: in a VLAN
  * they would be others. */
-static void take_ovs(struct network_question *q, const Gantry__Network *n)
+static void use_ovs_bridge(struct network_query *q, const Gantry__Network *n)
 {
 	const char *trunk = n->trunk;
 	uint32_t last;
@@ -142,13 +142,13 @@ static void take_ovs(struct network_question *q, const Gantry__Network *n)
 	/* As 'ovs-vsctl add-br' leaves the port; the domains' ports do not need it. */
 	q->facts->deaf = !link_is_up(n->bridge);
 	q->vlan = n->vlan;
-	if (q->vlan == 0 && !trunk_next(&trunk, &q->vlan, &last))
+	if (q->vlan == 0 && !vlan_trunk_next_range(&trunk, &q->vlan, &last))
 		return;
 	pb_strings_set(&q->check->addresses, &q->check->n_addresses, NULL, 0);
 }
 
 /* Finds the network's bridge here, and whether it works. */
-static int find_network(struct host *h, struct network_question *q, struct err *err)
+static int find_network(struct host *h, struct network_query *q, struct err *err)
 {
 	Gantry__NetworkFacts *f = q->facts;
 	const Gantry__Network *n = NULL;
@@ -162,30 +162,30 @@ static int find_network(struct host *h, struct network_question *q, struct err *
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "%s does not know network '%s' yet", h->conf.name,
 				      q->check->network);
 	if (n) {
-		pb_set_string(&f->trouble, host_networks_error(agent_of(h), n));
+		pb_set_string(&f->error, host_networks_error(agent_from_host(h), n));
 		network_bridge_name(n, bridge);
 	} else {
 		snprintf(bridge, sizeof(bridge), "%s", h->conf.bridge);
 		/* The bridge is created for the first guest that needs it: here too, because nothing could be received
 		 * otherwise. */
 		if (bridge_ensure(bridge, h->conf.uplink, &why) < 0)
-			pb_set_string(&f->trouble, why.text);
+			pb_set_string(&f->error, why.text);
 	}
 	pb_set_string(&f->bridge, bridge);
 	f->mtu = link_mtu(bridge);
-	f->way_mtu = address_mtu(h->conf.address);
+	f->way_mtu = link_mtu_by_address(h->conf.address);
 	q->longest = n && network_is_overlay(n) ? NETWORK_OVERLAY_MTU : f->mtu;
 	if (n && network_is_ovs(n))
-		take_ovs(q, n);
+		use_ovs_bridge(q, n);
 	if (n && strcmp(n->gateway, h->conf.name) == 0 &&
-	    nft_forward_drops(bridge, &f->dropped_by, &f->n_dropped_by, &why) < 0)
+	    nft_list_forward_drop_chains(bridge, &f->dropped_by, &f->n_dropped_by, &why) < 0)
 		log_warning("network %s: %s", n->name, why.text);
 	return 0;
 }
 
 int network_task_check(struct client *c, const Gantry__NetworkCheck *check, struct err *err)
 {
-	struct network_question *q;
+	struct network_query *q;
 	int rc;
 
 	if (check->run.len != RUN_BYTES)
@@ -193,7 +193,7 @@ int network_task_check(struct client *c, const Gantry__NetworkCheck *check, stru
 	if (c->checks[CHECK_NETWORK])
 		return err_set(err, EBUSY, "this connection is checking a network already");
 	q = mem_alloc(sizeof(*q));
-	*q = (struct network_question){.check = pb_clone(check), .marks = -1, .owners = -1};
+	*q = (struct network_query){.check = pb_clone(check), .marks = -1, .owners = -1};
 	q->facts = PB_NEW(Gantry__NetworkFacts, gantry__network_facts__init);
 	uv_timer_init(c->host->loop, &q->timer);
 	q->timer.data = q;
@@ -202,11 +202,11 @@ int network_task_check(struct client *c, const Gantry__NetworkCheck *check, stru
 		uv_close((uv_handle_t *)&q->timer, on_closed);
 		return rc;
 	}
-	if (q->facts->trouble[0] == '\0') {
-		q->marks = segment_mark_open(q->facts->bridge, NULL);
-		q->owners = owner_probe_open(q->facts->bridge, NULL);
+	if (q->facts->error[0] == '\0') {
+		q->marks = l2_probe_open(q->facts->bridge, NULL);
+		q->owners = arp_probe_open(q->facts->bridge, NULL);
 	}
 	client_begin_check(c, &q->base, CHECK_NETWORK);
-	uv_timer_start(&q->timer, on_turn, 0, TURN_MS);
+	uv_timer_start(&q->timer, on_probe_tick, 0, TURN_MS);
 	return 0;
 }

@@ -7,13 +7,13 @@
 #include "lib/base/buf.h"
 #include "storage/storage_async.h"
 
-static void pool_task_on_tried(void *data, const Gantry__PoolReport *report)
+static void on_pool_probed(void *data, const Gantry__PoolReport *report)
 {
 	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
 
 	message.body_case = GANTRY__AGENT_MESSAGE__BODY_POOL_CHECKED;
 	message.pool_checked = (Gantry__PoolReport *)report;
-	client_end_check(data, &message);
+	client_send_check_result(data, &message);
 	free(data);
 }
 
@@ -30,9 +30,9 @@ int pool_task_check(struct client *c, const Gantry__PoolCheck *check, struct err
 		return err_set(err, EPERM, "a new pool can only be tested by a client on the same host");
 	q = mem_alloc(sizeof(*q));
 	if (check->facts)
-		rc = storage_pool_look(c->host->storage, check->pool->name, pool_task_on_tried, q, err);
+		rc = storage_pool_inspect(c->host->storage, check->pool->name, on_pool_probed, q, err);
 	else
-		storage_pool_try(c->host->storage, check, pool_task_on_tried, q);
+		storage_pool_probe(c->host->storage, check, on_pool_probed, q);
 	if (rc < 0)
 		free(q);
 	else

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "agent/daemon/guest/domain_round.h"
+#include "agent/daemon/guest/domain_replication.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/log.h"
@@ -18,46 +18,47 @@
 #define AGAIN_MS 1000
 #define ROLE(x) GANTRY__REPLICATION_ROLE__REPLICATION_ROLE_##x
 
-/* One try goes from check_volumes() over make_room() to start_program(). A domain has one receiver at a time. */
+/* One try goes from check_volumes() over extend_replica_volumes() to start_receiver(). A domain has one receiver at a
+ * time. */
 struct replica_receiver {
 	struct replica_receiver *next;
 	struct agent *agent;
 	Gantry__ReplicationGoal *goal;
 	Gantry__DomainSpec *spec; /* of the try: only the volumes, as disks */
-	size_t at;		  /* make_room(): the next disk */
+	size_t at;		  /* extend_replica_volumes(): the next disk */
 	struct backup_program *program;
 	bool busy;     /* in a try, so this may not be freed */
 	bool unwanted; /* its goal is gone */
 	bool finished;
-	char *trouble; /* why the last try has failed; NULL: none has */
+	char *error; /* why the last try has failed; NULL: none has */
 	uint64_t again_ms;
 };
 
-static char *folder_name(const Gantry__ReplicationGoal *goal)
+static char *directory_name(const Gantry__ReplicationGoal *goal)
 {
 	return str_printf("%s.%" PRIu64, goal->uuid, goal->id);
 }
 
-static void try_ended(void *data, int rc, const struct err *err)
+static void finish_receive_attempt(void *data, int rc, const struct err *err)
 {
 	struct replica_receiver *r = data;
 
 	r->busy = false;
 	r->finished = rc == 0 && r->goal->role == ROLE(FINISH);
 	r->again_ms = host_now_ms(&r->agent->host) + AGAIN_MS;
-	host_wake(&r->agent->host);
+	host_schedule_reconcile(&r->agent->host);
 	if (rc == 0 || r->unwanted)
 		return;
 	_cleanup_free_ char *text =
 		str_printf("its replica on %s cannot be used: %s", r->agent->host.conf.name, err->text);
-	if (!r->trouble || strcmp(r->trouble, text) != 0)
+	if (!r->error || strcmp(r->error, text) != 0)
 		log_error("domain %s: %s", r->goal->name, text);
-	str_set(&r->trouble, text);
+	str_set(&r->error, text);
 }
 
 /* ---- gantry-backup ---- */
 
-static void on_step(void *data, const Gantry__BackupStep *step)
+static void on_receiver_progress(void *data, const Gantry__BackupStep *step)
 {
 	const struct replica_receiver *r = data;
 
@@ -66,7 +67,7 @@ static void on_step(void *data, const Gantry__BackupStep *step)
 			    step->damage[0]);
 }
 
-static void on_end(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void on_receiver_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct replica_receiver *r = data;
 	const ProtobufCBinaryData *firmware = rc == 0 && last->backup ? &last->backup->firmware : NULL;
@@ -74,14 +75,14 @@ static void on_end(void *data, int rc, const Gantry__BackupStep *last, const str
 	struct err why;
 
 	r->program = NULL;
-	if (firmware && firmware_store_is_length(firmware->len) && *r->goal->firmware_pool) {
+	if (firmware && firmware_store_is_valid_size(firmware->len) && *r->goal->firmware_pool) {
 		rc = storage_file_put(r->agent->host.storage, r->goal->firmware_pool, name, firmware->data,
-				      firmware->len, try_ended, r, &why);
+				      firmware->len, finish_receive_attempt, r, &why);
 		if (rc == 0)
 			return;
 		err = &why;
 	}
-	try_ended(r, rc, err);
+	finish_receive_attempt(r, rc, err);
 }
 
 static int add_volume(const struct replica_receiver *r, const Gantry__Disk *disk, Gantry__RoundJob *job,
@@ -95,17 +96,18 @@ static int add_volume(const struct replica_receiver *r, const Gantry__Disk *disk
 	return storage_disk_uri(r->agent->host.storage, disk, &v->path, err);
 }
 
-static int start_program(struct replica_receiver *r, struct err *err)
+static int start_receiver(struct replica_receiver *r, struct err *err)
 {
-	static const struct backup_program_callbacks callbacks = {.on_step = on_step, .on_end = on_end};
+	static const struct backup_program_callbacks callbacks = {.on_step = on_receiver_progress,
+								  .on_end = on_receiver_exit};
 	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;
-	_cleanup_free_ char *name = folder_name(r->goal);
+	_cleanup_free_ char *name = directory_name(r->goal);
 	int rc = 0;
 
 	job.verb = r->goal->role == ROLE(FINISH) ? GANTRY__BACKUP_VERB__BACKUP_VERB_FINISH
 						 : GANTRY__BACKUP_VERB__BACKUP_VERB_RECEIVE;
-	job.round = domain_round_job(&r->agent->host, r->goal);
-	job.round->folder = str_printf(PATH_ASYNC_REPLICA "/%s", name);
+	job.round = domain_replication_new_job(&r->agent->host, r->goal);
+	job.round->directory = str_printf(PATH_ASYNC_REPLICA "/%s", name);
 	job.round->complete = r->goal->complete;
 	for (size_t i = 0; rc == 0 && i < r->spec->n_disks; i++)
 		rc = add_volume(r, r->spec->disks[i], job.round, err);
@@ -118,13 +120,13 @@ static int start_program(struct replica_receiver *r, struct err *err)
 /* ---- a try ---- */
 
 /* Nobody would let a qcow2 image on a logical volume grow while a round is written, so it gets all that it can need. */
-static void make_room(void *data, int rc, const struct err *err)
+static void extend_replica_volumes(void *data, int rc, const struct err *err)
 {
 	struct replica_receiver *r = data;
 	struct err why;
 
 	if (rc < 0 || r->unwanted) {
-		try_ended(r, rc, err);
+		finish_receive_attempt(r, rc, err);
 		return;
 	}
 	while (r->at < r->goal->n_volumes && r->goal->volumes[r->at]->format != GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2)
@@ -132,14 +134,14 @@ static void make_room(void *data, int rc, const struct err *err)
 	if (r->at < r->goal->n_volumes) {
 		size_t i = r->at++;
 
-		rc = storage_disk_make_room(r->agent->host.storage, r->spec->disks[i],
-					    volume_qcow2_most(r->goal->volumes[i]->size_bytes, 0), false, make_room, r,
-					    &why);
+		rc = storage_disk_extend(r->agent->host.storage, r->spec->disks[i],
+					 volume_qcow2_max_bytes(r->goal->volumes[i]->size_bytes, 0), false,
+					 extend_replica_volumes, r, &why);
 	} else {
-		rc = start_program(r, &why);
+		rc = start_receiver(r, &why);
 	}
 	if (rc < 0)
-		try_ended(r, rc, &why);
+		finish_receive_attempt(r, rc, &why);
 }
 
 static void add_disk(Gantry__DomainSpec *spec, const char *pool, const char *volume, Gantry__DiskFormat format)
@@ -164,17 +166,17 @@ static void check_volumes(struct replica_receiver *r)
 		add_disk(r->spec, r->goal->volumes[i]->pool, r->goal->volumes[i]->name, r->goal->volumes[i]->format);
 	r->busy = true;
 	r->at = 0;
-	rc = storage_check_volumes(r->agent->host.storage, r->spec, make_room, r, &err);
+	rc = storage_check_volumes(r->agent->host.storage, r->spec, extend_replica_volumes, r, &err);
 	if (rc < 0)
-		try_ended(r, rc, &err);
+		finish_receive_attempt(r, rc, &err);
 }
 
-/* ---- folders that no replica needs ---- */
+/* ---- directories that no replica needs ---- */
 
-static bool is_needed(const struct agent *a, const char *name)
+static bool is_directory_needed(const struct agent *a, const char *name)
 {
 	for (const struct replica_receiver *r = a->receivers; r; r = r->next) {
-		_cleanup_free_ char *its = folder_name(r->goal);
+		_cleanup_free_ char *its = directory_name(r->goal);
 
 		if (strcmp(its, name) == 0)
 			return true;
@@ -182,32 +184,32 @@ static bool is_needed(const struct agent *a, const char *name)
 	return false;
 }
 
-static void remove_folder(int above, const char *name)
+static void remove_directory(int above, const char *name)
 {
-	DIR *folder = fdopendir(openat(above, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+	DIR *directory = fdopendir(openat(above, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
 
-	for (const struct dirent *e; folder && (e = readdir(folder));)
-		unlinkat(dirfd(folder), e->d_name, 0);
-	if (folder)
-		closedir(folder);
+	for (const struct dirent *e; directory && (e = readdir(directory));)
+		unlinkat(dirfd(directory), e->d_name, 0);
+	if (directory)
+		closedir(directory);
 	if (unlinkat(above, name, AT_REMOVEDIR) < 0)
 		log_warning(PATH_ASYNC_REPLICA "/%s: %s", name, strerror(errno));
 }
 
-static void prune(const struct agent *a)
+static void prune_replica_directories(const struct agent *a)
 {
 	DIR *all = opendir(PATH_ASYNC_REPLICA);
 
 	for (const struct dirent *e; all && (e = readdir(all));)
-		if (e->d_name[0] != '.' && !is_needed(a, e->d_name))
-			remove_folder(dirfd(all), e->d_name);
+		if (e->d_name[0] != '.' && !is_directory_needed(a, e->d_name))
+			remove_directory(dirfd(all), e->d_name);
 	if (all)
 		closedir(all);
 }
 
 /* ---- once per pass ---- */
 
-static struct replica_receiver *receiver_of(const struct agent *a, const char *uuid)
+static struct replica_receiver *find_receiver(const struct agent *a, const char *uuid)
 {
 	struct replica_receiver *r = a->receivers;
 
@@ -217,17 +219,17 @@ static struct replica_receiver *receiver_of(const struct agent *a, const char *u
 }
 
 /* Returns whether one has gone. */
-static bool end_unwanted(struct agent *a)
+static bool stop_unwanted_receivers(struct agent *a)
 {
 	bool any = false;
 
 	for (struct replica_receiver **p = &a->receivers, *r; (r = *p);) {
-		const Gantry__ReplicationGoal *goal = domain_round_goal(&a->host, r->goal->uuid, r->goal->role);
+		const Gantry__ReplicationGoal *goal = domain_replication_goal(&a->host, r->goal->uuid, r->goal->role);
 
 		if (!r->unwanted && (!goal || goal->id != r->goal->id || strcmp(goal->peer, r->goal->peer) != 0)) {
 			r->unwanted = true;
 			if (r->program)
-				backup_program_end(r->program);
+				backup_program_stop(r->program);
 		}
 		if (!r->unwanted)
 			r->goal->complete = goal->complete;
@@ -238,20 +240,20 @@ static bool end_unwanted(struct agent *a)
 		*p = r->next;
 		gantry__replication_goal__free_unpacked(r->goal, NULL);
 		gantry__domain_spec__free_unpacked(r->spec, NULL);
-		free(r->trouble);
+		free(r->error);
 		free(r);
 		any = true;
 	}
 	return any;
 }
 
-static void add_wanted(struct agent *a)
+static void add_missing_receivers(struct agent *a)
 {
 	for (size_t i = 0; i < a->host.goals->n_replications; i++) {
 		const Gantry__ReplicationGoal *goal = a->host.goals->replications[i];
 		struct replica_receiver *r;
 
-		if (goal->role == ROLE(SEND) || receiver_of(a, goal->uuid))
+		if (goal->role == ROLE(SEND) || find_receiver(a, goal->uuid))
 			continue;
 		r = mem_alloc(sizeof(*r));
 		*r = (struct replica_receiver){.next = a->receivers, .agent = a, .goal = pb_clone(goal)};
@@ -265,10 +267,10 @@ void replica_receivers_update(struct agent *a)
 
 	if (!a->host.goals)
 		return;
-	gone = end_unwanted(a);
-	add_wanted(a);
+	gone = stop_unwanted_receivers(a);
+	add_missing_receivers(a);
 	if (gone || !a->receivers_pruned)
-		prune(a);
+		prune_replica_directories(a);
 	a->receivers_pruned = true;
 	for (struct replica_receiver *r = a->receivers; r; r = r->next) {
 		const struct domain *d = host_find_domain(&a->host, r->goal->uuid);
@@ -279,18 +281,18 @@ void replica_receivers_update(struct agent *a)
 	}
 }
 
-const char *replica_receivers_hindrance(const struct agent *a, const char *uuid)
+const char *replica_receivers_start_blocker(const struct agent *a, const char *uuid)
 {
-	const struct replica_receiver *r = receiver_of(a, uuid);
+	const struct replica_receiver *r = find_receiver(a, uuid);
 
-	if (!domain_round_goal(&a->host, uuid, ROLE(FINISH)) || (r && r->finished && !r->unwanted))
+	if (!domain_replication_goal(&a->host, uuid, ROLE(FINISH)) || (r && r->finished && !r->unwanted))
 		return NULL;
-	return r && r->trouble ? r->trouble : "the last round of its replica is being written to its disks";
+	return r && r->error ? r->error : "the last round of its replica is being written to its disks";
 }
 
-static const char *reason(const struct domain *d)
+static const char *replica_status_reason(const struct domain *d)
 {
-	return d->qemu ? NULL : replica_receivers_hindrance(agent_of(d->host), d->uuid);
+	return d->qemu ? NULL : replica_receivers_start_blocker(agent_from_host(d->host), d->uuid);
 }
 
-const struct domain_part replica_receivers_part = {.reason = reason};
+const struct domain_part replica_receivers_part = {.reason = replica_status_reason};

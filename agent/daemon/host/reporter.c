@@ -7,14 +7,14 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_firewall.h"
-#include "agent/core/domain_word.h"
+#include "agent/core/domain_reported_state.h"
 #include "agent/daemon/domain/client.h"
 #include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_resources.h"
-#include "agent/daemon/domain/domain_store.h"
+#include "agent/daemon/domain/domain_xenstore.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/domain_backup.h"
-#include "agent/daemon/guest/domain_fill.h"
+#include "agent/daemon/guest/domain_live_restore.h"
 #include "agent/daemon/guest/domain_mirror.h"
 #include "agent/daemon/guest/domain_save.h"
 #include "agent/daemon/host/host_bridge.h"
@@ -56,7 +56,7 @@ struct reporter *reporter_new(struct agent *a)
 void reporter_send_now(struct agent *a)
 {
 	a->reporter->now = true;
-	host_wake(&a->host);
+	host_schedule_reconcile(&a->host);
 }
 
 /* Processor times of a domain's QEMU, as of the last look. */
@@ -68,15 +68,15 @@ struct figures {
 
 DOMAIN_PART_DATA(struct figures, figures_of, reporter)
 
-static void forget(struct domain *d)
+static void clear_cpu_stats_state(struct domain *d)
 {
 	if (figures_of(d)->last)
 		gantry__domain_report__free_unpacked(figures_of(d)->last, NULL);
 }
 
-const struct domain_part reporter_part = {.size = sizeof(struct figures), .forget = forget};
+const struct domain_part reporter_part = {.size = sizeof(struct figures), .forget = clear_cpu_stats_state};
 
-static void reporter_look(struct domain *d, uint64_t now, const struct proc_stat *stat, pid_t pid)
+static void sample_cpu_stats(struct domain *d, uint64_t now, const struct proc_stat *stat, pid_t pid)
 {
 	struct figures *figures = figures_of(d);
 	Gantry__DomainReport *f = PB_NEW(Gantry__DomainReport, gantry__domain_report__init);
@@ -92,7 +92,7 @@ static void reporter_look(struct domain *d, uint64_t now, const struct proc_stat
 	figures->last = f;
 }
 
-static void reporter_idle(Gantry__DomainReport *figures)
+static void mark_vcpus_idle(Gantry__DomainReport *figures)
 {
 	figures->cpu_permille = 0;
 	for (size_t i = 0; i < figures->n_vcpus; i++)
@@ -101,7 +101,7 @@ static void reporter_idle(Gantry__DomainReport *figures)
 
 /* Reads processor times from files, one for each thread. Not for every report, because reports may follow each other
  * quickly and domains are many; and not for each thread while the process has used no time. */
-static void reporter_figures(struct domain *d, Gantry__DomainReport *r)
+static void report_cpu_stats(struct domain *d, Gantry__DomainReport *r)
 {
 	struct figures *f = figures_of(d);
 	uint64_t now = host_now_ms(d->host);
@@ -111,12 +111,12 @@ static void reporter_figures(struct domain *d, Gantry__DomainReport *r)
 		if (f->last && f->last->pid != r->pid)
 			f->load = (struct cpu_load){0};
 		if (proc_stat_read(r->pid, 0, &stat) == 0)
-			cpu_load_add(&f->load, stat.cpu_ns, now);
+			cpu_load_add_sample(&f->load, stat.cpu_ns, now);
 		if (!f->last || f->last->pid != r->pid || f->last->cpu_time_ns != stat.cpu_ns ||
 		    f->last->n_vcpus != d->spec->vcpus)
-			reporter_look(d, now, &stat, r->pid);
+			sample_cpu_stats(d, now, &stat, r->pid);
 		else
-			reporter_idle(f->last);
+			mark_vcpus_idle(f->last);
 		f->at_ms = now;
 	}
 	r->cpu_time_ns = f->last->cpu_time_ns;
@@ -128,20 +128,20 @@ static void reporter_figures(struct domain *d, Gantry__DomainReport *r)
 }
 
 /* A guest that was resumed after a storage error counts as running only after a while (domain_io.h). */
-static enum actual_state reporter_actual(const struct domain *d)
+static enum actual_state effective_domain_state(const struct domain *d)
 {
 	/* Paused for a moment: for a backup, or while the cluster decides which volume is the disk. */
-	if ((domain_mirror_holds(d) || domain_backup_holds(d)) && d->life.actual == ACTUAL_PAUSED && d->life.goal &&
-	    d->life.goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING)
+	if ((domain_mirror_pauses_guest(d) || domain_backup_pauses_guest(d)) && d->life.actual == ACTUAL_PAUSED &&
+	    d->life.goal && d->life.goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING)
 		return ACTUAL_RUNNING;
 	return domain_io_error(d) && (d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_STARTING)
 		       ? ACTUAL_PAUSED
 		       : d->life.actual;
 }
 
-/* Reports drives that are empty although they should have an ISO image (domain_discs.h). A lost image is reported until
+/* Reports drives that are empty although they should have an ISO image (domain_cdrom.h). A lost image is reported until
  * the cluster has recorded that. */
-static void reporter_discs(const struct domain *d, const Gantry__DomainGoal *goal, Gantry__DomainReport *r)
+static void report_empty_cdroms(const struct domain *d, const Gantry__DomainGoal *goal, Gantry__DomainReport *r)
 {
 	for (size_t i = 0; i < d->spec->n_disks && goal->change_task == 0; i++) {
 		const Gantry__Disk *have = d->spec->disks[i];
@@ -150,18 +150,18 @@ static void reporter_discs(const struct domain *d, const Gantry__DomainGoal *goa
 		for (size_t k = 0; have->empty && k < goal->spec->n_disks; k++)
 			wanted |= strcmp(goal->spec->disks[k]->vdev, have->vdev) == 0 && !goal->spec->disks[k]->empty;
 		if (wanted && have->pool[0] != '\0')
-			pb_string_append(&r->away_discs, &r->n_away_discs, have->vdev);
+			pb_string_append(&r->away_cdroms, &r->n_away_cdroms, have->vdev);
 		else if (wanted)
-			pb_string_append(&r->lost_discs, &r->n_lost_discs, have->vdev);
+			pb_string_append(&r->lost_cdroms, &r->n_lost_cdroms, have->vdev);
 	}
 }
 
-static Gantry__DomainReport *reporter_domain(struct domain *d, const Gantry__DomainGoal *goal, bool changing)
+static Gantry__DomainReport *build_domain_report(struct domain *d, const Gantry__DomainGoal *goal, bool changing)
 {
 	Gantry__DomainReport *r = PB_NEW(Gantry__DomainReport, gantry__domain_report__init);
-	struct domain_word word = domain_word(&(struct domain_facts){
+	struct domain_reported_state reported = domain_reported_state(&(struct domain_facts){
 		.goal = goal,
-		.actual = reporter_actual(d),
+		.actual = effective_domain_state(d),
 		.generation = d->life.generation,
 		.end = d->life.run.end,
 		.has_run = d->running_since_ms != 0,
@@ -171,15 +171,15 @@ static Gantry__DomainReport *reporter_domain(struct domain *d, const Gantry__Dom
 
 	pb_set_string(&r->uuid, d->uuid);
 	r->generation = goal->generation;
-	r->state = word.state;
-	if (word.of == WORD_OF_END) {
+	r->state = reported.state;
+	if (reported.of == REPORTED_EXIT) {
 		pb_set_string(&r->reason, d->life.ended.reason);
 		r->guest_shutdown = d->life.ended.guest_shutdown;
 		r->guest_reboot = d->life.ended.guest_reboot;
 		r->hung = d->life.ended.hung;
 		return r;
 	}
-	if (word.of == WORD_OF_OLDER)
+	if (reported.of == REPORTED_WAITING)
 		pb_set_string(&r->reason, "an older QEMU of the domain is being ended");
 	for (size_t i = 0; i < N_DOMAIN_PARTS; i++) {
 		if (d->host->parts[i]->reason && r->reason[0] == '\0')
@@ -192,19 +192,19 @@ static Gantry__DomainReport *reporter_domain(struct domain *d, const Gantry__Dom
 	if (domain_has_qemu(d) && d->life.generation == goal->generation) {
 		r->pid = qemu_process_pid(d->qemu);
 		r->running_since_ms = d->running_since_ms;
-		reporter_discs(d, goal, r);
+		report_empty_cdroms(d, goal, r);
 		const char *accel;
-		if (host_accel_for(d->host, d->spec, &accel, NULL) == 0)
+		if (host_choose_accel(d->host, d->spec, &accel, NULL) == 0)
 			pb_set_string(&r->accel, accel);
 		if (d->vnc)
 			pb_set_string(&r->vnc, d->vnc);
 		if (changing)
-			reporter_figures(d, r);
+			report_cpu_stats(d, r);
 	}
 	return r;
 }
 
-static void reporter_pools(const struct agent *a, Gantry__AgentReport *report, bool changing)
+static void report_pools(const struct agent *a, Gantry__AgentReport *report, bool changing)
 {
 	Gantry__PoolReport *const *pools;
 	size_t n = storage_pool_reports(a->host.storage, &pools);
@@ -222,7 +222,7 @@ static Gantry__AgentReport *reporter_build(const struct agent *a, bool changing)
 {
 	Gantry__AgentReport *report = PB_NEW(Gantry__AgentReport, gantry__agent_report__init);
 
-	report->host = host_info_message(a);
+	report->host = host_info_to_message(a);
 	report->self_fenced = a->fenced;
 	for (const struct domain *d = a->host.domains; d && !report->has_qemus; d = d->next)
 		report->has_qemus = d->life.actual != ACTUAL_ABSENT;
@@ -231,7 +231,7 @@ static Gantry__AgentReport *reporter_build(const struct agent *a, bool changing)
 		report->goals_index = a->host.goals->index;
 		for (struct domain *d = a->host.domains; d; d = d->next)
 			if (d->life.goal)
-				PB_APPEND(report, domains, reporter_domain(d, d->life.goal, changing));
+				PB_APPEND(report, domains, build_domain_report(d, d->life.goal, changing));
 		for (size_t i = 0; i < a->refused->n_domains; i++)
 			PB_APPEND(report, domains, pb_clone(a->refused->domains[i]));
 		for (size_t i = 0; i < a->refused->n_migrations; i++)
@@ -242,24 +242,24 @@ static Gantry__AgentReport *reporter_build(const struct agent *a, bool changing)
 	volume_replicas_report(a, report, changing);
 	domain_save_report(&a->host, report, changing);
 	domain_mirror_report_progress(&a->host, report, changing);
-	domain_fill_report(&a->host, report, changing);
-	domain_store_report(&a->host, report);
+	domain_live_restore_report(&a->host, report, changing);
+	domain_xenstore_report(&a->host, report);
 	image_task_report(a, report);
 	maintenance_report(a, report);
-	reporter_pools(a, report, changing);
+	report_pools(a, report, changing);
 	host_bridge_report(a, report);
 	domain_firewall_report(&a->host, report);
 	host_networks_report(a, report);
 	return report;
 }
 
-static Gantry__HostLoad *reporter_load(struct reporter *r)
+static Gantry__HostLoad *report_host_load(struct reporter *r)
 {
 	Gantry__HostLoad *load = PB_NEW(Gantry__HostLoad, gantry__host_load__init);
 	uint64_t now = host_now_ms(&r->agent->host), cpu_ns;
 
 	if (now - r->load.at_ms >= FIGURES_EVERY_MS && cpu_load_read(&cpu_ns) == 0) {
-		cpu_load_add(&r->load, cpu_ns, now);
+		cpu_load_add_sample(&r->load, cpu_ns, now);
 		r->pressure = cpu_load_pressure();
 	}
 	load->load_1m_permille = (uint32_t)(r->load.load_1m * 1000);
@@ -272,7 +272,8 @@ static Gantry__HostLoad *reporter_load(struct reporter *r)
 /* Facts without the devices would tell the cluster that the host has none. */
 static bool has_new_facts(const struct agent *a)
 {
-	return a->facts && domain_devices_listed(&a->host) && (!a->facts_reported || domain_devices_changed(&a->host));
+	return a->facts && domain_devices_are_scanned(&a->host) &&
+	       (!a->facts_reported || domain_devices_changed(&a->host));
 }
 
 static void reporter_send(struct reporter *r)
@@ -281,7 +282,7 @@ static void reporter_send(struct reporter *r)
 
 	message.body_case = GANTRY__AGENT_MESSAGE__BODY_REPORT;
 	message.report = reporter_build(r->agent, true);
-	message.report->load = reporter_load(r);
+	message.report->load = report_host_load(r);
 	if (has_new_facts(r->agent)) {
 		message.report->host->facts = pb_clone(r->agent->facts);
 		domain_devices_report(&r->agent->host, message.report->host->facts);
@@ -296,7 +297,7 @@ static void reporter_send(struct reporter *r)
 void reporter_update(struct reporter *r)
 {
 	uint64_t now = host_now_ms(&r->agent->host);
-	bool moving = migration_host_active(&r->agent->host) || domain_save_active(&r->agent->host) ||
+	bool moving = migration_host_is_active(&r->agent->host) || domain_save_active(&r->agent->host) ||
 		      domain_mirror_active(&r->agent->host) || domain_backups_active(&r->agent->host);
 	bool due = r->now || has_new_facts(r->agent) ||
 		   now - r->sent_ms >= (moving ? REPORT_MIGRATING_MS : REPORT_EVERY_MS);

@@ -50,7 +50,7 @@ struct usage_meter *usage_meter_new(void)
 	return m;
 }
 
-static void set_disks(struct usage_reading *r, const struct sys_disks *disks)
+static void set_disk_counters(struct usage_reading *r, const struct sys_disks *disks)
 {
 	r->value[USAGE_READ_BYTES] = disks->read_bytes;
 	r->value[USAGE_WRITTEN_BYTES] = disks->written_bytes;
@@ -65,7 +65,7 @@ static void add_sample(struct usage_meter *m, const char *uuid, struct usage_rea
 		       const struct usage_reading *now)
 {
 	if (last->at_ms != 0 && now->at_ms > last->at_ms) {
-		struct usage used = usage_between(last, now);
+		struct usage used = usage_delta(last, now);
 		uint64_t middle_ms = clock_wall_ms() - used.sum[USAGE_MEASURED_MS] / 2;
 		Gantry__UsageSample *sample = usage_sample_new(0, middle_ms / STEP_MS * USAGE_STEP_S, &used);
 
@@ -79,7 +79,7 @@ static void add_sample(struct usage_meter *m, const char *uuid, struct usage_rea
 
 /* ---- domains */
 
-static void read_domain(struct domain *d)
+static void sample_domain_usage(struct domain *d)
 {
 	struct usage_reading now = {.at_ms = host_now_ms(d->host)};
 	pid_t pid = qemu_process_pid(d->qemu);
@@ -97,11 +97,11 @@ static void read_domain(struct domain *d)
 	/* A tap receives what the guest sends. */
 	now.value[USAGE_RECEIVED_BYTES] = taps.sent_bytes;
 	now.value[USAGE_SENT_BYTES] = taps.received_bytes;
-	set_disks(&now, &meter_of(d)->disks);
-	add_sample(agent_of(d->host)->usage, d->uuid, &meter_of(d)->last, &now);
+	set_disk_counters(&now, &meter_of(d)->disks);
+	add_sample(agent_from_host(d->host)->usage, d->uuid, &meter_of(d)->last, &now);
 }
 
-static uint64_t stats_total(json_t *disks, const char *key)
+static uint64_t sum_blockstats(json_t *disks, const char *key)
 {
 	uint64_t total = 0;
 	json_t *disk;
@@ -112,21 +112,21 @@ static uint64_t stats_total(json_t *disks, const char *key)
 	return total;
 }
 
-static void take_disks(struct domain_meter *m, json_t *disks)
+static void parse_blockstats(struct domain_meter *m, json_t *disks)
 {
-	m->disks = (struct sys_disks){.read_bytes = stats_total(disks, "rd_bytes"),
-				      .written_bytes = stats_total(disks, "wr_bytes"),
-				      .reads = stats_total(disks, "rd_operations"),
-				      .writes = stats_total(disks, "wr_operations"),
-				      .read_us = stats_total(disks, "rd_total_time_ns") / 1000,
-				      .write_us = stats_total(disks, "wr_total_time_ns") / 1000};
+	m->disks = (struct sys_disks){.read_bytes = sum_blockstats(disks, "rd_bytes"),
+				      .written_bytes = sum_blockstats(disks, "wr_bytes"),
+				      .reads = sum_blockstats(disks, "rd_operations"),
+				      .writes = sum_blockstats(disks, "wr_operations"),
+				      .read_us = sum_blockstats(disks, "rd_total_time_ns") / 1000,
+				      .write_us = sum_blockstats(disks, "wr_total_time_ns") / 1000};
 	/* The first answer of an adopted QEMU has all that it did before. */
 	if (!m->disks_known)
-		set_disks(&m->last, &m->disks);
+		set_disk_counters(&m->last, &m->disks);
 	m->disks_known = true;
 }
 
-static void on_disks(void *data, int rc, json_t *ret, const struct err *err)
+static void on_blockstats(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct disk_query *query = data;
 	struct domain *d = host_find_domain(query->host, query->uuid);
@@ -134,23 +134,23 @@ static void on_disks(void *data, int rc, json_t *ret, const struct err *err)
 	if (d && meter_of(d)->query == query) {
 		meter_of(d)->query = NULL;
 		if (rc == 0)
-			take_disks(meter_of(d), ret);
+			parse_blockstats(meter_of(d), ret);
 		if (domain_has_qemu(d))
-			read_domain(d);
+			sample_domain_usage(d);
 	}
 	free(query->uuid);
 	free(query);
 }
 
 /* Returns false if QEMU is not asked: it has not answered the last query, or a migration's downtime has begun. */
-static bool ask_disks(struct domain *d)
+static bool query_blockstats(struct domain *d)
 {
 	struct disk_query *query;
 
 	if (d->spec->n_disks == 0 || meter_of(d)->query || !domain_qmp(d) || d->life.actual == ACTUAL_OUTGOING_HELD)
 		return false;
 	query = mem_alloc(sizeof(*query));
-	if (qmp_execute(domain_qmp(d), "query-blockstats", NULL, on_disks, query) < 0) {
+	if (qmp_execute(domain_qmp(d), "query-blockstats", NULL, on_blockstats, query) < 0) {
 		free(query);
 		return false;
 	}
@@ -159,7 +159,7 @@ static bool ask_disks(struct domain *d)
 	return true;
 }
 
-static void tend(struct domain *d)
+static void update_domain_usage(struct domain *d)
 {
 	struct domain_meter *m = meter_of(d);
 	enum actual_state actual = d->life.actual;
@@ -177,18 +177,18 @@ static void tend(struct domain *d)
 		return;
 	m->step = step;
 	m->begun_ms = now;
-	if (!ask_disks(d))
-		read_domain(d);
+	if (!query_blockstats(d))
+		sample_domain_usage(d);
 }
 
-const struct domain_part usage_meter_part = {.size = sizeof(struct domain_meter), .tend = tend};
+const struct domain_part usage_meter_part = {.size = sizeof(struct domain_meter), .reconcile = update_domain_usage};
 
 /* ---- the host */
 
-static void read_host(struct agent *a)
+static void sample_host_usage(struct agent *a)
 {
 	struct usage_reading now = {.at_ms = host_now_ms(&a->host)};
-	struct sys_traffic cards = sys_usage_cards(PATH_SYS, a->host.conf.uplink);
+	struct sys_traffic nics = sys_usage_nics(PATH_SYS, a->host.conf.uplink);
 	struct sys_disks disks = sys_usage_disks(PATH_SYS);
 	uint64_t cpu_ns, memory_bytes, used_bytes;
 
@@ -199,9 +199,9 @@ static void read_host(struct agent *a)
 	now.value[USAGE_MEMORY_MIB] = memory_bytes >> 20;
 	now.value[USAGE_MEMORY_USED_MIB] = used_bytes >> 20;
 	now.value[USAGE_CPU_MS] = cpu_ns / 1000000;
-	now.value[USAGE_RECEIVED_BYTES] = cards.received_bytes;
-	now.value[USAGE_SENT_BYTES] = cards.sent_bytes;
-	set_disks(&now, &disks);
+	now.value[USAGE_RECEIVED_BYTES] = nics.received_bytes;
+	now.value[USAGE_SENT_BYTES] = nics.sent_bytes;
+	set_disk_counters(&now, &disks);
 	add_sample(a->usage, "", &a->usage->last, &now);
 }
 
@@ -234,7 +234,7 @@ void usage_meter_update(struct agent *a)
 
 	if (m->measured_step != wall_ms / STEP_MS) {
 		m->measured_step = wall_ms / STEP_MS;
-		read_host(a);
+		sample_host_usage(a);
 	}
 	if (m->sent_step != (wall_ms - SEND_AFTER_MS) / STEP_MS && has_clusterd(&a->host)) {
 		m->sent_step = (wall_ms - SEND_AFTER_MS) / STEP_MS;

@@ -30,23 +30,23 @@ struct volume_replica {
 	struct agent *agent;
 	Gantry__Volume *volume; /* the newest goal */
 	char *name;		/* POOL/VOLUME */
-	char *trouble;		/* why its gantry-replica cannot be started; NULL: it can */
+	char *error;		/* why its gantry-replica cannot be started; NULL: it can */
 	bool wanted;
 	bool opens;		       /* the volume is made available, and this may not be freed */
 	bool refused;		       /* nobody listens on the control socket that exists */
 	bool ends;		       /* its gantry-replica was told to end */
 	struct rpc_conn *conn;	       /* to its gantry-replica; NULL: none */
-	Gantry__ReplicaReport *said;   /* NULL: nothing yet on this connection */
+	Gantry__ReplicaReport *report; /* NULL: nothing yet on this connection */
 	Gantry__ReplicaOrder *ordered; /* the last one on this connection; NULL: none */
 	struct replica_memory memory;
 	struct replica_step step;
 	uint64_t again_ms; /* not before this is a gantry-replica started */
 };
 
-static void forget_connection(struct volume_replica *c)
+static void reset_connection(struct volume_replica *c)
 {
-	if (c->said)
-		gantry__replica_report__free_unpacked(TAKE_PTR(c->said), NULL);
+	if (c->report)
+		gantry__replica_report__free_unpacked(TAKE_PTR(c->report), NULL);
 	if (c->ordered)
 		gantry__replica_order__free_unpacked(TAKE_PTR(c->ordered), NULL);
 }
@@ -54,19 +54,19 @@ static void forget_connection(struct volume_replica *c)
 static void replica_free(struct volume_replica *c)
 {
 	gantry__volume__free_unpacked(c->volume, NULL);
-	forget_connection(c);
-	free(c->trouble);
+	reset_connection(c);
+	free(c->error);
 	free(c->name);
 	free(c);
 }
 
 /* Returns the number of the pair of replicas; "0": there is only one. Owner: caller. */
-static char *pair_of(const Gantry__Volume *v)
+static char *replica_pair_id(const Gantry__Volume *v)
 {
 	return str_printf("%" PRIu64, v->replica ? v->replica->id : 0);
 }
 
-static char *replica_control(const struct volume_replica *c)
+static char *replica_control_path(const struct volume_replica *c)
 {
 	return str_printf(PATH_REPLICAS "/%s" CONTROL, c->name);
 }
@@ -95,12 +95,12 @@ static const char *state_text(Gantry__ReplicaState state)
 }
 
 /* Each gantry-replica has a new socket, which belongs to the QEMU that uses the volume. */
-static void give_socket(const struct volume_replica *c)
+static void chown_socket_to_qemu(const struct volume_replica *c)
 {
 	struct err err;
 
 	for (const struct domain *d = c->agent->host.domains; d; d = d->next) {
-		const Gantry__Disk *disk = domain_has_qemu(d) ? derived_disk_of(d->spec, c->volume) : NULL;
+		const Gantry__Disk *disk = domain_has_qemu(d) ? derived_disk_of_volume(d->spec, c->volume) : NULL;
 		_cleanup_free_ char *uri = NULL;
 
 		if (disk && domain_disk_uri(d, disk, &uri, &err) < 0)
@@ -110,20 +110,20 @@ static void give_socket(const struct volume_replica *c)
 
 static void replica_on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
-	Gantry__ReplicaReport *said = replica_report(frame);
+	Gantry__ReplicaReport *report = replica_parse_report(frame);
 	struct volume_replica *c = data;
 
-	if (!said)
+	if (!report)
 		return;
-	if (!c->said || c->said->state != said->state)
-		log_notice("volume %s: %s%s%s", c->name, state_text(said->state), *said->reason ? ": " : "",
-			   said->reason);
-	if (!c->said)
-		give_socket(c);
+	if (!c->report || c->report->state != report->state)
+		log_notice("volume %s: %s%s%s", c->name, state_text(report->state), *report->reason ? ": " : "",
+			   report->reason);
+	if (!c->report)
+		chown_socket_to_qemu(c);
 	else
-		gantry__replica_report__free_unpacked(c->said, NULL);
-	c->said = said;
-	host_wake(&c->agent->host);
+		gantry__replica_report__free_unpacked(c->report, NULL);
+	c->report = report;
+	host_schedule_reconcile(&c->agent->host);
 }
 
 static void replica_on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
@@ -133,13 +133,13 @@ static void replica_on_close(struct rpc_conn *conn, int rc, const struct err *er
 	c->conn = NULL;
 	c->refused = rc == -ECONNREFUSED;
 	c->ends = false;
-	if (c->said)
+	if (c->report)
 		c->again_ms = 0; /* it has worked, and a guest may wait for the next one */
-	forget_connection(c);
+	reset_connection(c);
 	if (!c->wanted && !c->opens)
 		replica_free(c);
 	else
-		host_wake(&c->agent->host);
+		host_schedule_reconcile(&c->agent->host);
 }
 
 /* A daemon, as it outlives this agent. */
@@ -150,7 +150,7 @@ static int replica_spawn(const struct volume_replica *c, const struct replica_pa
 
 	if (fd < 0)
 		return err_set(err, errno, "log %s: %s", log, strerror(errno));
-	char **argv = replica_arguments(paths);
+	char **argv = replica_build_argv(paths);
 	const struct spawn_options options = {
 		.argv = (const char *const *)argv, SPAWN_FDS(SPAWN_DEV_NULL, fd, fd), .daemon = true};
 	int rc = spawn_start(&options, NULL, err);
@@ -172,15 +172,15 @@ static Gantry__Disk replica_disk(const struct volume_replica *c)
 
 static int replica_start(const struct volume_replica *c, const char *control, struct err *err)
 {
-	_cleanup_free_ char *folder = str_printf(PATH_REPLICAS_STATE "/%s", c->volume->pool);
-	_cleanup_free_ char *map = str_printf("%s/%s", folder, c->volume->name), *pair = pair_of(c->volume);
+	_cleanup_free_ char *directory = str_printf(PATH_REPLICAS_STATE "/%s", c->volume->pool);
+	_cleanup_free_ char *map = str_printf("%s/%s", directory, c->volume->name), *pair = replica_pair_id(c->volume);
 	_cleanup_free_ char *sockets = str_printf(PATH_REPLICAS "/%s", c->volume->pool), *image = NULL;
 	_cleanup_free_ char *disk = volume_replica_socket(c->volume->pool, c->volume->name);
 	const Gantry__Disk as_disk = replica_disk(c);
 	int rc = storage_disk_uri(c->agent->host.storage, &as_disk, &image, err);
 
 	if (rc == 0)
-		rc = path_make_dirs(folder, 0700, err);
+		rc = path_make_dirs(directory, 0700, err);
 	if (rc == 0)
 		rc = path_make_dirs(sockets, 0711, err); /* a QEMU opens the one that belongs to it */
 	return rc
@@ -195,7 +195,7 @@ static int replica_start(const struct volume_replica *c, const char *control, st
 }
 
 /* The volume is available here. */
-static void replica_on_open(void *data, int rc, const struct err *err)
+static void replica_on_volume_active(void *data, int rc, const struct err *err)
 {
 	_cleanup_free_ char *control = NULL;
 	struct volume_replica *c = data;
@@ -207,22 +207,22 @@ static void replica_on_open(void *data, int rc, const struct err *err)
 			replica_free(c);
 		return;
 	}
-	control = replica_control(c);
+	control = replica_control_path(c);
 	if (rc == 0) {
 		rc = replica_start(c, control, &why);
 		err = &why;
 	}
-	if (rc < 0 && (!c->trouble || strcmp(c->trouble, err->text) != 0))
+	if (rc < 0 && (!c->error || strcmp(c->error, err->text) != 0))
 		log_error("volume %s: %s", c->name, err->text);
-	str_set(&c->trouble, rc < 0 ? err->text : NULL);
+	str_set(&c->error, rc < 0 ? err->text : NULL);
 	c->again_ms = host_now_ms(&c->agent->host) + (rc < 0 ? AGAIN_MS : STARTS_MS);
-	host_wake(&c->agent->host);
+	host_schedule_reconcile(&c->agent->host);
 }
 
-static void replica_reach(struct volume_replica *c)
+static void replica_connect_or_start(struct volume_replica *c)
 {
 	static const struct rpc_callbacks callbacks = {.on_frame = replica_on_frame, .on_close = replica_on_close};
-	_cleanup_free_ char *control = replica_control(c);
+	_cleanup_free_ char *control = replica_control_path(c);
 	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
 	Gantry__Disk disk = replica_disk(c), *disks = &disk;
 	struct err err;
@@ -237,15 +237,15 @@ static void replica_reach(struct volume_replica *c)
 	c->again_ms = host_now_ms(&c->agent->host) + AGAIN_MS;
 	spec.disks = &disks;
 	spec.n_disks = 1;
-	c->opens = storage_check_volumes(c->agent->host.storage, &spec, replica_on_open, c, &err) == 0;
+	c->opens = storage_check_volumes(c->agent->host.storage, &spec, replica_on_volume_active, c, &err) == 0;
 	if (!c->opens)
-		str_set(&c->trouble, err.text);
+		str_set(&c->error, err.text);
 }
 
 /* ---- what it is told ---- */
 
 /* message: the body's. */
-static void replica_tell(struct volume_replica *c, Gantry__ReplicaOrder__BodyCase body, void *message)
+static void replica_send_command(struct volume_replica *c, Gantry__ReplicaOrder__BodyCase body, void *message)
 {
 	Gantry__ReplicaOrder order = GANTRY__REPLICA_ORDER__INIT;
 
@@ -260,7 +260,7 @@ static void replica_tell(struct volume_replica *c, Gantry__ReplicaOrder__BodyCas
 }
 
 /* Returns the host of the secondary replica, or NULL if it is not online. */
-static const Gantry__PeerHost *replica_peer(const struct volume_replica *c)
+static const Gantry__PeerHost *replica_peer_host(const struct volume_replica *c)
 {
 	const Gantry__AgentGoals *goals = c->agent->host.goals;
 
@@ -274,7 +274,7 @@ static const Gantry__PeerHost *replica_peer(const struct volume_replica *c)
 static void connect_secondary(struct volume_replica *c)
 {
 	Gantry__ReplicaConnect connect = GANTRY__REPLICA_CONNECT__INIT;
-	const Gantry__PeerHost *peer = replica_peer(c);
+	const Gantry__PeerHost *peer = replica_peer_host(c);
 
 	if (peer) {
 		connect.host = peer->name;
@@ -283,10 +283,10 @@ static void connect_secondary(struct volume_replica *c)
 		connect.generation = c->volume->replica->generation;
 		connect.volume = c->name;
 	}
-	replica_tell(c, GANTRY__REPLICA_ORDER__BODY_CONNECT, &connect);
+	replica_send_command(c, GANTRY__REPLICA_ORDER__BODY_CONNECT, &connect);
 }
 
-static void replica_serve(struct volume_replica *c)
+static void replica_order_secondary(struct volume_replica *c)
 {
 	Gantry__ReplicaServe serve = GANTRY__REPLICA_SERVE__INIT;
 	const struct hostconf *conf = &c->agent->host.conf;
@@ -295,28 +295,28 @@ static void replica_serve(struct volume_replica *c)
 	serve.generation = c->volume->replica->generation;
 	serve.address = conf->migration_address[0] ? conf->migration_address : conf->address;
 	serve.port = replica_port(c);
-	replica_tell(c, GANTRY__REPLICA_ORDER__BODY_SERVE, &serve);
+	replica_send_command(c, GANTRY__REPLICA_ORDER__BODY_SERVE, &serve);
 }
 
-static void replica_go_alone(struct volume_replica *c)
+static void replica_order_standalone(struct volume_replica *c)
 {
 	Gantry__ReplicaAlone alone = GANTRY__REPLICA_ALONE__INIT;
 
-	alone.round = c->said->round;
-	replica_tell(c, GANTRY__REPLICA_ORDER__BODY_ALONE, &alone);
+	alone.round = c->report->round;
+	replica_send_command(c, GANTRY__REPLICA_ORDER__BODY_ALONE, &alone);
 }
 
-static void replica_end(struct volume_replica *c)
+static void replica_order_exit(struct volume_replica *c)
 {
 	Gantry__ReplicaEnd end = GANTRY__REPLICA_END__INIT;
 
-	replica_tell(c, GANTRY__REPLICA_ORDER__BODY_END, &end);
+	replica_send_command(c, GANTRY__REPLICA_ORDER__BODY_END, &end);
 	c->ends = true;
 }
 
 /* ---- once per pass ---- */
 
-static bool is_being_made(const struct volume_replica *c)
+static bool is_being_created(const struct volume_replica *c)
 {
 	const Gantry__VolumeReplica *replica = c->volume->replica;
 
@@ -324,33 +324,34 @@ static bool is_being_made(const struct volume_replica *c)
 	       strcmp(replica->host, c->agent->host.conf.name) == 0;
 }
 
-static void replica_tend(struct volume_replica *c)
+static void replica_reconcile(struct volume_replica *c)
 {
-	_cleanup_free_ char *pair = pair_of(c->volume);
+	_cleanup_free_ char *pair = replica_pair_id(c->volume);
 
 	c->step = (struct replica_step){0};
-	if (c->ends || (c->conn && !c->said))
+	if (c->ends || (c->conn && !c->report))
 		return;
 	if (!c->conn) {
-		if (!c->opens && !is_being_made(c))
-			replica_reach(c);
+		if (!c->opens && !is_being_created(c))
+			replica_connect_or_start(c);
 		return;
 	}
 	/* What it knows about the other replica is about a former one. */
-	if (strcmp(c->said->pair, pair) != 0) {
-		replica_end(c);
+	if (strcmp(c->report->pair, pair) != 0) {
+		replica_order_exit(c);
 		return;
 	}
-	c->step = replica_rule(c->volume, c->agent->host.conf.name, c->said, host_now_ms(&c->agent->host), &c->memory);
+	c->step = replica_decide_step(c->volume, c->agent->host.conf.name, c->report, host_now_ms(&c->agent->host),
+				      &c->memory);
 	if (c->step.order == REPLICA_GO_ALONE)
-		replica_go_alone(c);
+		replica_order_standalone(c);
 	else if (c->step.order == REPLICA_CONNECT)
 		connect_secondary(c);
 	else if (c->step.order == REPLICA_SERVE)
-		replica_serve(c);
+		replica_order_secondary(c);
 }
 
-static struct volume_replica *replica_of(const struct agent *a, const char *pool, const char *volume)
+static struct volume_replica *replica_find(const struct agent *a, const char *pool, const char *volume)
 {
 	struct volume_replica *c = a->replicas;
 
@@ -363,14 +364,14 @@ static struct volume_replica *replica_of(const struct agent *a, const char *pool
 static void replica_drop(struct volume_replica *c)
 {
 	if (c->conn) {
-		replica_end(c);
+		replica_order_exit(c);
 		rpc_conn_close(c->conn, NULL);
 	} else if (!c->opens) {
 		replica_free(c);
 	}
 }
 
-static void replicas_take_goals(struct agent *a)
+static void replicas_apply_goals(struct agent *a)
 {
 	const Gantry__AgentGoals *goals = a->host.goals;
 
@@ -378,7 +379,7 @@ static void replicas_take_goals(struct agent *a)
 		c->wanted = false;
 	for (size_t i = 0; i < goals->n_replicas; i++) {
 		const Gantry__Volume *v = goals->replicas[i];
-		struct volume_replica *c = replica_of(a, v->pool, v->name);
+		struct volume_replica *c = replica_find(a, v->pool, v->name);
 
 		if (!c) {
 			c = mem_alloc(sizeof(*c));
@@ -411,7 +412,7 @@ static size_t count_replicas(const struct agent *a)
 	return n;
 }
 
-static void stray_on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_orphan_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	Gantry__ReplicaOrder order = GANTRY__REPLICA_ORDER__INIT;
 	Gantry__ReplicaEnd end = GANTRY__REPLICA_END__INIT;
@@ -421,14 +422,14 @@ static void stray_on_frame(struct rpc_conn *conn, const struct frame *frame, voi
 	rpc_send_message(conn, FRAME_REPLICA, &order.base);
 }
 
-static void stray_on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_orphan_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 }
 
-static bool is_control_of_replica(const struct agent *a, const char *path)
+static bool is_known_control_socket(const struct agent *a, const char *path)
 {
 	for (const struct volume_replica *c = a->replicas; c; c = c->next) {
-		_cleanup_free_ char *control = replica_control(c);
+		_cleanup_free_ char *control = replica_control_path(c);
 
 		if (strcmp(control, path) == 0)
 			return true;
@@ -438,9 +439,9 @@ static bool is_control_of_replica(const struct agent *a, const char *path)
 
 /* Ends the processes of replicas that the host lost while no agent ran, or none was connected to them. They would keep
  * their images open. */
-static void end_strays(struct agent *a)
+static void stop_orphaned_replicas(struct agent *a)
 {
-	static const struct rpc_callbacks callbacks = {.on_frame = stray_on_frame, .on_close = stray_on_close};
+	static const struct rpc_callbacks callbacks = {.on_frame = on_orphan_frame, .on_close = on_orphan_close};
 	struct rpc_conn *conn;
 	struct err err;
 	glob_t found;
@@ -448,7 +449,7 @@ static void end_strays(struct agent *a)
 	if (glob(PATH_REPLICAS "/*/*" CONTROL, 0, NULL, &found) != 0)
 		return;
 	for (size_t i = 0; i < found.gl_pathc; i++)
-		if (!is_control_of_replica(a, found.gl_pathv[i]))
+		if (!is_known_control_socket(a, found.gl_pathv[i]))
 			(void)replica_connect(a->host.loop, found.gl_pathv[i], &callbacks, NULL, &conn, &err);
 	globfree(&found);
 }
@@ -462,19 +463,19 @@ void volume_replicas_update(struct agent *a)
 		bool first = !a->replicas_goals;
 
 		a->replicas_goals = a->host.goals_count;
-		replicas_take_goals(a);
+		replicas_apply_goals(a);
 		if (first || count_replicas(a) < before)
-			end_strays(a);
+			stop_orphaned_replicas(a);
 	}
 	for (struct volume_replica *c = a->replicas; c; c = c->next)
-		replica_tend(c);
+		replica_reconcile(c);
 }
 
-bool volume_replicas_serve(const struct agent *a, const Gantry__DomainSpec *spec)
+bool volume_replicas_are_ready(const struct agent *a, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
-		const struct volume_replica *c = replica_of(a, spec->disks[i]->pool, spec->disks[i]->volume);
-		if (c && !c->said)
+		const struct volume_replica *c = replica_find(a, spec->disks[i]->pool, spec->disks[i]->volume);
+		if (c && !c->report)
 			return false;
 	}
 	return true;
@@ -485,17 +486,17 @@ void volume_replicas_report(const struct agent *a, Gantry__AgentReport *report, 
 	for (const struct volume_replica *c = a->replicas; c; c = c->next) {
 		Gantry__SecondaryReport *r;
 
-		if (!c->step.asks && !(changing && c->said && c->said->remaining_bytes > 0))
+		if (!c->step.requests && !(changing && c->report && c->report->remaining_bytes > 0))
 			continue;
 		r = PB_NEW(Gantry__SecondaryReport, gantry__secondary_report__init);
 		pb_set_string(&r->pool, c->volume->pool);
 		pb_set_string(&r->volume, c->volume->name);
 		r->state = c->step.state;
 		r->stuck = c->step.stuck;
-		r->index = c->step.asks ? c->volume->replica->index : 0;
-		pb_set_string(&r->reason, c->said->reason);
-		r->remaining_bytes = c->said->remaining_bytes;
-		r->total_bytes = c->said->total_bytes;
+		r->index = c->step.requests ? c->volume->replica->index : 0;
+		pb_set_string(&r->reason, c->report->reason);
+		r->remaining_bytes = c->report->remaining_bytes;
+		r->total_bytes = c->report->total_bytes;
 		PB_APPEND(report, replicas, r);
 	}
 }

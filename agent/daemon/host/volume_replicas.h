@@ -7,6 +7,6 @@
 
 void volume_replicas_update(struct agent *a);
 /* Whether QEMU can open all disks of the specification: those of such volumes need a gantry-replica. */
-bool volume_replicas_serve(const struct agent *a, const Gantry__DomainSpec *spec);
+bool volume_replicas_are_ready(const struct agent *a, const Gantry__DomainSpec *spec);
 /* Appends to the report, which owns the messages. */
 void volume_replicas_report(const struct agent *a, Gantry__AgentReport *report, bool changing);

@@ -34,14 +34,14 @@ struct volume_task {
 	struct err err;
 };
 
-static bool volume_task_same(const Gantry__Volume *x, const Gantry__Volume *y)
+static bool volume_task_matches(const Gantry__Volume *x, const Gantry__Volume *y)
 {
 	return x->task_id == y->task_id && strcmp(x->pool, y->pool) == 0 && strcmp(x->name, y->name) == 0 &&
 	       x->state == y->state;
 }
 
 /* The first reason counts. */
-static void volume_task_note(struct volume_task *t, int rc, const struct err *err)
+static void volume_task_record_error(struct volume_task *t, int rc, const struct err *err)
 {
 	if (rc >= 0 || t->rc < 0)
 		return;
@@ -49,22 +49,22 @@ static void volume_task_note(struct volume_task *t, int rc, const struct err *er
 	t->err = *err;
 }
 
-static void volume_task_fill(struct volume_task *t);
+static void volume_task_restore_raw(struct volume_task *t);
 
 static void volume_task_done(void *data, int rc, const struct err *err)
 {
 	struct volume_task *t = data;
 
 	if (rc == VOLUME_WAITS) {
-		volume_task_fill(t);
+		volume_task_restore_raw(t);
 		return;
 	}
 	if (t->making) {
 		t->making = false;
 		t->made = rc == 0;
-		volume_task_note(t, rc, err);
+		volume_task_record_error(t, rc, err);
 		if (t->server) {
-			backup_program_end(t->server);
+			backup_program_stop(t->server);
 			return;
 		}
 		rc = t->rc;
@@ -80,15 +80,15 @@ static void volume_task_done(void *data, int rc, const struct err *err)
 	if (rc < 0)
 		log_error("task %" PRIu64 ": volume %s/%s: %s", t->volume->task_id, t->volume->pool, t->volume->name,
 			  t->err.text);
-	host_wake(&t->agent->host);
+	host_schedule_reconcile(&t->agent->host);
 }
 
-static void volume_task_make(struct volume_task *t)
+static void volume_task_create_volume(struct volume_task *t)
 {
 	struct storage *st = t->agent->host.storage;
 	struct err err;
-	int rc = storage_volume_do(st, t->volume->file ? volume_copy_file : volume_create, t->volume, volume_task_done,
-				   t, &err);
+	int rc = storage_volume_run_op(st, t->volume->file ? volume_copy_file : volume_create, t->volume,
+				       volume_task_done, t, &err);
 
 	if (rc < 0)
 		volume_task_done(t, rc, &err);
@@ -96,7 +96,7 @@ static void volume_task_make(struct volume_task *t)
 
 /* ---- a volume that is created from a backup ---- */
 
-static void volume_task_on_served(void *data, const Gantry__BackupStep *step)
+static void on_backup_served(void *data, const Gantry__BackupStep *step)
 {
 	struct volume_task *t = data;
 
@@ -104,101 +104,101 @@ static void volume_task_on_served(void *data, const Gantry__BackupStep *step)
 
 	/* qemu-img would only say that it cannot read. */
 	if (step->n_damage > 0)
-		volume_task_note(t, err_set(&err, EBADMSG, "the backup is damaged: %s", step->damage[0]), &err);
+		volume_task_record_error(t, err_set(&err, EBADMSG, "the backup is damaged: %s", step->damage[0]), &err);
 	if (!step->ready || t->making)
 		return;
 	t->volume->size_bytes = step->total_bytes;
 	t->making = true;
-	volume_task_make(t);
+	volume_task_create_volume(t);
 }
 
-static void volume_task_on_server_end(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void on_backup_server_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct volume_task *t = data;
 
 	t->server = NULL;
 	if (!t->made)
-		volume_task_note(t, rc, err);
+		volume_task_record_error(t, rc, err);
 	if (!t->making)
 		volume_task_done(t, t->rc, &t->err);
 }
 
-static int volume_task_ask_repository(struct volume_task *t, Gantry__BackupVerb verb,
-				      const struct backup_program_callbacks *callbacks, struct err *err)
+static int start_backup_helper(struct volume_task *t, Gantry__BackupVerb verb,
+			       const struct backup_program_callbacks *callbacks, struct err *err)
 {
-	_cleanup_free_ char *socket = volume_restore_socket(t->volume);
+	_cleanup_free_ char *socket = volume_restore_socket_path(t->volume);
 
 	t->rc = 0;
 	t->made = false;
-	return volume_backup_ask(&t->agent->host, t->volume, verb, socket, callbacks, t, &t->server, err);
+	return volume_backup_start_helper(&t->agent->host, t->volume, verb, socket, callbacks, t, &t->server, err);
 }
 
-static void volume_task_published(void *data, int rc, const struct err *err)
+static void volume_task_on_published(void *data, int rc, const struct err *err)
 {
 	struct volume_task *t = data;
 
-	volume_task_note(t, rc, err);
+	volume_task_record_error(t, rc, err);
 	volume_task_done(t, t->rc, &t->err);
 }
 
-static void volume_task_filled(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void volume_task_finish_restore(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct volume_task *t = data;
 	struct err why;
 
 	t->server = NULL;
-	volume_task_note(t, rc, err);
-	rc = storage_volume_do(t->agent->host.storage, rc < 0 ? volume_discard : volume_publish, t->volume,
-			       volume_task_published, t, &why);
+	volume_task_record_error(t, rc, err);
+	rc = storage_volume_run_op(t->agent->host.storage, rc < 0 ? volume_discard_partial : volume_publish, t->volume,
+				   volume_task_on_published, t, &why);
 	if (rc < 0)
-		volume_task_published(t, rc, &why);
+		volume_task_on_published(t, rc, &why);
 }
 
-static void volume_task_on_filled(void *data, const Gantry__BackupStep *step)
+static void on_restore_helper_exit(void *data, const Gantry__BackupStep *step)
 {
 	((struct volume_task *)data)->volume->done_bytes = step->done_bytes;
 }
 
 /* gantry-backup writes a raw volume itself. */
-static void volume_task_fill(struct volume_task *t)
+static void volume_task_restore_raw(struct volume_task *t)
 {
-	static const struct backup_program_callbacks callbacks = {.on_step = volume_task_on_filled,
-								  .on_end = volume_task_filled};
+	static const struct backup_program_callbacks callbacks = {.on_step = on_restore_helper_exit,
+								  .on_end = volume_task_finish_restore};
 	struct err err;
-	int rc = volume_task_ask_repository(t, GANTRY__BACKUP_VERB__BACKUP_VERB_WRITE, &callbacks, &err);
+	int rc = start_backup_helper(t, GANTRY__BACKUP_VERB__BACKUP_VERB_WRITE, &callbacks, &err);
 
 	if (rc < 0)
-		volume_task_filled(t, rc, NULL, &err);
+		volume_task_finish_restore(t, rc, NULL, &err);
 }
 
-static void volume_task_serve(struct volume_task *t)
+static void volume_task_serve_backup(struct volume_task *t)
 {
-	static const struct backup_program_callbacks callbacks = {.on_step = volume_task_on_served,
-								  .on_end = volume_task_on_server_end};
+	static const struct backup_program_callbacks callbacks = {.on_step = on_backup_served,
+								  .on_end = on_backup_server_exit};
 	const Gantry__Pool *pool = storage_find_pool(t->agent->host.storage, t->volume->pool);
-	_cleanup_free_ char *path = pool ? volume_half_path(pool, t->volume) : NULL;
+	_cleanup_free_ char *path = pool ? volume_partial_path(pool, t->volume) : NULL;
 	struct err err;
 	int rc = 0;
 
 	/* guest/domain_fill.c does the rest. */
 	if (path || t->volume->fill_task)
-		volume_task_make(t);
+		volume_task_create_volume(t);
 	else
-		rc = volume_task_ask_repository(t, GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE, &callbacks, &err);
+		rc = start_backup_helper(t, GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE, &callbacks, &err);
 	if (rc < 0)
 		volume_task_done(t, rc, &err);
 }
 
-static void volume_task_firmware_restored(void *data, int rc, const struct err *err)
+static void on_firmware_restored(void *data, int rc, const struct err *err)
 {
 	if (rc == 0)
-		volume_task_serve(data);
+		volume_task_serve_backup(data);
 	else
 		volume_task_done(data, rc, err);
 }
 
 /* The UEFI variables come first, as for a copy. */
-static void volume_task_on_backup(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void on_backup_manifest(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct volume_task *t = data;
 	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, t->volume->firmware_of);
@@ -206,12 +206,12 @@ static void volume_task_on_backup(void *data, int rc, const Gantry__BackupStep *
 	struct err why;
 
 	t->server = NULL;
-	if (firmware && firmware_store_is_length(firmware->len)) {
+	if (firmware && firmware_store_is_valid_size(firmware->len)) {
 		rc = storage_file_put(t->agent->host.storage, t->volume->pool, name, firmware->data, firmware->len,
-				      volume_task_firmware_restored, t, &why);
+				      on_firmware_restored, t, &why);
 		err = &why;
 	} else if (rc == 0) {
-		volume_task_serve(t);
+		volume_task_serve_backup(t);
 	}
 	if (rc < 0)
 		volume_task_done(t, rc, err);
@@ -219,28 +219,28 @@ static void volume_task_on_backup(void *data, int rc, const Gantry__BackupStep *
 
 static void volume_task_restore(struct volume_task *t)
 {
-	static const struct backup_program_callbacks callbacks = {.on_end = volume_task_on_backup};
+	static const struct backup_program_callbacks callbacks = {.on_end = on_backup_manifest};
 	struct err err;
 	int rc;
 
 	if (t->volume->firmware_of[0] == '\0') {
-		volume_task_serve(t);
+		volume_task_serve_backup(t);
 		return;
 	}
-	rc = volume_task_ask_repository(t, GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW, &callbacks, &err);
+	rc = start_backup_helper(t, GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW, &callbacks, &err);
 	if (rc < 0)
 		volume_task_done(t, rc, &err);
 }
 
 /* ---- */
 
-static void volume_task_firmware_copied(void *data, int rc, const struct err *err)
+static void on_firmware_copied(void *data, int rc, const struct err *err)
 {
 	struct volume_task *t = data;
 
 	/* A domain that has never run has no UEFI variables. */
 	if (rc == 0 || rc == -ENOENT)
-		volume_task_make(t);
+		volume_task_create_volume(t);
 	else
 		volume_task_done(t, rc, err);
 }
@@ -258,19 +258,19 @@ static void volume_task_create(struct volume_task *t)
 		return;
 	}
 	if (v->firmware_of[0] == '\0') {
-		volume_task_make(t);
+		volume_task_create_volume(t);
 		return;
 	}
 	rc = storage_file_copy(t->agent->host.storage, &(struct storage_file){v->copy_from, name},
-			       &(struct storage_file){v->pool, name}, FIRMWARE_STORE_BYTES, volume_task_firmware_copied,
-			       t, &err);
+			       &(struct storage_file){v->pool, name}, FIRMWARE_STORE_BYTES, on_firmware_copied, t,
+			       &err);
 	if (rc < 0)
 		volume_task_done(t, rc, &err);
 }
 
 /* ---- a volume that is resized ---- */
 
-static const Gantry__Disk *volume_task_disk(const struct volume_task *t, const Gantry__DomainSpec *spec)
+static const Gantry__Disk *volume_task_find_disk(const struct volume_task *t, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; spec && i < spec->n_disks; i++)
 		if (strcmp(spec->disks[i]->pool, t->volume->pool) == 0 &&
@@ -279,17 +279,17 @@ static const Gantry__Disk *volume_task_disk(const struct volume_task *t, const G
 	return NULL;
 }
 
-static void volume_task_on_size(void *data, int rc, json_t *ret, const struct err *err)
+static void on_block_resize_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	bool there = domain_is_alive(d);
-	struct volume_task *t = agent_of(d->host)->volumes;
+	struct volume_task *t = agent_from_host(d->host)->volumes;
 
 	while (t && (!t->busy || !t->domain || strcmp(t->domain, d->uuid) != 0))
 		t = t->next;
 	if (!t)
 		return;
-	host_wake(d->host);
+	host_schedule_reconcile(d->host);
 	fault_point("volume.resize.told");
 	/* If QEMU has ended meanwhile, nobody needs to be told. */
 	if (rc < 0 && !there)
@@ -298,7 +298,7 @@ static void volume_task_on_size(void *data, int rc, json_t *ret, const struct er
 		volume_task_done(t, rc, err);
 }
 
-static void volume_task_grown(void *data, int rc, const struct err *err)
+static void volume_task_on_grown(void *data, int rc, const struct err *err)
 {
 	struct volume_task *t = data;
 	struct domain *d = t->domain ? host_find_domain(&t->agent->host, t->domain) : NULL;
@@ -307,12 +307,12 @@ static void volume_task_grown(void *data, int rc, const struct err *err)
 	fault_point("volume.resize.grown");
 	if (rc < 0 || !t->domain)
 		volume_task_done(t, rc, err);
-	else if (!d ||
-		 domain_ask(d, "block_resize",
-			    json_pack("{s:s, s:I}", "node-name", node, "size", (json_int_t)t->volume->new_size_bytes),
-			    volume_task_on_size) < 0)
+	else if (!d || domain_qmp_execute(d, "block_resize",
+					  json_pack("{s:s, s:I}", "node-name", node, "size",
+						    (json_int_t)t->volume->new_size_bytes),
+					  on_block_resize_reply) < 0)
 		t->busy = false;
-	host_wake(&t->agent->host);
+	host_schedule_reconcile(&t->agent->host);
 }
 
 /* Waits for a domain that should run here but whose QEMU does not answer (yet): it may have the volume open. */
@@ -326,22 +326,22 @@ static void volume_task_resize(struct volume_task *t)
 	str_set(&t->domain, NULL);
 	str_set(&t->vdev, NULL);
 	for (size_t i = 0; i < h->goals->n_domains; i++)
-		awaited |= volume_task_disk(t, h->goals->domains[i]->spec) != NULL;
+		awaited |= volume_task_find_disk(t, h->goals->domains[i]->spec) != NULL;
 	for (const struct domain *d = h->domains; d; d = d->next) {
-		const Gantry__Disk *disk = domain_has_qemu(d) ? volume_task_disk(t, d->spec) : NULL;
+		const Gantry__Disk *disk = domain_has_qemu(d) ? volume_task_find_disk(t, d->spec) : NULL;
 		if (!disk)
 			continue;
 		/* A resize conflicts with the same jobs as any other change. */
-		awaited = !d->qmp_ready || !domain_qmp(d) || domain_lacks_disks(d) ||
-			  job_blocker(&d->life.run.jobs, (struct job_requests){0}, JOB_CHANGE) != JOB_NONE;
+		awaited = !d->qmp_ready || !domain_qmp(d) || domain_has_inactive_disks(d) ||
+			  job_find_blocker(&d->life.run.jobs, (struct job_requests){0}, JOB_CHANGE) != JOB_NONE;
 		str_set(&t->domain, d->uuid);
 		str_set(&t->vdev, disk->vdev);
 	}
 	if (awaited)
 		return;
 	t->busy = true;
-	rc = storage_volume_do(h->storage, t->domain ? volume_resize_below : volume_resize, t->volume,
-			       volume_task_grown, t, &err);
+	rc = storage_volume_run_op(h->storage, t->domain ? volume_resize_underlying : volume_resize, t->volume,
+				   volume_task_on_grown, t, &err);
 	if (rc < 0)
 		volume_task_done(t, rc, &err);
 }
@@ -349,7 +349,7 @@ static void volume_task_resize(struct volume_task *t)
 /* ---- */
 
 /* The qemu-img of an agent that was killed may still be writing the file: waits for it. */
-static void volume_task_exported(void *data, int rc, const struct err *err)
+static void volume_task_on_exported(void *data, int rc, const struct err *err)
 {
 	struct volume_task *t = data;
 
@@ -376,32 +376,32 @@ static void volume_task_begin(struct volume_task *t)
 	/* An existing file of that name is never overwritten: its creation fails. An incomplete one has another name,
 	 * and is started again. */
 	if (t->volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_DELETING)
-		rc = storage_volume_do(t->agent->host.storage, volume_delete, t->volume, volume_task_done, t, &err);
+		rc = storage_volume_run_op(t->agent->host.storage, volume_delete, t->volume, volume_task_done, t, &err);
 	else if (t->volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_EXPORTING)
-		rc = storage_volume_do(t->agent->host.storage, volume_copy_file, t->volume, volume_task_exported, t,
-				       &err);
+		rc = storage_volume_run_op(t->agent->host.storage, volume_copy_file, t->volume, volume_task_on_exported,
+					   t, &err);
 	else if (t->volume->adopt)
-		rc = storage_volume_do(t->agent->host.storage, volume_adopt, t->volume, volume_task_done, t, &err);
+		rc = storage_volume_run_op(t->agent->host.storage, volume_adopt, t->volume, volume_task_done, t, &err);
 	else
 		volume_task_create(t);
 	if (rc < 0)
 		volume_task_done(t, rc, &err);
 }
 
-static bool volume_task_wanted(const struct agent *a, const struct volume_task *t)
+static bool volume_task_is_wanted(const struct agent *a, const struct volume_task *t)
 {
 	for (size_t i = 0; i < a->host.goals->n_volumes; i++)
-		if (volume_task_same(a->host.goals->volumes[i]->volume, t->volume))
+		if (volume_task_matches(a->host.goals->volumes[i]->volume, t->volume))
 			return true;
 	return false;
 }
 
-static void volume_task_ignore(void *data, int rc, const struct err *err)
+static void ignore_result(void *data, int rc, const struct err *err)
 {
 }
 
 /* The volume was created, but is no longer wanted: the record of its creator is needed to delete it. */
-static bool volume_task_is_undone(const struct agent *a, const struct volume_task *t)
+static bool volume_task_is_rolled_back(const struct agent *a, const struct volume_task *t)
 {
 	for (size_t i = 0; i < a->host.goals->n_volumes; i++) {
 		const Gantry__Volume *v = a->host.goals->volumes[i]->volume;
@@ -412,28 +412,28 @@ static bool volume_task_is_undone(const struct agent *a, const struct volume_tas
 	return false;
 }
 
-static void volume_task_give_up(struct volume_task *t)
+static void volume_task_cancel(struct volume_task *t)
 {
 	if (t->server && !t->making)
-		backup_program_end(t->server);
-	volume_give_up(t->volume);
+		backup_program_stop(t->server);
+	volume_cancel_create(t->volume);
 }
 
-static void volume_task_forget(struct agent *a)
+static void volume_task_prune(struct agent *a)
 {
 	for (struct volume_task **p = &a->volumes; *p;) {
 		struct volume_task *t = *p;
-		bool wanted = volume_task_wanted(a, t);
+		bool wanted = volume_task_is_wanted(a, t);
 		if (t->busy && !wanted && t->volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_CREATING)
-			volume_task_give_up(t);
+			volume_task_cancel(t);
 		if (t->busy || wanted) {
 			p = &t->next;
 			continue;
 		}
 		if (t->done && t->rc == 0 && t->volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_CREATING &&
-		    !volume_task_is_undone(a, t))
-			(void)storage_volume_do(a->host.storage, volume_known, t->volume, volume_task_ignore, NULL,
-						NULL);
+		    !volume_task_is_rolled_back(a, t))
+			(void)storage_volume_run_op(a->host.storage, volume_clear_creator_task, t->volume,
+						    ignore_result, NULL, NULL);
 		*p = t->next;
 		gantry__volume__free_unpacked(t->volume, NULL);
 		free(t->domain);
@@ -443,35 +443,35 @@ static void volume_task_forget(struct agent *a)
 }
 
 /* Tasks that copy or use the volume have to end first. */
-static bool volume_task_waits(const struct agent *a, const Gantry__Volume *v)
+static bool volume_task_is_blocked(const struct agent *a, const Gantry__Volume *v)
 {
 	if (v->state != GANTRY__VOLUME_STATE__VOLUME_STATE_DELETING)
 		return false;
 	for (const struct volume_task *t = a->volumes; t; t = t->next)
 		if (t->busy && strcmp(t->volume->pool, v->pool) == 0 && strcmp(t->volume->name, v->name) == 0)
 			return true;
-	return domain_mirror_uses(&a->host, v);
+	return domain_mirror_uses_volume(&a->host, v);
 }
 
 void volume_task_update(struct agent *a)
 {
 	if (!a->host.goals)
 		return;
-	volume_task_forget(a);
+	volume_task_prune(a);
 	for (size_t i = 0; i < a->host.goals->n_volumes; i++) {
 		const Gantry__Volume *v = a->host.goals->volumes[i]->volume;
 		struct volume_task *t;
 		for (t = a->volumes; t; t = t->next)
-			if (volume_task_same(t->volume, v))
+			if (volume_task_matches(t->volume, v))
 				break;
 		if (t) {
 			if (!t->busy && !t->done && host_now_ms(&a->host) >= t->again_ms)
 				volume_task_begin(t);
 			else if (t->busy && v->give_up)
-				volume_task_give_up(t);
+				volume_task_cancel(t);
 			continue;
 		}
-		if (volume_task_waits(a, v))
+		if (volume_task_is_blocked(a, v))
 			continue;
 		t = mem_alloc(sizeof(*t));
 		t->agent = a;

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_ports.h"
-#include "agent/daemon/migration/guest_measure.h"
+#include "agent/daemon/migration/dirty_rate.h"
 #include "lib/cluster/network_kind.h"
 #include "lib/base/buf.h"
 #include "lib/base/clock.h"
@@ -17,7 +17,7 @@
 #include "lib/base/paths.h"
 #include "migrate/bandwidth_probe.h"
 #include "hypervisor/network/bridge.h"
-#include "hypervisor/network/segment_mark.h"
+#include "hypervisor/network/l2_probe.h"
 #include "lib/pb/pb.h"
 
 #define MARK_EVERY_MS 100
@@ -27,7 +27,7 @@ struct migration_facts {
 	struct host *host;
 	struct check base;
 	Gantry__MigrationCheck *check;
-	Gantry__MigrationChecked *answer;
+	Gantry__MigrationChecked *reply;
 	unsigned pending; /* open parts; the answer is sent when the last one is done */
 	uv_work_t files;
 	uv_timer_t marks;
@@ -38,18 +38,18 @@ struct migration_facts {
 
 /* ---- the answer */
 
-static void migration_facts_closed(uv_handle_t *handle)
+static void on_precheck_closed(uv_handle_t *handle)
 {
 	struct migration_facts *f = handle->data;
 
 	f->host->n_checks--;
 	gantry__migration_check__free_unpacked(f->check, NULL);
-	gantry__migration_checked__free_unpacked(f->answer, NULL);
+	gantry__migration_checked__free_unpacked(f->reply, NULL);
 	free(f->sockets);
 	free(f);
 }
 
-static void migration_facts_part_done(struct migration_facts *f)
+static void finish_precheck_part(struct migration_facts *f)
 {
 	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
 	const struct domain *d;
@@ -58,36 +58,36 @@ static void migration_facts_part_done(struct migration_facts *f)
 		return;
 	d = host_find_domain(f->host, f->check->spec->uuid);
 	if (f->measured && f->bytes_per_s != 0 && d)
-		f->answer->prediction =
-			guest_measure_predict(d, f->bytes_per_s, f->check->limit_bytes_per_s, f->check->options);
+		f->reply->prediction =
+			dirty_rate_predict_migration(d, f->bytes_per_s, f->check->limit_bytes_per_s, f->check->options);
 	message.body_case = GANTRY__AGENT_MESSAGE__BODY_MIGRATION_CHECKED;
-	message.migration_checked = f->answer;
-	client_end_check(&f->base, &message);
-	uv_close((uv_handle_t *)&f->marks, migration_facts_closed);
+	message.migration_checked = f->reply;
+	client_send_check_result(&f->base, &message);
+	uv_close((uv_handle_t *)&f->marks, on_precheck_closed);
 }
 
 /* ---- files: on a thread, because the file system may not answer */
 
-static void migration_facts_add_file(Gantry__MigrationChecked *answer, const char *path)
+static void migration_facts_add_file(Gantry__MigrationChecked *reply, const char *path)
 {
 	Gantry__FileFact *fact;
 
 	if (*path != '/')
 		return;
-	for (size_t i = 0; i < answer->n_files; i++)
-		if (strcmp(answer->files[i]->path, path) == 0)
+	for (size_t i = 0; i < reply->n_files; i++)
+		if (strcmp(reply->files[i]->path, path) == 0)
 			return;
 	fact = PB_NEW(Gantry__FileFact, gantry__file_fact__init);
 	pb_set_string(&fact->path, path);
-	PB_APPEND(answer, files, fact);
+	PB_APPEND(reply, files, fact);
 }
 
 static void migration_facts_stat_files(uv_work_t *work)
 {
 	struct migration_facts *f = work->data;
 
-	for (size_t i = 0; i < f->answer->n_files; i++) {
-		Gantry__FileFact *fact = f->answer->files[i];
+	for (size_t i = 0; i < f->reply->n_files; i++) {
+		Gantry__FileFact *fact = f->reply->files[i];
 		struct stat st;
 
 		fact->found = stat(fact->path, &st) == 0;
@@ -100,24 +100,24 @@ static void migration_facts_stat_files(uv_work_t *work)
 	}
 }
 
-static void migration_facts_files_known(uv_work_t *work, int status)
+static void on_files_checked(uv_work_t *work, int status)
 {
-	migration_facts_part_done(work->data);
+	finish_precheck_part(work->data);
 }
 
-static void migration_facts_ask_files(struct migration_facts *f)
+static void check_files(struct migration_facts *f)
 {
 	const Gantry__DomainSpec *spec = f->check->spec;
 
-	migration_facts_add_file(f->answer, spec->kernel);
-	migration_facts_add_file(f->answer, spec->ramdisk);
-	migration_facts_add_file(f->answer, spec->firmware);
+	migration_facts_add_file(f->reply, spec->kernel);
+	migration_facts_add_file(f->reply, spec->ramdisk);
+	migration_facts_add_file(f->reply, spec->firmware);
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (*spec->disks[i]->pool == '\0')
-			migration_facts_add_file(f->answer, spec->disks[i]->path);
+			migration_facts_add_file(f->reply, spec->disks[i]->path);
 	f->files.data = f;
 	f->pending++;
-	if (uv_queue_work(f->host->loop, &f->files, migration_facts_stat_files, migration_facts_files_known) < 0)
+	if (uv_queue_work(f->host->loop, &f->files, migration_facts_stat_files, on_files_checked) < 0)
 		f->pending--;
 }
 
@@ -130,60 +130,60 @@ static void migration_facts_add_bridge(struct migration_facts *f, const char *na
 	const struct hostconf *conf = &f->host->conf;
 	Gantry__BridgeFact *fact;
 
-	for (size_t i = 0; i < f->answer->n_bridges; i++)
-		if (strcmp(f->answer->bridges[i]->name, name) == 0)
+	for (size_t i = 0; i < f->reply->n_bridges; i++)
+		if (strcmp(f->reply->bridges[i]->name, name) == 0)
 			return;
 	fact = PB_NEW(Gantry__BridgeFact, gantry__bridge_fact__init);
 	pb_set_string(&fact->name, name);
 	fact->found =
 		strcmp(name, conf->bridge) == 0 ? bridge_ensure(name, conf->uplink, NULL) == 0 : bridge_exists(name);
-	PB_APPEND(f->answer, bridges, fact);
+	PB_APPEND(f->reply, bridges, fact);
 }
 
-static void migration_facts_on_mark(uv_timer_t *timer)
+static void on_l2_probe(uv_timer_t *timer)
 {
 	struct migration_facts *f = timer->data;
 	bool last = ++f->marked == MARK_TIMES;
 
-	for (size_t i = 0; i < f->answer->n_bridges; i++) {
+	for (size_t i = 0; i < f->reply->n_bridges; i++) {
 		if (f->sockets[i] < 0)
 			continue;
 		if (f->check->incoming)
-			f->answer->bridges[i]->heard |= segment_mark_heard(f->sockets[i], f->check->segment.data);
+			f->reply->bridges[i]->heard |= l2_probe_was_received(f->sockets[i], f->check->segment.data);
 		else
-			(void)segment_mark_send(f->sockets[i], 0, f->check->segment.data, 0, NULL);
+			(void)l2_probe_send(f->sockets[i], 0, f->check->segment.data, 0, NULL);
 		if (last)
 			close(f->sockets[i]);
 	}
 	if (!last)
 		return;
 	uv_timer_stop(timer);
-	migration_facts_part_done(f);
+	finish_precheck_part(f);
 }
 
 /* Each host has a default bridge of its own: the hosts only have to be connected. */
-static void migration_facts_ask_bridges(struct migration_facts *f)
+static void check_bridges(struct migration_facts *f)
 {
 	const Gantry__DomainSpec *spec = f->check->spec;
 
 	for (size_t i = 0; i < spec->n_nics; i++) {
 		char bridge[NETWORK_IFNAME_BYTES];
 
-		if (host_bridge_of(f->host, spec->nics[i], bridge))
+		if (host_resolve_bridge(f->host, spec->nics[i], bridge))
 			migration_facts_add_bridge(f, bridge);
 	}
-	if (f->answer->n_bridges == 0 || f->check->segment.len != SEGMENT_MARK_BYTES)
+	if (f->reply->n_bridges == 0 || f->check->segment.len != SEGMENT_MARK_BYTES)
 		return;
-	f->sockets = mem_alloc(f->answer->n_bridges * sizeof(*f->sockets));
-	for (size_t i = 0; i < f->answer->n_bridges; i++)
-		f->sockets[i] = segment_mark_open(f->answer->bridges[i]->name, NULL);
+	f->sockets = mem_alloc(f->reply->n_bridges * sizeof(*f->sockets));
+	for (size_t i = 0; i < f->reply->n_bridges; i++)
+		f->sockets[i] = l2_probe_open(f->reply->bridges[i]->name, NULL);
 	f->pending++;
-	uv_timer_start(&f->marks, migration_facts_on_mark, f->check->incoming ? MARK_EVERY_MS : 0, MARK_EVERY_MS);
+	uv_timer_start(&f->marks, on_l2_probe, f->check->incoming ? MARK_EVERY_MS : 0, MARK_EVERY_MS);
 }
 
 /* ---- certificate */
 
-static uint64_t migration_facts_asn1_ms(const ASN1_TIME *time)
+static uint64_t asn1_time_to_ms(const ASN1_TIME *time)
 {
 	struct tm tm;
 
@@ -196,13 +196,13 @@ static void migration_facts_read_certificate(struct migration_facts *f)
 
 	if (!cert)
 		return;
-	f->answer->certificate_from_ms = migration_facts_asn1_ms(X509_get0_notBefore(cert));
-	f->answer->certificate_until_ms = migration_facts_asn1_ms(X509_get0_notAfter(cert));
+	f->reply->certificate_from_ms = asn1_time_to_ms(X509_get0_notBefore(cert));
+	f->reply->certificate_until_ms = asn1_time_to_ms(X509_get0_notAfter(cert));
 }
 
 /* ---- devices: whatever prevents QEMU from migrating them */
 
-static void migration_facts_blockers_known(void *data, int rc, json_t *ret, const struct err *err)
+static void on_migration_blockers(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct migration_facts *f = data;
 	const json_t *reasons = json_object_get(ret, "blocked-reasons"); /* no text: nothing blocks the migration */
@@ -212,13 +212,12 @@ static void migration_facts_blockers_known(void *data, int rc, json_t *ret, cons
 	if (rc == 0) {
 		json_array_foreach (reasons, i, reason)
 			if (json_is_string(reason))
-				pb_string_append(&f->answer->blockers, &f->answer->n_blockers,
-						 json_string_value(reason));
+				pb_string_append(&f->reply->blockers, &f->reply->n_blockers, json_string_value(reason));
 	}
-	migration_facts_part_done(f);
+	finish_precheck_part(f);
 }
 
-static void migration_facts_ask_qemu(struct migration_facts *f)
+static void query_migration_blockers(struct migration_facts *f)
 {
 	const struct domain *d = host_find_domain(f->host, f->check->spec->uuid);
 	struct qmp *qmp = domain_qmp(d);
@@ -226,47 +225,47 @@ static void migration_facts_ask_qemu(struct migration_facts *f)
 	if (f->check->incoming || !qmp)
 		return;
 	f->pending++;
-	if (qmp_execute(qmp, "query-migrate", NULL, migration_facts_blockers_known, f) < 0)
+	if (qmp_execute(qmp, "query-migrate", NULL, on_migration_blockers, f) < 0)
 		f->pending--;
 }
 
 /* ---- prediction */
 
-static void migration_facts_cannot_tell(struct migration_facts *f, const char *why)
+static void set_prediction_error(struct migration_facts *f, const char *why)
 {
-	if (*f->answer->no_prediction == '\0')
-		pb_set_string(&f->answer->no_prediction, why);
+	if (*f->reply->no_prediction == '\0')
+		pb_set_string(&f->reply->no_prediction, why);
 }
 
-static void migration_facts_guest_known(void *data, int rc, const struct err *err)
+static void on_dirty_rate_measured(void *data, int rc, const struct err *err)
 {
 	struct migration_facts *f = data;
 
 	f->measured = rc == 0;
 	if (rc < 0)
-		migration_facts_cannot_tell(f, err->text);
-	migration_facts_part_done(f);
+		set_prediction_error(f, err->text);
+	finish_precheck_part(f);
 }
 
-static void migration_facts_way_known(void *data, int rc, uint64_t bytes_per_s, const struct err *err)
+static void on_bandwidth_measured(void *data, int rc, uint64_t bytes_per_s, const struct err *err)
 {
 	struct migration_facts *f = data;
 
 	f->bytes_per_s = bytes_per_s;
 	if (rc < 0)
-		migration_facts_cannot_tell(f, err->text);
-	migration_facts_part_done(f);
+		set_prediction_error(f, err->text);
+	finish_precheck_part(f);
 }
 
-static void migration_facts_predict(struct migration_facts *f)
+static void start_prediction(struct migration_facts *f)
 {
 	struct err err;
 	int rc;
 
 	f->pending++;
-	rc = guest_measure(f->host, f->check->spec->uuid, migration_facts_guest_known, f, &err);
+	rc = dirty_rate_measure(f->host, f->check->spec->uuid, on_dirty_rate_measured, f, &err);
 	if (rc < 0)
-		migration_facts_guest_known(f, rc, &err);
+		on_dirty_rate_measured(f, rc, &err);
 	if (f->check->bandwidth_bytes_per_s != 0) {
 		f->bytes_per_s = f->check->bandwidth_bytes_per_s;
 		return;
@@ -276,12 +275,12 @@ static void migration_facts_predict(struct migration_facts *f)
 		rc = err_set(&err, ENOENT, "this host has no certificate of the cluster yet");
 	else
 		rc = bandwidth_probe_start(f->host->loop, f->host->tls, f->check->peer_host, f->check->peer_address,
-					   PORT_MIGRATION, migration_facts_way_known, f, &err);
+					   PORT_MIGRATION, on_bandwidth_measured, f, &err);
 	if (rc < 0)
-		migration_facts_way_known(f, rc, 0, &err);
+		on_bandwidth_measured(f, rc, 0, &err);
 }
 
-int migration_facts_ask(struct client *c, const Gantry__MigrationCheck *check, struct err *err)
+int migration_facts_collect(struct client *c, const Gantry__MigrationCheck *check, struct err *err)
 {
 	struct host *h = c->host;
 	struct migration_facts *f;
@@ -293,18 +292,18 @@ int migration_facts_ask(struct client *c, const Gantry__MigrationCheck *check, s
 				      h->conf.name);
 	f = mem_alloc(sizeof(*f));
 	*f = (struct migration_facts){.host = h, .check = pb_clone(check), .pending = 1};
-	f->answer = PB_NEW(Gantry__MigrationChecked, gantry__migration_checked__init);
-	f->answer->clock_ms = clock_wall_ms();
+	f->reply = PB_NEW(Gantry__MigrationChecked, gantry__migration_checked__init);
+	f->reply->clock_ms = clock_wall_ms();
 	uv_timer_init(h->loop, &f->marks);
 	f->marks.data = f;
 	client_begin_check(c, &f->base, CHECK_MIGRATION);
 	h->n_checks++;
 	migration_facts_read_certificate(f);
-	migration_facts_ask_files(f);
-	migration_facts_ask_bridges(f);
-	migration_facts_ask_qemu(f);
+	check_files(f);
+	check_bridges(f);
+	query_migration_blockers(f);
 	if (check->predict && !check->incoming)
-		migration_facts_predict(f);
-	migration_facts_part_done(f);
+		start_prediction(f);
+	finish_precheck_part(f);
 	return 0;
 }

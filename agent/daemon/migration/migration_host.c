@@ -11,7 +11,7 @@
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/job_slot.h"
-#include "agent/daemon/migration/guest_measure.h"
+#include "agent/daemon/migration/dirty_rate.h"
 #include "lib/cluster/tcg_quirks.h"
 #include "lib/base/buf.h"
 #include "lib/base/log.h"
@@ -34,16 +34,16 @@ struct migration {
 	Gantry__MigrationReport *report; /* the engine's last report, completed by the agent */
 	bool tried;			 /* the engine was created, or that has failed: there is never a second one */
 	bool reserve_wanted, hand_over_wanted;
-	uint64_t reserve_ms;	       /* the engine has requested room for the guest */
-	bool decided, settled;	       /* engine_decide() was called; on_settled was called */
-	bool aborting;		       /* the domain waits for on_settled */
-	uint64_t waits_ms;	       /* since when it waits for the job slot */
-	uint64_t looked_ms, silent_ms; /* the QEMU was found by this agent, and QMP has not answered yet */
+	uint64_t reserve_ms;		/* the engine has requested capacity for the guest */
+	bool decided, settled;		/* engine_commit_or_abort() was called; on_settled was called */
+	bool aborting;			/* the domain waits for on_settled */
+	uint64_t waits_ms;		/* since when it waits for the job slot */
+	uint64_t checked_ms, silent_ms; /* the QEMU was found by this agent, and QMP has not answered yet */
 	int settle_rc;
 	struct err settle_err;
 };
 
-static struct migration *migration_host_find(const struct host *h, uint64_t task_id)
+static struct migration *find_migration(const struct host *h, uint64_t task_id)
 {
 	for (struct migration *m = h->migrations; m; m = m->next)
 		if (m->task_id == task_id)
@@ -51,7 +51,7 @@ static struct migration *migration_host_find(const struct host *h, uint64_t task
 	return NULL;
 }
 
-static struct migration *migration_host_of(const struct domain *d)
+static struct migration *migration_of_domain(const struct domain *d)
 {
 	for (struct migration *m = d->host->migrations; m; m = m->next)
 		if (strcmp(m->uuid, d->uuid) == 0 && m->task_id == d->life.run.task_id)
@@ -59,37 +59,37 @@ static struct migration *migration_host_of(const struct domain *d)
 	return NULL;
 }
 
-static struct domain *migration_host_domain(const struct migration *m)
+static struct domain *domain_of_migration(const struct migration *m)
 {
 	struct domain *d = host_find_domain(m->host, m->uuid);
 
 	return d && d->life.run.task_id == m->task_id ? d : NULL;
 }
 
-static void migration_host_fail(struct migration *m, const char *reason)
+static void fail_migration(struct migration *m, const char *reason)
 {
 	if (!m->report->failed) {
 		m->report->failed = true;
 		pb_set_string(&m->report->reason, reason);
 		log_error("task %" PRIu64 ": %s", m->task_id, reason);
 	}
-	host_wake(m->host);
+	host_schedule_reconcile(m->host);
 }
 
 /* ---- callbacks of the engine: they only record what happened; the pass acts on it ---- */
 
-static int migration_host_note_complete(struct domain *d, bool post_copy, struct err *err)
+static int record_transfer_complete(struct domain *d, bool post_copy, struct err *err)
 {
 	if (!d || d->life.actual == ACTUAL_STOPPING || d->life.actual == ACTUAL_ENDED ||
 	    d->life.actual == ACTUAL_ABSENT)
 		return err_set(err, ESRCH, "the destination QEMU has ended");
-	return domain_event(d, (struct life_event){.kind = LIFE_INCOMING_COMPLETE, .post_copy = post_copy}, err);
+	return domain_handle_event(d, (struct life_event){.kind = LIFE_INCOMING_COMPLETE, .post_copy = post_copy}, err);
 }
 
-static void migration_host_on_report(void *data, struct engine *en, const Gantry__MigrationReport *report)
+static void on_engine_report(void *data, struct engine *en, const Gantry__MigrationReport *report)
 {
 	struct migration *m = data;
-	struct domain *d = migration_host_domain(m);
+	struct domain *d = domain_of_migration(m);
 	bool running = m->report->running, failed = m->report->failed;
 	Gantry__MigrationReport *copy = pb_clone(report);
 	struct err err;
@@ -101,7 +101,7 @@ static void migration_host_on_report(void *data, struct engine *en, const Gantry
 	copy->running |= running;
 	/* The record comes before the report: after the report COMMIT may be applied at any time, also while this agent
 	 * restarts. */
-	if (copy->ready_to_commit && migration_host_note_complete(d, copy->post_copy, &err) < 0) {
+	if (copy->ready_to_commit && record_transfer_complete(d, copy->post_copy, &err) < 0) {
 		copy->ready_to_commit = false;
 		copy->failed = true;
 		pb_set_string(&copy->reason, err.text);
@@ -110,27 +110,27 @@ static void migration_host_on_report(void *data, struct engine *en, const Gantry
 		log_error("task %" PRIu64 ": %s", m->task_id, copy->reason);
 	gantry__migration_report__free_unpacked(m->report, NULL);
 	m->report = copy;
-	host_wake(m->host);
+	host_schedule_reconcile(m->host);
 }
 
-static void migration_host_on_hand_over(void *data, struct engine *en)
+static void on_lease_handover_due(void *data, struct engine *en)
 {
 	struct migration *m = data;
 
 	m->hand_over_wanted = true;
-	host_wake(m->host);
+	host_schedule_reconcile(m->host);
 }
 
-static void migration_host_on_reserve(void *data, struct engine *en)
+static void on_reserve_request(void *data, struct engine *en)
 {
 	struct migration *m = data;
 
 	m->reserve_wanted = true;
 	m->reserve_ms = host_now_ms(m->host);
-	host_wake(m->host);
+	host_schedule_reconcile(m->host);
 }
 
-static void migration_host_on_settled(void *data, struct engine *en, int rc, const struct err *err)
+static void on_engine_finished(void *data, struct engine *en, int rc, const struct err *err)
 {
 	struct migration *m = data;
 
@@ -138,37 +138,37 @@ static void migration_host_on_settled(void *data, struct engine *en, int rc, con
 	m->settle_rc = rc;
 	if (rc < 0 && err)
 		m->settle_err = *err;
-	host_wake(m->host);
+	host_schedule_reconcile(m->host);
 }
 
 /* Acts at once, so that the connections are known before the guest continues. */
-static void migration_host_on_connections(void *data, struct engine *en, const Gantry__MigrationConnections *list)
+static void on_conntrack_received(void *data, struct engine *en, const Gantry__MigrationConnections *list)
 {
-	const struct domain *d = migration_host_domain(data);
+	const struct domain *d = domain_of_migration(data);
 	char **taps;
 
 	if (!d || !d->spec)
 		return;
-	taps = domain_port_names(d);
-	domain_firewall_import(d, taps, list);
+	taps = domain_tap_names(d);
+	domain_firewall_import_conntrack(d, taps, list);
 	strv_free(taps);
 }
 
 static const struct engine_callbacks engine_callbacks = {
-	.on_report = migration_host_on_report,
-	.on_hand_over = migration_host_on_hand_over,
-	.on_reserve = migration_host_on_reserve,
-	.on_connections = migration_host_on_connections,
-	.on_settled = migration_host_on_settled,
+	.on_report = on_engine_report,
+	.on_hand_over = on_lease_handover_due,
+	.on_reserve = on_reserve_request,
+	.on_connections = on_conntrack_received,
+	.on_settled = on_engine_finished,
 };
 
 /* ---- engines ---- */
 
-static struct engine_options migration_host_options(const struct migration *m)
+static struct engine_options build_engine_options(const struct migration *m)
 {
 	const char *accel = "";
 
-	host_accel_for(m->host, m->goal->spec, &accel, NULL);
+	host_choose_accel(m->host, m->goal->spec, &accel, NULL);
 	return (struct engine_options){
 		.slow_start = tcg_needs_unaligned_ram(accel, QEMU_MAJOR(m->host->accel.qemu_version)),
 		.goal = m->goal,
@@ -181,7 +181,7 @@ static struct engine_options migration_host_options(const struct migration *m)
 
 /* Returns 0 if the source can begin, -EAGAIN if it has to wait, or another error with err. It does not wait for ever: a
  * migration has a place in the cluster's queue, and reserves memory. */
-static int migration_host_admit(struct migration *m, struct domain *d, struct err *err)
+static int check_source_can_start(struct migration *m, struct domain *d, struct err *err)
 {
 	enum job_kind blocker;
 
@@ -195,7 +195,7 @@ static int migration_host_admit(struct migration *m, struct domain *d, struct er
 	if ((d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED && d->life.actual != ACTUAL_SAVING) ||
 	    d->life.generation != m->goal->source_generation)
 		return err_set(err, ESRCH, "the domain is not running on the source");
-	blocker = domain_job_blocker(d, JOB_MIGRATION);
+	blocker = domain_job_find_blocker(d, JOB_MIGRATION);
 	if (blocker != JOB_NONE) {
 		m->waits_ms = m->waits_ms ?: host_now_ms(m->host);
 		if (host_now_ms(m->host) - m->waits_ms < JOB_SLOT_MS)
@@ -204,7 +204,7 @@ static int migration_host_admit(struct migration *m, struct domain *d, struct er
 			       job_name(blocker), JOB_SLOT_MS / 1000);
 	}
 	/* Without a QMP session the engine fails at once. */
-	if (!domain_life_is_ready_for(&d->life, JOB_MIGRATION, true, false))
+	if (!domain_life_is_ready_for_job(&d->life, JOB_MIGRATION, true, false))
 		return -EAGAIN;
 	return d->life.run.memory_sent ? err_set(err, EBUSY, DOMAIN_MEMORY_SENT) : 0;
 }
@@ -215,7 +215,7 @@ static void migration_host_start_source(struct migration *m)
 	struct engine_options options;
 	Gantry__MigrationPrediction *prediction;
 	struct err err;
-	int rc = migration_host_admit(m, d, &err);
+	int rc = check_source_can_start(m, d, &err);
 
 	if (rc == -EAGAIN)
 		return;
@@ -223,21 +223,21 @@ static void migration_host_start_source(struct migration *m)
 	if (rc == 0 && m->goal->task->remote)
 		rc = tls_context_for_peer(m->goal->peer_fingerprint, &m->peer_tls, &err);
 	if (rc < 0) {
-		migration_host_fail(m, err.text);
+		fail_migration(m, err.text);
 		return;
 	}
-	options = migration_host_options(m);
-	options.full = guest_measure_is_full(d);
-	rc = domain_event(d, (struct life_event){.kind = LIFE_LEAVES, .task_id = m->task_id}, &err);
-	options.prediction = prediction = guest_measure_predict(d, m->goal->known_bandwidth_bytes_per_s,
-								m->goal->bandwidth_bytes_per_s, m->goal->task->options);
+	options = build_engine_options(m);
+	options.full = guest_memory_is_resident(d);
+	rc = domain_handle_event(d, (struct life_event){.kind = LIFE_LEAVES, .task_id = m->task_id}, &err);
+	options.prediction = prediction = dirty_rate_predict_migration(
+		d, m->goal->known_bandwidth_bytes_per_s, m->goal->bandwidth_bytes_per_s, m->goal->task->options);
 	if (rc == 0)
 		rc = engine_source_start(m->host->loop, &options, d->qemu, &engine_callbacks, m, &m->engine, &err);
 	gantry__migration_prediction__free_unpacked(prediction, NULL);
 	if (rc < 0) {
 		m->engine = NULL;
-		domain_event(d, (struct life_event){.kind = LIFE_STAYS}, NULL);
-		migration_host_fail(m, err.text);
+		domain_handle_event(d, (struct life_event){.kind = LIFE_STAYS}, NULL);
+		fail_migration(m, err.text);
 		return;
 	}
 	if (d->leases)
@@ -247,7 +247,7 @@ static void migration_host_start_source(struct migration *m)
 
 /* A destination QEMU that this agent has found instead of creating: its report depends on how far the previous agent
  * came. */
-static void migration_host_adopted_destination(struct migration *m, const struct domain *d)
+static void report_adopted_destination(struct migration *m, const struct domain *d)
 {
 	/* Found by its record; QMP has not reported its status yet. */
 	if (d->life.actual == ACTUAL_STARTING)
@@ -258,29 +258,29 @@ static void migration_host_adopted_destination(struct migration *m, const struct
 		m->report->ready_to_commit = true;
 		m->report->post_copy = d->life.run.post_copy;
 	} else if (d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED && !d->life.run.activating) {
-		migration_host_fail(m, "the agent of the destination was restarted during the migration");
+		fail_migration(m, "the agent of the destination was restarted during the migration");
 	}
 }
 
-static void migration_host_make_destination(struct migration *m)
+static void create_destination_engine(struct migration *m)
 {
-	struct engine_options options = migration_host_options(m);
-	struct domain *d = migration_host_domain(m);
+	struct engine_options options = build_engine_options(m);
+	struct domain *d = domain_of_migration(m);
 	struct err err;
 
 	if (d && d->life.run.adopted && d->life.actual != ACTUAL_ABSENT) {
-		migration_host_adopted_destination(m, d);
+		report_adopted_destination(m, d);
 		return;
 	}
 	m->tried = true;
 	if (engine_destination_new(m->host->loop, &options, NULL, &engine_callbacks, m, &m->engine, &err) < 0) {
 		m->engine = NULL;
-		migration_host_fail(m, err.text);
+		fail_migration(m, err.text);
 	}
 }
 
-/* Makes room for the guest by starting its QEMU; migration_host_reserved() tells the engine. */
-static int migration_host_make_room(struct domain *d, const Gantry__MigrationGoal *goal, struct err *err)
+/* Frees capacity for the guest by starting its QEMU; migration_host_on_reserved() tells the engine. */
+static int start_incoming_qemu(struct domain *d, const Gantry__MigrationGoal *goal, struct err *err)
 {
 	uint64_t free_bytes = host_memory_free(d->host, goal->spec->huge_pages);
 	const char *accel;
@@ -288,30 +288,30 @@ static int migration_host_make_room(struct domain *d, const Gantry__MigrationGoa
 
 	if (d->life.actual != ACTUAL_ABSENT || d->life.pending > 0)
 		return err_set(err, EBUSY, "domain '%s': an older QEMU of it is still on host '%s' (%s)",
-			       goal->spec->name, d->host->conf.name, reconcile_state_word(d->life.actual));
+			       goal->spec->name, d->host->conf.name, reconcile_state_to_string(d->life.actual));
 	if (goal->spec->memory_bytes > free_bytes)
 		return err_set(err, ENOMEM, "domain '%s' needs %" PRIu64 " MiB, host '%s' has %" PRIu64 " MiB free%s",
 			       goal->spec->name, goal->spec->memory_bytes >> 20, d->host->conf.name, free_bytes >> 20,
 			       goal->spec->huge_pages ? " in such huge pages" : "");
-	rc = host_accel_for(d->host, goal->spec, &accel, err);
+	rc = host_choose_accel(d->host, goal->spec, &accel, err);
 	if (rc < 0)
 		return rc;
-	domain_launch_plan(d, goal->task->arrives_as ? goal->task->arrives_as : goal->spec);
-	return domain_event(d,
-			    (struct life_event){.kind = LIFE_INCOMING_WANTED,
-						.generation = goal->task->generation,
-						.task_id = goal->task->id},
-			    err);
+	domain_launch_set_spec(d, goal->task->arrives_as ? goal->task->arrives_as : goal->spec);
+	return domain_handle_event(d,
+				   (struct life_event){.kind = LIFE_INCOMING_WANTED,
+						       .generation = goal->task->generation,
+						       .task_id = goal->task->id},
+				   err);
 }
 
-static void migration_host_reserve(struct migration *m)
+static void reserve_destination(struct migration *m)
 {
 	struct domain *d;
 	struct err err;
-	int rc = host_get_domain(m->host, m->uuid, m->goal->spec->name, &d, &err);
+	int rc = host_find_or_add_domain(m->host, m->uuid, m->goal->spec->name, &d, &err);
 
 	if (rc == 0 && m->engine && !m->decided)
-		rc = migration_host_make_room(d, m->goal, &err);
+		rc = start_incoming_qemu(d, m->goal, &err);
 	/* The domain returns before the remains of its last stay have ended. */
 	if (rc == -EBUSY && host_now_ms(m->host) - m->reserve_ms < OLDER_QEMU_MS)
 		return;
@@ -319,43 +319,43 @@ static void migration_host_reserve(struct migration *m)
 	if (!m->engine || m->decided)
 		return;
 	if (rc < 0)
-		engine_reserved(m->engine, rc, NULL, &err);
+		engine_on_destination_reserved(m->engine, rc, NULL, &err);
 }
 
-void migration_host_reserved(struct domain *d, int rc, const struct err *err)
+void migration_host_on_reserved(struct domain *d, int rc, const struct err *err)
 {
-	struct migration *m = migration_host_of(d);
+	struct migration *m = migration_of_domain(d);
 
 	if (!m || !m->engine || m->decided)
 		return;
-	engine_reserved(m->engine, rc, rc == 0 ? d->qemu : NULL, err);
+	engine_on_destination_reserved(m->engine, rc, rc == 0 ? d->qemu : NULL, err);
 }
 
-static void migration_host_handed(void *data, int rc, const struct err *err)
+static void on_leases_handed_over(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
-	struct migration *m = migration_host_of(d);
+	struct migration *m = migration_of_domain(d);
 
 	if (m && m->engine && !m->decided)
-		engine_leases_handed(m->engine, rc, err);
+		engine_on_leases_handed_over(m->engine, rc, err);
 }
 
-static void migration_host_send_connections(struct migration *m, const struct domain *d)
+static void send_conntrack(struct migration *m, const struct domain *d)
 {
-	char **taps = domain_port_names(d);
-	Gantry__MigrationConnections *list = domain_firewall_export(d, taps);
+	char **taps = domain_tap_names(d);
+	Gantry__MigrationConnections *list = domain_firewall_export_conntrack(d, taps);
 
 	strv_free(taps);
 	if (!list)
 		return;
-	engine_send_connections(m->engine, list);
+	engine_send_conntrack(m->engine, list);
 	gantry__migration_connections__free_unpacked(list, NULL);
 }
 
-static void migration_host_hand_over(struct migration *m)
+static void hand_over_leases(struct migration *m)
 {
 	struct domain_call *call;
-	struct domain *d = migration_host_domain(m);
+	struct domain *d = domain_of_migration(m);
 	struct err err;
 	int rc;
 
@@ -368,84 +368,84 @@ static void migration_host_hand_over(struct migration *m)
 		/* No host of another cluster ever uses these volumes. */
 		const char *next = m->goal->task->remote ? m->host->conf.name : m->goal->peer_host;
 
-		domain_event(d, (struct life_event){.kind = LIFE_HANDS_OVER}, NULL);
-		call = domain_call_new(d, JOB_NONE, migration_host_handed);
+		domain_handle_event(d, (struct life_event){.kind = LIFE_HANDS_OVER}, NULL);
+		call = domain_call_new(d, JOB_NONE, on_leases_handed_over);
 		rc = domain_call_started(call, storage_leases_hand_over(d->leases, next, m->goal->task->generation,
 									domain_call_done, call));
 		if (rc == 0) {
-			migration_host_send_connections(m, d); /* while the storage works */
+			send_conntrack(m, d); /* while the storage works */
 			return;
 		}
 		err_set(&err, -rc, "domain '%s': its leases cannot be handed over: %s", d->name, strerror(-rc));
 	}
-	engine_leases_handed(m->engine, rc, &err);
+	engine_on_leases_handed_over(m->engine, rc, &err);
 }
 
 /* ---- decisions ---- */
 
-static void migration_host_decide(struct migration *m, bool commit)
+static void apply_commit_or_abort(struct migration *m, bool commit)
 {
 	if (m->decided)
 		return;
 	m->decided = true;
 	log_notice("task %" PRIu64 ": %s", m->task_id, commit ? "committed" : "aborted");
 	if (m->engine)
-		engine_decide(m->engine, commit);
+		engine_commit_or_abort(m->engine, commit);
 	else
 		m->settled = true;
 }
 
-void migration_host_activating(struct domain *d)
+void migration_host_on_activating(struct domain *d)
 {
-	struct migration *m = migration_host_of(d);
+	struct migration *m = migration_of_domain(d);
 
 	if (m && m->engine)
-		engine_activating(m->engine);
+		engine_mark_activation_start(m->engine);
 }
 
-void migration_host_activated(struct domain *d)
+void migration_host_on_activated(struct domain *d)
 {
-	struct migration *m = migration_host_of(d);
+	struct migration *m = migration_of_domain(d);
 
 	if (!m)
 		return;
 	m->report->running = true;
 	m->report->stage = GANTRY__MIGRATION_STAGE__STAGE_ACTIVATION;
-	migration_host_decide(m, true);
-	host_wake(d->host);
+	apply_commit_or_abort(m, true);
+	host_schedule_reconcile(d->host);
 }
 
-static void migration_host_undone(struct domain *d, int rc, const struct err *err)
+static void finish_rollback(struct domain *d, int rc, const struct err *err)
 {
 	if (d->qemu)
-		domain_event(d, (struct life_event){.kind = LIFE_UNDONE, .rc = rc, .text = rc < 0 ? err->text : ""},
-			     NULL);
+		domain_handle_event(
+			d, (struct life_event){.kind = LIFE_UNDONE, .rc = rc, .text = rc < 0 ? err->text : ""}, NULL);
 }
 
-static void migration_host_rescued(void *data, int rc, const struct err *err)
+static void on_source_recovered(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	migration_host_undone(d, rc, err);
+	finish_rollback(d, rc, err);
 }
 
 void migration_host_abort_source(struct domain *d)
 {
 	struct domain_call *call;
-	struct migration *m = migration_host_of(d);
+	struct migration *m = migration_of_domain(d);
 	struct err err;
 	int rc;
 
 	if (m && m->engine) {
 		m->aborting = true;
-		migration_host_decide(m, false);
+		apply_commit_or_abort(m, false);
 		return;
 	}
-	call = domain_call_new(d, JOB_NONE, migration_host_rescued);
-	rc = domain_call_started(call, engine_rescue_source(d->host->loop, d->qemu, domain_call_done, call, &err));
+	call = domain_call_new(d, JOB_NONE, on_source_recovered);
+	rc = domain_call_started(call, engine_recover_source(d->host->loop, d->qemu, domain_call_done, call, &err));
 	if (rc == 0)
 		return;
-	migration_host_undone(d, rc, &err);
+	finish_rollback(d, rc, &err);
 }
 
 /* The destination's engine learns of COMMIT when the guest runs (migration_host_activated): nothing may delay that. The
@@ -460,22 +460,22 @@ static void migration_host_read_decision(struct migration *m)
 		.task_id = m->task_id,
 		.incoming = m->incoming,
 		.source_generation = m->goal->source_generation,
-		.domain_here = migration_host_domain(m) != NULL,
+		.domain_here = domain_of_migration(m) != NULL,
 		.goal = host_migration_goal(m->host, m->uuid),
-		.owner = host_goal(m->host, m->uuid),
+		.owner = host_find_domain_goal(m->host, m->uuid),
 	});
 	if (decision == MIGRATION_COMMITTED || decision == MIGRATION_ABORTED)
-		migration_host_decide(m, decision == MIGRATION_COMMITTED);
+		apply_commit_or_abort(m, decision == MIGRATION_COMMITTED);
 	else if (decision == MIGRATION_SERVES && m->engine)
-		engine_serve(m->engine);
+		engine_serve_post_copy(m->engine);
 }
 
 /* ---- after a COMMIT in post-copy ---- */
 
 /* The engine of this task ended with the previous agent. */
-static void migration_host_follow(struct migration *m, struct domain *d)
+static void resume_post_copy(struct migration *m, struct domain *d)
 {
-	struct engine_options options = migration_host_options(m);
+	struct engine_options options = build_engine_options(m);
 	struct err err;
 	int rc;
 
@@ -495,11 +495,11 @@ static void migration_host_follow(struct migration *m, struct domain *d)
 }
 
 /* Counts passes and not only time: time in which this agent itself did not run is not held against QEMU. */
-static uint64_t migration_host_silent_ms(struct migration *m, const struct domain *d)
+static uint64_t qmp_unresponsive_ms(struct migration *m, const struct domain *d)
 {
-	uint64_t now = host_now_ms(m->host), gap = m->looked_ms != 0 ? now - m->looked_ms : 0;
+	uint64_t now = host_now_ms(m->host), gap = m->checked_ms != 0 ? now - m->checked_ms : 0;
 
-	m->looked_ms = now;
+	m->checked_ms = now;
 	if (!d || !d->life.run.adopted || d->qmp_ready || !m->incoming)
 		m->silent_ms = 0;
 	else
@@ -507,9 +507,9 @@ static uint64_t migration_host_silent_ms(struct migration *m, const struct domai
 	return m->silent_ms;
 }
 
-static void migration_host_tend_memory(struct migration *m)
+static void reconcile_post_copy(struct migration *m)
 {
-	struct domain *d = migration_host_domain(m);
+	struct domain *d = domain_of_migration(m);
 	bool here = d && d->qemu && !d->qemu_dead && d->life.actual != ACTUAL_STOPPING;
 	bool runs = here && (d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED), whole;
 	uint64_t silent_ms;
@@ -517,24 +517,24 @@ static void migration_host_tend_memory(struct migration *m)
 	if (!m->goal->task->committed || !m->goal->task->post_copy)
 		return;
 	if (here && !m->engine && !m->settled && (runs || !m->incoming || d->life.run.adopted))
-		migration_host_follow(m, d);
+		resume_post_copy(m, d);
 	/* Not only after the answer to `cont`: QEMU may be blocked by a guest that waits for its first page. */
 	if (m->incoming && (runs || m->report->running) && !m->decided)
-		migration_host_activated(d);
-	silent_ms = migration_host_silent_ms(m, d);
+		migration_host_on_activated(d);
+	silent_ms = qmp_unresponsive_ms(m, d);
 	whole = m->incoming ? m->report->complete || (!m->engine && silent_ms == 0) : here;
 	if (!m->report->lost && migration_rule_memory_is_lost(m->goal, whole, silent_ms)) {
 		m->report->lost = true;
 		pb_set_string(&m->report->reason, !m->incoming ? "the QEMU that had the rest of its memory has ended"
 						  : silent_ms != 0 ? "its QEMU does not answer a new agent"
 								   : m->goal->task->source_lost);
-		host_wake(m->host);
+		host_schedule_reconcile(m->host);
 	}
 }
 
-static void migration_host_settle(struct migration *m)
+static void finalize_migration(struct migration *m)
 {
-	struct domain *d = migration_host_domain(m);
+	struct domain *d = domain_of_migration(m);
 
 	if (m->engine) {
 		engine_free(m->engine);
@@ -544,7 +544,7 @@ static void migration_host_settle(struct migration *m)
 	if (m->aborting) {
 		m->aborting = false;
 		if (d)
-			migration_host_undone(d, m->settle_rc, &m->settle_err);
+			finish_rollback(d, m->settle_rc, &m->settle_err);
 	} else if (m->settle_rc < 0) {
 		log_warning("task %" PRIu64 ": %s", m->task_id, m->settle_err.text);
 	}
@@ -552,9 +552,9 @@ static void migration_host_settle(struct migration *m)
 
 /* ---- the pass ---- */
 
-static void migration_host_take_goal(struct host *h, const Gantry__MigrationGoal *goal)
+static void apply_migration_goal(struct host *h, const Gantry__MigrationGoal *goal)
 {
-	struct migration *m = migration_host_find(h, goal->task->id);
+	struct migration *m = find_migration(h, goal->task->id);
 
 	if (!m) {
 		m = mem_alloc(sizeof(*m));
@@ -580,22 +580,22 @@ static void migration_host_begin(struct migration *m)
 	if (m->tried || m->decided || !m->host->tls || !m->host->accel_known)
 		return;
 	if (m->goal->task->committed || m->goal->task->state != GANTRY__TASK_STATE__TASK_STATE_RUNNING) {
-		struct domain *d = migration_host_domain(m);
+		struct domain *d = domain_of_migration(m);
 		if (m->incoming && d && d->life.run.adopted)
-			migration_host_adopted_destination(m, d);
+			report_adopted_destination(m, d);
 		return;
 	}
 	if (m->incoming)
-		migration_host_make_destination(m);
+		create_destination_engine(m);
 	else
 		migration_host_start_source(m);
 }
 
-static void migration_host_look_for_destination(struct migration *m)
+static void check_destination_lost(struct migration *m)
 {
 	if (m->incoming && m->engine && !m->decided && !m->report->failed &&
 	    migration_rule_destination_is_lost(m->goal->task, m->report->stage))
-		migration_host_fail(m, "the destination was restarted during the migration");
+		fail_migration(m, "the destination was restarted during the migration");
 }
 
 static void migration_host_free(struct migration *m)
@@ -614,23 +614,23 @@ void migration_host_update(struct host *h)
 	if (!h->goals)
 		return;
 	for (size_t i = 0; i < h->goals->n_migrations; i++)
-		migration_host_take_goal(h, h->goals->migrations[i]);
+		apply_migration_goal(h, h->goals->migrations[i]);
 	for (struct migration **p = &h->migrations; *p;) {
 		struct migration *m = *p;
 		const Gantry__MigrationGoal *goal = host_migration_goal(h, m->uuid);
 		bool listed = goal && goal->task->id == m->task_id;
 		if (listed)
 			migration_host_begin(m);
-		migration_host_look_for_destination(m);
+		check_destination_lost(m);
 		if (m->reserve_wanted)
-			migration_host_reserve(m);
+			reserve_destination(m);
 		if (m->hand_over_wanted)
-			migration_host_hand_over(m);
+			hand_over_leases(m);
 		migration_host_read_decision(m);
 		if (listed)
-			migration_host_tend_memory(m);
+			reconcile_post_copy(m);
 		if (m->settled)
-			migration_host_settle(m);
+			finalize_migration(m);
 		if (!listed && m->settled && !m->engine) {
 			*p = m->next;
 			migration_host_free(m);
@@ -640,7 +640,7 @@ void migration_host_update(struct host *h)
 	}
 }
 
-bool migration_host_active(const struct host *h)
+bool migration_host_is_active(const struct host *h)
 {
 	for (struct migration *m = h->migrations; m; m = m->next)
 		if (m->engine)
@@ -664,9 +664,10 @@ void migration_host_report(const struct host *h, Gantry__AgentReport *report, bo
 	}
 }
 
-int migration_host_accept(struct host *h, struct rpc_conn *conn, const Gantry__MigrationHello *hello, struct err *err)
+int migration_host_accept_channel(struct host *h, struct rpc_conn *conn, const Gantry__MigrationHello *hello,
+				  struct err *err)
 {
-	struct migration *m = migration_host_find(h, hello->task_id);
+	struct migration *m = find_migration(h, hello->task_id);
 
 	/* A host without a certificate learns nothing about the migrations within this cluster. */
 	if (!m || (!m->tried && m->incoming) || (!rpc_conn_peer(conn) && !m->goal->task->remote))
@@ -684,7 +685,7 @@ bool migration_host_awaits_memory(const struct domain *d)
 
 void migration_host_qemu_event(struct domain *d, const char *event, json_t *event_data)
 {
-	struct migration *m = migration_host_of(d);
+	struct migration *m = migration_of_domain(d);
 
 	if (m && m->engine)
 		engine_qemu_event(m->engine, event, event_data);
@@ -692,7 +693,7 @@ void migration_host_qemu_event(struct domain *d, const char *event, json_t *even
 
 void migration_host_qemu_died(struct domain *d, const char *why)
 {
-	struct migration *m = migration_host_of(d);
+	struct migration *m = migration_of_domain(d);
 
 	if (m && m->engine)
 		engine_qemu_died(m->engine, why);
@@ -701,7 +702,7 @@ void migration_host_qemu_died(struct domain *d, const char *why)
 /* The engine knows that its QEMU has died and must not use it again; the abort of a dead source is complete. */
 void migration_host_drop_qemu(struct domain *d)
 {
-	struct migration *m = migration_host_of(d);
+	struct migration *m = migration_of_domain(d);
 
 	if (m && m->engine && m->decided && !m->settled && m->aborting)
 		m->aborting = false;

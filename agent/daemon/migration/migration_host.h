@@ -15,19 +15,20 @@
 
 /* Starts, updates and ends migrations as the goals require. Called once per pass, before the domains. */
 void migration_host_update(struct host *h);
-bool migration_host_active(const struct host *h);
+bool migration_host_is_active(const struct host *h);
 /* Appends the reports of all migrations. changing: with their progress. Owner of the messages: the report. */
 void migration_host_report(const struct host *h, Gantry__AgentReport *report, bool changing);
 
 /* A migration channel to this host: takes the connection over (0), keeps it until the goals name the task (1), or
  * refuses it with a text (negative; the caller closes it). -ENOENT: no such migration is incoming. Also fails like
  * engine_destination_accept(). */
-int migration_host_accept(struct host *h, struct rpc_conn *conn, const Gantry__MigrationHello *hello, struct err *err);
+int migration_host_accept_channel(struct host *h, struct rpc_conn *conn, const Gantry__MigrationHello *hello,
+				  struct err *err);
 
 /* Passes the result of starting the destination's QEMU to the domain's migration. */
-void migration_host_reserved(struct domain *d, int rc, const struct err *err);
-void migration_host_activating(struct domain *d);
-void migration_host_activated(struct domain *d);
+void migration_host_on_reserved(struct domain *d, int rc, const struct err *err);
+void migration_host_on_activating(struct domain *d);
+void migration_host_on_activated(struct domain *d);
 void migration_host_qemu_event(struct domain *d, const char *event, json_t *event_data);
 void migration_host_qemu_died(struct domain *d, const char *why);
 /* The QEMU process is about to be freed: no engine may use it any more. */

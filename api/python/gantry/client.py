@@ -164,8 +164,8 @@ class Cluster:
         """
         with open(file, "xb") as image:
             try:
-                wish = {"format": format, "compress": compress}
-                host, export = self._begin(_target(f"volumes/{volume}/export"), wish)
+                options = {"format": format, "compress": compress}
+                host, export = self._begin(_target(f"volumes/{volume}/export"), options)
                 try:
                     self.wait(export["task"])
                     transfers.fetch(host, export, image, progress)
@@ -211,10 +211,10 @@ class Cluster:
 
     def _follow(self, after: int) -> Iterator[dict[str, Any]]:
         while True:
-            link, answer = self._transport.stream(_target("stream", after=after))
-            with closing(link), answer:
+            link, reply = self._transport.stream(_target("stream", after=after))
+            with closing(link), reply:
                 try:
-                    for event in _events_of(answer):
+                    for event in _events_of(reply):
                         after = event["id"]
                         yield event
                 except BROKEN:
@@ -223,16 +223,16 @@ class Cluster:
 
     def _change(self, method: str, target: str, body: Any, wait: bool, etag: str = "") -> dict[str, Any]:
         # The server's ?wait= would tie the answer to one host for as long as the task runs.
-        answer: dict[str, Any]
-        answer, status = self._transport.change(method, target, body, etag)
+        reply: dict[str, Any]
+        reply, status = self._transport.change(method, target, body, etag)
         if status != 202 or not wait:
-            return answer
+            return reply
         try:
-            task = self.wait(answer["task"])
+            task = self.wait(reply["task"])
         except Unavailable as why:
-            raise OutcomeUnknown(f"task {answer['task']} has begun, but {why}") from why
-        if "warnings" in answer:
-            task["warnings"] = answer["warnings"]
+            raise OutcomeUnknown(f"task {reply['task']} has begun, but {why}") from why
+        if "warnings" in reply:
+            task["warnings"] = reply["warnings"]
         return task
 
 

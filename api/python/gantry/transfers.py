@@ -58,10 +58,10 @@ def fetch(host: Transport, transfer: dict[str, Any], file: BinaryIO, progress: P
     """Writes the export to an empty file. host: the one that has it."""
     at, patience = 0, _Patience(host.retry_s)
     while True:
-        link, answer = host.stream(f"transfers/{transfer['id']}/data", {"Range": f"bytes={at}-"})
-        size = int(answer.headers["Content-Range"].rpartition("/")[2])
-        with closing(link), answer:
-            while part := _read(answer):
+        link, reply = host.stream(f"transfers/{transfer['id']}/data", {"Range": f"bytes={at}-"})
+        size = int(reply.headers["Content-Range"].rpartition("/")[2])
+        with closing(link), reply:
+            while part := _read(reply):
                 file.write(part)
                 at += len(part)
                 if progress:
@@ -73,8 +73,8 @@ def fetch(host: Transport, transfer: dict[str, Any], file: BinaryIO, progress: P
         patience.wait(at, f"the download from {host.host} makes no progress: try again")
 
 
-def _read(answer: BinaryIO) -> bytes:
+def _read(reply: BinaryIO) -> bytes:
     try:
-        return answer.read(PART_BYTES)
+        return reply.read(PART_BYTES)
     except BROKEN:
         return b""

@@ -16,7 +16,7 @@ from gantry.errors import Denied, Error, OutcomeUnknown, Unavailable, error_of
 PORT = 8443
 PREFIX = "/api/v1/"
 CONNECT_S = 5
-ANSWER_S = 45  # gantry-httpd gives clusterd 30 s, and sends a stream's heartbeat every 15 s
+REPLY_S = 45  # gantry-httpd gives clusterd 30 s, and sends a stream's heartbeat every 15 s
 ROUND_PAUSE_S = 1
 BROKEN = (OSError, http.client.HTTPException)
 UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
@@ -51,14 +51,14 @@ def address_of(host: str) -> tuple[str, int]:
     raise Error(f"'{host}' is not a host: use a name or an address, such as hostA or 192.0.2.1:{PORT}")
 
 
-def read_json(answer: http.client.HTTPResponse) -> Any:
+def read_json(reply: http.client.HTTPResponse) -> Any:
     """Returns the body. Raises the error that the answer reports."""
-    body = answer.read()
-    kind = answer.headers.get_content_type()
+    body = reply.read()
+    kind = reply.headers.get_content_type()
     if kind == "application/problem+json":
         raise error_of(json.loads(body))
     if kind != "application/json":
-        raise Error(f"the answer is {kind}, not JSON: {answer.status} {answer.reason}", answer.status)
+        raise Error(f"the answer is {kind}, not JSON: {reply.status} {reply.reason}", reply.status)
     return json.loads(body)
 
 
@@ -81,19 +81,19 @@ class Transport:
     def read(self, target: str) -> tuple[Any, str]:
         """GET. Returns the body and its ETag. If a host fails, the next one is asked."""
 
-        def ask(link: http.client.HTTPSConnection) -> tuple[Any, str]:
+        def send_request(link: http.client.HTTPSConnection) -> tuple[Any, str]:
             with closing(link):
-                answer = self._send(link, "GET", target)
-                return read_json(answer), answer.headers.get("ETag", "")
+                reply = self._send(link, "GET", target)
+                return read_json(reply), reply.headers.get("ETag", "")
 
-        return self._at_any_host(ask)
+        return self._at_any_host(send_request)
 
     def change(self, method: str, target: str, body: Any, etag: str = "") -> tuple[Any, int]:
         """Sends a change at most once: a second reboot or clone is not the same as one. Returns body and status."""
         with closing(self._at_any_host(lambda link: link)) as link:
             try:
-                answer = self._send(link, method, target, body, etag)
-                return read_json(answer), answer.status
+                reply = self._send(link, method, target, body, etag)
+                return read_json(reply), reply.status
             except BROKEN as why:
                 raise OutcomeUnknown(
                     f"{method} {target}: {link.host} has not answered ({why}): the cluster may have made the change; "
@@ -116,14 +116,16 @@ class Transport:
     ) -> tuple[http.client.HTTPSConnection, http.client.HTTPResponse]:
         """GET of server-sent events, or of a file. The caller closes the connection and the answer."""
 
-        def ask(link: http.client.HTTPSConnection) -> tuple[http.client.HTTPSConnection, http.client.HTTPResponse]:
+        def send_request(
+            link: http.client.HTTPSConnection,
+        ) -> tuple[http.client.HTTPSConnection, http.client.HTTPResponse]:
             link.request("GET", PREFIX + target, None, {**self._headers, **(headers or {})})
-            answer = link.getresponse()
-            if answer.status not in (200, 206):
-                read_json(answer)
-            return link, answer
+            reply = link.getresponse()
+            if reply.status not in (200, 206):
+                read_json(reply)
+            return link, reply
 
-        return self._at_any_host(ask)
+        return self._at_any_host(send_request)
 
     def _send(
         self, link: http.client.HTTPSConnection, method: str, target: str, body: Any = None, etag: str = ""
@@ -139,8 +141,8 @@ class Transport:
     def _prepare(self, link: http.client.HTTPSConnection) -> None:
         """Connects, and makes sure that the host has the quorum: without it a host answers with what it knew last."""
         link.connect()
-        link.timeout = ANSWER_S
-        link.sock.settimeout(ANSWER_S)
+        link.timeout = REPLY_S
+        link.sock.settimeout(REPLY_S)
         try:
             if not read_json(self._send(link, "GET", "cluster"))["quorate"]:
                 raise Unavailable("it has no quorum")

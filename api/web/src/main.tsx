@@ -23,7 +23,7 @@ import { Outage } from "./components/outage";
 import { CommandLine, dropFailures, Notes } from "./components/parts";
 import { hasRole, may, mayInAPool, me } from "./api/rights";
 import { RulesPage } from "./pages/cluster/rules";
-import { Screen } from "./pages/domains/screen";
+import { Display } from "./pages/domains/display";
 import { SecondFactors } from "./pages/access/secondfactors";
 import { StoragePage } from "./pages/storage/storage";
 import { begin, connected, logout, seesCluster, session } from "./api/store";
@@ -76,17 +76,17 @@ const pages: {
   { path: "security", page: SecondFactors },
 ];
 
-const words = () => route.value.replace(/^#\/?/, "").split("/").map(decodeURIComponent);
+const segments = () => route.value.replace(/^#\/?/, "").split("/").map(decodeURIComponent);
 
-/** A window that only contains a domain's console or screen. */
+/** A window that only contains a domain's console or display. */
 function BareWindow() {
-  const [, name = "", what] = words();
+  const [, name = "", what] = segments();
   useEffect(() => void (document.title = name), [name]);
-  return <main class="window">{what === "screen" ? <Screen domain={name} /> : <Console domain={name} />}</main>;
+  return <main class="window">{what === "display" ? <Display domain={name} /> : <Console domain={name} />}</main>;
 }
 
 function Page() {
-  const [path = "", name = "", tab = ""] = words();
+  const [path = "", name = "", tab = ""] = segments();
   if (path === "domain" && name) return <DomainPage key={name} name={name} tab={tab} />;
   const found = pages.find((page) => page.path === path) ?? pages[0]!;
   if (found.title && !hasRole.value) return <NoRole />;
@@ -100,7 +100,7 @@ function Page() {
 }
 
 function Frame() {
-  const [path] = words();
+  const [path] = segments();
   const current = path === "domain" || path === "create" ? "domains" : path;
   return (
     <>
@@ -155,7 +155,7 @@ function App() {
         <LoginPage />
       </>
     );
-  return words()[0] === "window" ? <BareWindow /> : <Frame />;
+  return segments()[0] === "window" ? <BareWindow /> : <Frame />;
 }
 
 setTheme();

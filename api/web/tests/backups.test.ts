@@ -16,9 +16,9 @@ import {
   TIME_PATTERN,
   timeText,
   when,
-  wishOfPlan,
+  draftOfPlan,
 } from "../src/pages/backups/backups";
-import type { RepositoryWish } from "../src/pages/backups/backups";
+import type { RepositoryDraft } from "../src/pages/backups/backups";
 import type { Backup, BackupPlan, Domain } from "../src/api/types";
 
 const plan: BackupPlan = {
@@ -33,9 +33,9 @@ const domain = { name: "db1", labels: ["tier=db"], backups: [] } as unknown as D
 const backup = (time: string) => ({ time_ms: new Date(time).getTime() }) as Backup;
 
 test("backup plan round-trips through its form", () => {
-  assert.deepEqual(planOf(wishOfPlan(plan)), plan);
+  assert.deepEqual(planOf(draftOfPlan(plan)), plan);
   const { keep, ...rest } = plan;
-  assert.deepEqual(planOf({ ...wishOfPlan(plan), at: "14:30,02:00 02:00", keep: { daily: "0" } }), rest);
+  assert.deepEqual(planOf({ ...draftOfPlan(plan), at: "14:30,02:00 02:00", keep: { daily: "0" } }), rest);
 });
 
 test("backup plan form shows the equivalent clusterctl command", () => {
@@ -88,9 +88,9 @@ test("durations use the command line's syntax", () => {
 });
 
 test("recovery objective form converts durations and times of day", () => {
-  const wish = { who: "@tier=db", rpo: "24h", rto: "15m", at: "16:00, 04:00" };
-  assert.deepEqual(objectiveOf(wish), { who: "@tier=db", rpo_s: 86400, rto_s: 900, at_minutes: [240, 960] });
-  assert.equal(objectiveCommand(wish), "clusterctl objective set @tier=db --rpo 24h --rto 15m --at 16:00,04:00");
+  const draft = { who: "@tier=db", rpo: "24h", rto: "15m", at: "16:00, 04:00" };
+  assert.deepEqual(objectiveOf(draft), { who: "@tier=db", rpo_s: 86400, rto_s: 900, at_minutes: [240, 960] });
+  assert.equal(objectiveCommand(draft), "clusterctl objective set @tier=db --rpo 24h --rto 15m --at 16:00,04:00");
 });
 
 test("only S3 repositories have credentials", () => {
@@ -98,7 +98,7 @@ test("only S3 repositories have credentials", () => {
   assert.match(key, /^[0-9a-f]{64}$/);
   assert.notEqual(key, newKey());
   const account = { access_key: "AKIA", secret_key: "s", region: "eu", http: false, lock_days: "30" };
-  const s3: RepositoryWish = { name: "off", kind: "s3", place: "s3.example.com/b-1", key: ` ${key}\n`, ...account };
+  const s3: RepositoryDraft = { name: "off", kind: "s3", place: "s3.example.com/b-1", key: ` ${key}\n`, ...account };
   assert.deepEqual(repositoryOf(s3), { name: "off", url: "s3://s3.example.com/b-1", key, ...account, lock_days: 30 });
   for (const place of ["/srv/b", "dir:/srv/b"])
     assert.deepEqual(repositoryOf({ ...s3, kind: "dir", place }), { name: "off", url: "dir:/srv/b", key });
@@ -107,5 +107,5 @@ test("only S3 repositories have credentials", () => {
     "clusterctl repo create off s3://s3.example.com/b-1 --key-file off.key --access-key AKIA " +
       "--secret-key-file s3.secret --region eu --locked 30d",
   );
-  assert.ok(![s3, { ...s3, kind: "nfs" as const }].some((wish) => repositoryCommand(wish).includes(key)));
+  assert.ok(![s3, { ...s3, kind: "nfs" as const }].some((draft) => repositoryCommand(draft).includes(key)));
 });

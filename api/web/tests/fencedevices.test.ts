@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { devicesOf, fenceCommand } from "../src/pages/hosts/fencedevices";
 
-const wish = { agent: "fence_apc_snmp", params: " ip=192.0.2.9  Community=a=b password_script=/x", password: "p w" };
+const draft = { agent: "fence_apc_snmp", params: " ip=192.0.2.9  Community=a=b password_script=/x", password: "p w" };
 
 test("fence form sends the password as a parameter and the watchdog as level 2", () => {
-  assert.deepEqual(devicesOf({ ...wish, watchdog: "on" }), [
+  assert.deepEqual(devicesOf({ ...draft, watchdog: "on" }), [
     {
       agent: "fence_apc_snmp",
       level: 1,
@@ -22,7 +22,7 @@ test("fence form sends the password as a parameter and the watchdog as level 2",
 
 test("fence command preview hides secrets", () => {
   assert.equal(
-    fenceCommand("hostB", wish),
+    fenceCommand("hostB", draft),
     "clusterctl fence set hostB fence_apc_snmp ip=... Community=... password_script=... password=...",
   );
 });

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ruleOf, wordsOfRule } from "../src/pages/network/firewallrule";
+import { ruleOf, argsOfRule } from "../src/pages/network/firewallrule";
 
-const wish = { direction: "in", protocol: "tcp", ports: "", peer: "@tier=app", comment: "" };
+const draft = { direction: "in", protocol: "tcp", ports: "", peer: "@tier=app", comment: "" };
 const ports = (text: string, protocol = "tcp") => {
-  const rule = ruleOf({ ...wish, protocol, ports: text });
+  const rule = ruleOf({ ...draft, protocol, ports: text });
   return [rule.port_first, rule.port_last];
 };
 
@@ -17,7 +17,7 @@ test("firewall rule matches all ports only if the port field is empty", () => {
 
 test("firewall rule omits hidden form fields", () => {
   assert.deepEqual(ports("443", "icmp"), [0, 0]);
-  assert.equal(ruleOf({ ...wish, protocol: "none" }).peer, "");
-  assert.deepEqual(wordsOfRule({ ...wish, direction: "out", protocol: "none", ports: "1" }), ["out", "none"]);
-  assert.deepEqual(wordsOfRule({ ...wish, ports: "22" }), ["in", "tcp/22", "from", "@tier=app"]);
+  assert.equal(ruleOf({ ...draft, protocol: "none" }).peer, "");
+  assert.deepEqual(argsOfRule({ ...draft, direction: "out", protocol: "none", ports: "1" }), ["out", "none"]);
+  assert.deepEqual(argsOfRule({ ...draft, ports: "22" }), ["in", "tcp/22", "from", "@tier=app"]);
 });

@@ -8,8 +8,8 @@ test("new disk gets an unused device name", () => {
 });
 
 test("domain form generates xl.cfg without line injection", () => {
-  const wish = { name: "a", disc: "", os: "", memory: "512", vcpus: "2", pool: "vms", network: "-" };
-  const lines = (more: object) => configOf({ ...wish, ...more }, "raw").split("\n");
+  const draft = { name: "a", iso: "", os: "", memory: "512", vcpus: "2", pool: "vms", network: "-" };
+  const lines = (more: object) => configOf({ ...draft, ...more }, "raw").split("\n");
   assert.ok(lines({}).includes('disk = ["vms/a-xvda,raw,xvda,rw",",,hdc,cdrom"]'));
   assert.ok(!lines({}).some((line) => /^(vif|os) /.test(line)));
   assert.ok(lines({ network: "lan" }).includes('vif = ["bridge=lan"]'));

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { commandsOf, patchOf, wishOf } from "../src/pages/cluster/setup";
+import { commandsOf, patchOf, draftOf } from "../src/pages/cluster/setup";
 import type { Spec } from "../src/api/types";
 
 const spec = { name: "web1", memory_bytes: 2 ** 30, vcpus: 2, boot_order: "c" } as Spec;
-const was = wishOf({
+const was = draftOf({
   name: "web1",
   spec,
   policy: { priority: 100, order: 0, restarts: 3 },

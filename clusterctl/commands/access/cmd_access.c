@@ -18,10 +18,10 @@
 
 /* ---- users */
 
-static int ask_hash(struct invocation *inv, char **ret)
+static int read_and_hash_password(struct invocation *inv, char **ret)
 {
 	const char *path = invocation_option(inv, "password-file");
-	_cleanup_free_ char *how = path ? str_printf(CLUSTER_FILE_FILE "%s", path) : str_dup(CLUSTER_FILE_ASK);
+	_cleanup_free_ char *how = path ? str_printf(CLUSTER_FILE_FILE "%s", path) : str_dup(CLUSTER_FILE_PROMPT);
 	_cleanup_free_ char *password = NULL;
 	int rc = cmd_get_password(NULL, inv->args[0], how, &password, &inv->err);
 
@@ -45,7 +45,7 @@ static int set_user(struct invocation *inv, bool is_new, const char *done)
 				      "user '%s': use only one of %s, --pam and --password-file", inv->args[0],
 				      is_new ? "--no-password" : "a new password");
 	if (!pam && !none)
-		rc = ask_hash(inv, &hash);
+		rc = read_and_hash_password(inv, &hash);
 	if (rc < 0)
 		return rc;
 	body.name = (char *)inv->args[0];
@@ -81,9 +81,9 @@ int cmd_user_delete(struct invocation *inv)
 }
 
 /* Gets all users, roles and tokens; an answer always has them. */
-static int ask_access(struct invocation *inv, Gantry__CtlModel **ret)
+static int query_users_and_roles(struct invocation *inv, Gantry__CtlModel **ret)
 {
-	int rc = cmd_model_needed(
+	int rc = cmd_fetch_partial_model(
 		inv, &(struct model_needs){.kinds = NEEDS(SETTINGS) | NEEDS(DOMAIN), .brief = true, .access = true},
 		ret);
 
@@ -93,9 +93,9 @@ static int ask_access(struct invocation *inv, Gantry__CtlModel **ret)
 }
 
 /* Returns a grant as "operator on pool vms". Owner: caller. */
-static char *grant_text(const Gantry__CtlModel *m, const Gantry__Grant *g)
+static char *grant_to_string(const Gantry__CtlModel *m, const Gantry__Grant *g)
 {
-	const Gantry__Domain *d = g->domain_uuid[0] != '\0' ? view_domain(m, g->domain_uuid) : NULL;
+	const Gantry__Domain *d = g->domain_uuid[0] != '\0' ? view_find_domain(m, g->domain_uuid) : NULL;
 
 	if (g->domain_uuid[0] != '\0')
 		return str_printf("%s on domain %s", g->role, d ? d->spec->name : g->domain_uuid);
@@ -112,7 +112,7 @@ int cmd_user_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {{"User", false}, {"PAM", false}, {"Roles", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = ask_access(inv, &m);
+	int rc = query_users_and_roles(inv, &m);
 
 	if (rc < 0)
 		return rc;
@@ -124,7 +124,7 @@ int cmd_user_list(struct invocation *inv)
 		struct buf text = {0};
 
 		for (size_t k = 0; k < u->n_grants; k++) {
-			_cleanup_free_ char *grant = grant_text(m, u->grants[k]);
+			_cleanup_free_ char *grant = grant_to_string(m, u->grants[k]);
 
 			buf_printf(&text, "%s%s", k ? ", " : "", grant);
 			if (*u->grants[k]->group)
@@ -167,7 +167,7 @@ int cmd_role_delete(struct invocation *inv)
 	return task_run(inv, &body.base, done);
 }
 
-static void add_role(struct output_table *t, const char *name, unsigned rights)
+static void add_role_row(struct output_table *t, const char *name, unsigned rights)
 {
 	json_t *list = json_array();
 	struct buf text = {0};
@@ -175,8 +175,8 @@ static void add_role(struct output_table *t, const char *name, unsigned rights)
 	for (unsigned r = 1; r < RIGHTS; r++) {
 		if (!(rights & 1u << r))
 			continue;
-		buf_printf(&text, "%s%s", text.len ? ", " : "", right_word((enum right)r));
-		json_array_append_new(list, json_string(right_word((enum right)r)));
+		buf_printf(&text, "%s%s", text.len ? ", " : "", right_to_string((enum right)r));
+		json_array_append_new(list, json_string(right_to_string((enum right)r)));
 	}
 	char *const cells[] = {str_dup(name), str_dup(buf_str(&text))};
 	output_table_row(t, cells, json_pack("{s:s, s:o}", "name", name, "rights", list));
@@ -187,16 +187,17 @@ int cmd_role_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {{"Role", false}, {"Rights", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = ask_access(inv, &m);
+	int rc = query_users_and_roles(inv, &m);
 
 	if (rc < 0)
 		return rc;
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	const struct model model = {.state = m->model};
-	for (size_t i = 0; access_built_in(i); i++)
-		add_role(t, access_built_in(i), access_role(&model, access_built_in(i)));
+	for (size_t i = 0; access_built_in_role(i); i++)
+		add_role_row(t, access_built_in_role(i), access_role_rights(&model, access_built_in_role(i)));
 	for (size_t i = 0; i < m->model->access->n_roles; i++)
-		add_role(t, m->model->access->roles[i]->name, access_role(&model, m->model->access->roles[i]->name));
+		add_role_row(t, m->model->access->roles[i]->name,
+			     access_role_rights(&model, m->model->access->roles[i]->name));
 	rc = output_table_finish(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
@@ -282,14 +283,14 @@ int cmd_token_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {{"Token", false}, {"User", false}, {"Valid until", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = ask_access(inv, &m);
+	int rc = query_users_and_roles(inv, &m);
 
 	if (rc < 0)
 		return rc;
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->access->n_tokens; i++) {
 		const Gantry__Token *token = m->model->access->tokens[i];
-		char *const cells[] = {str_dup(token->name), str_dup(token->user), cmd_time(token->expires_ms)};
+		char *const cells[] = {str_dup(token->name), str_dup(token->user), cmd_format_time(token->expires_ms)};
 
 		output_table_row(t, cells,
 				 json_pack("{s:s, s:s, s:I, s:b}", "name", token->name, "user", token->user,

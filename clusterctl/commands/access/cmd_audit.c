@@ -18,7 +18,7 @@
 #define DEFAULT_LINES 50
 #define VERIFY_MS 600000
 
-static char *or_dash(const char *text)
+static char *string_or_dash(const char *text)
 {
 	return str_dup(*text ? text : "-");
 }
@@ -36,7 +36,7 @@ static int parse_time(struct invocation *inv, const char *option, uint64_t *ret_
 		      : 0;
 }
 
-static void warn(char *const *texts, size_t n)
+static void print_warning(char *const *texts, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		fprintf(stderr, "clusterctl: warning: %s\n", texts[i]);
@@ -57,11 +57,11 @@ static int check_options(struct invocation *inv, bool verify)
 
 /* ---- audit */
 
-static char *result_of(const Gantry__AuditEntry *e)
+static char *entry_result_to_string(const Gantry__AuditEntry *e)
 {
 	struct buf text = {0};
 
-	buf_printf(&text, "%s", pbjson_enum_word(&gantry__audit_outcome__descriptor, e->outcome));
+	buf_printf(&text, "%s", pbjson_enum_to_string(&gantry__audit_outcome__descriptor, e->outcome));
 	if (e->task)
 		buf_printf(&text, ", task %" PRIu64, e->task);
 	if (*e->reason)
@@ -82,14 +82,14 @@ static int print_entries(struct invocation *inv, const Gantry__AuditPage *all)
 
 	for (size_t i = all->n_entries; i-- > 0;) {
 		const Gantry__AuditEntry *e = all->entries[i];
-		char *const cells[] = {cmd_time(e->time_ms),
-				       or_dash(e->by ? e->by->user : ""),
-				       e->by ? actor_view_origin(e->by) : or_dash(""),
+		char *const cells[] = {cmd_format_time(e->time_ms),
+				       string_or_dash(e->by ? e->by->user : ""),
+				       e->by ? actor_view_origin(e->by) : string_or_dash(""),
 				       str_dup(e->action),
-				       or_dash(e->object),
-				       result_of(e),
-				       or_dash(e->by ? e->by->token : ""),
-				       or_dash(e->details)};
+				       string_or_dash(e->object),
+				       entry_result_to_string(e),
+				       string_or_dash(e->by ? e->by->token : ""),
+				       string_or_dash(e->details)};
 
 		output_table_row(t, cells, pbjson_from_message(&e->base, true));
 		for (size_t k = n_columns; k < ARRAY_SIZE(cells); k++)
@@ -101,7 +101,7 @@ static int print_entries(struct invocation *inv, const Gantry__AuditPage *all)
 /* Appends pages to `all` until it has so many entries. all->next tells whether there may be more. */
 static int read_pages(struct invocation *inv, Gantry__AuditQuery *query, uint64_t lines, Gantry__AuditPage *all)
 {
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply;
 	struct ctl_client *c;
 	int rc = invocation_client(inv, &c);
 
@@ -111,17 +111,17 @@ static int read_pages(struct invocation *inv, Gantry__AuditQuery *query, uint64_
 		query->after = all->next;
 		query->limit =
 			lines - all->n_entries < LIMIT_AUDIT_LOG_PAGE ? lines - all->n_entries : LIMIT_AUDIT_LOG_PAGE;
-		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_AUDIT_PAGE, &answer, &inv->err);
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_AUDIT_PAGE, &reply, &inv->err);
 		if (rc < 0)
 			break;
-		const Gantry__AuditPage *page = answer->audit_page;
+		const Gantry__AuditPage *page = reply->audit_page;
 		for (size_t i = 0; i < page->n_entries; i++)
 			PB_APPEND(all, entries, pb_clone(page->entries[i]));
 		for (size_t i = 0; i < page->n_missing; i++)
-			if (!pb_string_among(all->missing, all->n_missing, page->missing[i]))
+			if (!pb_strings_contain(all->missing, all->n_missing, page->missing[i]))
 				pb_string_append(&all->missing, &all->n_missing, page->missing[i]);
 		pb_set_string(&all->next, page->next);
-		gantry__ctl_message__free_unpacked(answer, NULL);
+		gantry__ctl_message__free_unpacked(reply, NULL);
 		if (!*all->next || all->n_entries >= lines)
 			break;
 	}
@@ -133,7 +133,7 @@ static char *text_option(const struct invocation *inv, const char *name)
 	return (char *)(invocation_option(inv, name) ? invocation_option(inv, name) : "");
 }
 
-static int list(struct invocation *inv)
+static int list_audit_entries(struct invocation *inv)
 {
 	Gantry__AuditQuery query = GANTRY__AUDIT_QUERY__INIT;
 	const char *last = invocation_option(inv, "lines");
@@ -160,14 +160,14 @@ static int list(struct invocation *inv)
 	if (rc == 0 && capped && *all->next)
 		fprintf(stderr, "clusterctl: these are the last %d entries; --since and --lines show older ones\n",
 			DEFAULT_LINES);
-	warn(all->missing, all->n_missing);
+	print_warning(all->missing, all->n_missing);
 	gantry__audit_page__free_unpacked(all, NULL);
 	return rc;
 }
 
 /* ---- audit verify */
 
-static int print_chains(struct invocation *inv, const Gantry__AuditVerified *found)
+static int print_hash_chains(struct invocation *inv, const Gantry__AuditVerified *found)
 {
 	static const struct output_column columns[] = {
 		{"Host", false}, {"Chain", true}, {"Entries", true}, {"Newest", false}, {"Hash", false}};
@@ -177,7 +177,8 @@ static int print_chains(struct invocation *inv, const Gantry__AuditVerified *fou
 	for (size_t i = 0; i < found->n_chains; i++) {
 		const Gantry__AuditHead *h = found->chains[i];
 		char *const cells[] = {str_dup(h->writer), str_printf("%" PRIu64, h->chain),
-				       str_printf("%" PRIu64, h->number), cmd_time(h->time_ms), str_dup(h->hash)};
+				       str_printf("%" PRIu64, h->number), cmd_format_time(h->time_ms),
+				       str_dup(h->hash)};
 
 		output_table_row(t, cells, json_object());
 	}
@@ -190,9 +191,9 @@ static int print_chains(struct invocation *inv, const Gantry__AuditVerified *fou
 	return rc;
 }
 
-static int verify(struct invocation *inv)
+static int verify_audit_log(struct invocation *inv)
 {
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply;
 	Gantry__AuditVerify body = GANTRY__AUDIT_VERIFY__INIT;
 	const Gantry__AuditVerified *found;
 	struct ctl_client *c;
@@ -212,18 +213,18 @@ static int verify(struct invocation *inv)
 		ctl_client_set_timeout(c, VERIFY_MS);
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY;
 	request.audit_verify = &body;
-	rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFIED, &answer, &inv->err);
+	rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFIED, &reply, &inv->err);
 	if (rc < 0)
 		return rc;
-	found = answer->audit_verified;
+	found = reply->audit_verified;
 	rc = inv->format == OUTPUT_TABLE || inv->format == OUTPUT_NAME
-		     ? print_chains(inv, found)
+		     ? print_hash_chains(inv, found)
 		     : output_object(inv->format, pbjson_from_message(&found->base, true), &inv->err);
-	warn(found->missing, found->n_missing);
+	print_warning(found->missing, found->n_missing);
 	if (rc == 0 && found->n_faults)
 		rc = err_set_status(&inv->err, EBADMSG, STATUS(FAILED),
 				    "the audit log is not intact; see 'Repair' in audit.md");
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }
 
@@ -241,5 +242,5 @@ int cmd_audit(struct invocation *inv)
 	rc = check_options(inv, verifies);
 	if (rc < 0)
 		return rc;
-	return verifies ? verify(inv) : list(inv);
+	return verifies ? verify_audit_log(inv) : list_audit_entries(inv);
 }

@@ -15,8 +15,8 @@
 #define QR_MARGIN 4
 #define CODE_CHARS 32
 
-static int call(struct invocation *inv, Gantry__CtlMessage *request, Gantry__CtlMessage__BodyCase want,
-		Gantry__CtlMessage **ret)
+static int call_clusterd(struct invocation *inv, Gantry__CtlMessage *request, Gantry__CtlMessage__BodyCase want,
+			 Gantry__CtlMessage **ret)
 {
 	struct ctl_client *c;
 	int rc = invocation_client(inv, &c);
@@ -27,33 +27,33 @@ static int call(struct invocation *inv, Gantry__CtlMessage *request, Gantry__Ctl
 /* ---- second factors */
 
 /* Asks about the user in the first argument. Owner of *ret: caller. */
-static int ask_factors(struct invocation *inv, Gantry__CtlFactors *body, Gantry__CtlMessage__BodyCase want,
-		       Gantry__CtlMessage **ret)
+static int query_mfa_factors(struct invocation *inv, Gantry__CtlFactors *body, Gantry__CtlMessage__BodyCase want,
+			     Gantry__CtlMessage **ret)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
 
 	body->user = (char *)inv->args[0];
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_FACTORS;
 	request.factors = body;
-	return call(inv, &request, want, ret);
+	return call_clusterd(inv, &request, want, ret);
 }
 
-static int change_factors(struct invocation *inv, Gantry__CtlFactors *body, const char *done)
+static int change_mfa_factors(struct invocation *inv, Gantry__CtlFactors *body, const char *done)
 {
-	Gantry__CtlMessage *answer = NULL;
+	Gantry__CtlMessage *reply = NULL;
 	const Gantry__CommandResult *result;
-	int rc = ask_factors(inv, body, GANTRY__CTL_MESSAGE__BODY_RESULT, &answer);
+	int rc = query_mfa_factors(inv, body, GANTRY__CTL_MESSAGE__BODY_RESULT, &reply);
 
 	if (rc < 0)
 		return rc;
-	result = answer->result->result;
+	result = reply->result->result;
 	rc = result->status == STATUS(OK) ? task_print_result(inv, result, done)
 					  : err_set_status(&inv->err, EREMOTEIO, result->status, "%s", result->text);
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }
 
-static bool is_dark(const char *qr, int width, int x, int y)
+static bool is_qr_module_dark(const char *qr, int width, int x, int y)
 {
 	return x >= 0 && x < width && y >= 0 && y < width && qr[y * (width + 1) + x] == '#';
 }
@@ -67,7 +67,8 @@ static void draw_qr(const char *qr)
 	for (int y = -QR_MARGIN; y < width + QR_MARGIN; y += 2) {
 		fputs("\033[30;107m", stderr);
 		for (int x = -QR_MARGIN; x < width + QR_MARGIN; x++)
-			fputs(blocks[is_dark(qr, width, x, y) + 2 * is_dark(qr, width, x, y + 1)], stderr);
+			fputs(blocks[is_qr_module_dark(qr, width, x, y) + 2 * is_qr_module_dark(qr, width, x, y + 1)],
+			      stderr);
 		fputs("\033[0m\n", stderr);
 	}
 }
@@ -82,7 +83,7 @@ int cmd_mfa_create(struct invocation *inv)
 
 	body.verb = GANTRY__FACTOR_VERB__FACTOR_VERB_OFFER;
 	body.name = (char *)inv->args[1];
-	rc = ask_factors(inv, &body, GANTRY__CTL_MESSAGE__BODY_FACTOR_OFFER, &offer);
+	rc = query_mfa_factors(inv, &body, GANTRY__CTL_MESSAGE__BODY_FACTOR_OFFER, &offer);
 	if (rc < 0)
 		return rc;
 	if (isatty(STDERR_FILENO))
@@ -94,7 +95,7 @@ int cmd_mfa_create(struct invocation *inv)
 		body.verb = GANTRY__FACTOR_VERB__FACTOR_VERB_ADD;
 		body.totp_secret = offer->factor_offer->totp_secret;
 		body.code = code;
-		rc = change_factors(inv, &body, done);
+		rc = change_mfa_factors(inv, &body, done);
 	} else {
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE), "no code was typed, so nothing was changed");
 	}
@@ -116,7 +117,7 @@ int cmd_mfa_delete(struct invocation *inv)
 		body.name = (char *)inv->args[1];
 	done = *body.name ? str_printf("user %s no longer has the second factor %s", inv->args[0], body.name)
 			  : str_printf("user %s is logged out, and logs in with the password alone", inv->args[0]);
-	return change_factors(inv, &body, done);
+	return change_mfa_factors(inv, &body, done);
 }
 
 int cmd_mfa_list(struct invocation *inv)
@@ -124,30 +125,30 @@ int cmd_mfa_list(struct invocation *inv)
 	static const struct output_column columns[] = {
 		{"Name", false}, {"Kind", false}, {"Added", false}, {"Works at", false}};
 	Gantry__CtlFactors body = GANTRY__CTL_FACTORS__INIT;
-	Gantry__CtlMessage *answer = NULL;
-	int rc = ask_factors(inv, &body, GANTRY__CTL_MESSAGE__BODY_FACTORS_ARE, &answer);
+	Gantry__CtlMessage *reply = NULL;
+	int rc = query_mfa_factors(inv, &body, GANTRY__CTL_MESSAGE__BODY_FACTORS_ARE, &reply);
 
 	if (rc < 0)
 		return rc;
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
-	for (size_t i = 0; i < answer->factors_are->n_factors; i++) {
-		const Gantry__FactorShown *f = answer->factors_are->factors[i];
-		char *const cells[] = {str_dup(f->name), str_dup(f->kind), cmd_time(f->created_ms),
+	for (size_t i = 0; i < reply->factors_are->n_factors; i++) {
+		const Gantry__FactorShown *f = reply->factors_are->factors[i];
+		char *const cells[] = {str_dup(f->name), str_dup(f->kind), cmd_format_time(f->created_ms),
 				       str_dup(*f->origin ? f->origin : "all hosts")};
 
 		output_table_row(t, cells, pbjson_from_message(&f->base, true));
 	}
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return output_table_finish(t, &inv->err);
 }
 
 /* ---- the OpenID provider */
 
-static int read_provider(struct invocation *inv, Gantry__OidcProvider *p)
+static int read_oidc_provider(struct invocation *inv, Gantry__OidcProvider *p)
 {
 	const char *secret_file = invocation_option(inv, "secret-file"), *ca_file = invocation_option(inv, "ca-file");
 	_cleanup_free_ char *how =
-		secret_file ? str_printf(CLUSTER_FILE_FILE "%s", secret_file) : str_dup(CLUSTER_FILE_ASK);
+		secret_file ? str_printf(CLUSTER_FILE_FILE "%s", secret_file) : str_dup(CLUSTER_FILE_PROMPT);
 	_cleanup_free_ char *secret = NULL;
 	struct buf ca = {0};
 	int rc = 0;
@@ -179,7 +180,7 @@ int cmd_oidc_set(struct invocation *inv)
 	int rc;
 
 	body.provider = PB_NEW(Gantry__OidcProvider, gantry__oidc_provider__init);
-	rc = read_provider(inv, body.provider);
+	rc = read_oidc_provider(inv, body.provider);
 	if (rc == 0)
 		rc = task_run(
 			inv, &body.base,
@@ -196,45 +197,45 @@ int cmd_oidc_delete(struct invocation *inv)
 	return task_run(inv, &body.base, "the OpenID provider is removed, with its users");
 }
 
-static int ask_oidc(struct invocation *inv, bool test, Gantry__CtlMessage **ret)
+static int query_oidc(struct invocation *inv, bool test, Gantry__CtlMessage **ret)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
-	Gantry__CtlOidcAsk ask = GANTRY__CTL_OIDC_ASK__INIT;
+	Gantry__CtlOidcRequest query = GANTRY__CTL_OIDC_REQUEST__INIT;
 
-	ask.test = test;
-	request.body_case = GANTRY__CTL_MESSAGE__BODY_OIDC_ASK;
-	request.oidc_ask = &ask;
-	return call(inv, &request, GANTRY__CTL_MESSAGE__BODY_OIDC_IS, ret);
+	query.test = test;
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_OIDC_REQUEST;
+	request.oidc_request = &query;
+	return call_clusterd(inv, &request, GANTRY__CTL_MESSAGE__BODY_OIDC_IS, ret);
 }
 
 int cmd_oidc_show(struct invocation *inv)
 {
-	Gantry__CtlMessage *answer = NULL;
-	int rc = ask_oidc(inv, false, &answer);
+	Gantry__CtlMessage *reply = NULL;
+	int rc = query_oidc(inv, false, &reply);
 	json_t *shown;
 
 	if (rc < 0)
 		return rc;
-	shown = pbjson_from_message(&answer->oidc_is->base, false);
-	if (!answer->oidc_is->provider)
+	shown = pbjson_from_message(&reply->oidc_is->base, false);
+	if (!reply->oidc_is->provider)
 		json_object_set_new(shown, "provider", json_null());
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return output_object(inv->format, shown, &inv->err);
 }
 
 int cmd_oidc_test(struct invocation *inv)
 {
 	Gantry__CommandResult result = GANTRY__COMMAND_RESULT__INIT;
-	Gantry__CtlMessage *answer = NULL;
+	Gantry__CtlMessage *reply = NULL;
 	_cleanup_free_ char *done = NULL;
-	int rc = ask_oidc(inv, true, &answer);
+	int rc = query_oidc(inv, true, &reply);
 
 	if (rc < 0)
 		return rc;
 	done = str_printf(
-		"the OpenID provider answers and has %u signing key%s%s", answer->oidc_is->keys,
-		answer->oidc_is->keys == 1 ? "" : "s",
-		answer->oidc_is->n_group_grants > 0 ? "" : ", but no group has a role: see 'clusterctl grant --group'");
-	gantry__ctl_message__free_unpacked(answer, NULL);
+		"the OpenID provider answers and has %u signing key%s%s", reply->oidc_is->keys,
+		reply->oidc_is->keys == 1 ? "" : "s",
+		reply->oidc_is->n_group_grants > 0 ? "" : ", but no group has a role: see 'clusterctl grant --group'");
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return task_print_result(inv, &result, done);
 }

@@ -15,34 +15,35 @@
 
 /* ---- asking ---------------------------------------------------------------------- */
 
-int repository_ask(struct invocation *inv, Gantry__CtlRepositoryAsk *ask,
-		   void (*each)(void *data, const Gantry__BackupStep *step), void *data, Gantry__BackupStep **ret_last)
+int repository_request(struct invocation *inv, Gantry__CtlRepositoryRequest *query,
+		       void (*each)(void *data, const Gantry__BackupStep *step), void *data,
+		       Gantry__BackupStep **ret_last)
 {
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply;
 	struct ctl_client *c;
 	bool ended = false;
 	uint64_t id;
 	int rc = invocation_client(inv, &c);
 
-	request.body_case = GANTRY__CTL_MESSAGE__BODY_REPOSITORY_ASK;
-	request.repository_ask = ask;
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST;
+	request.repository_request = query;
 	if (rc == 0)
 		rc = ctl_connect(c, &inv->err);
 	if (rc == 0)
 		rc = ctl_send(c, &request, &id, &inv->err);
 	while (rc == 0 && !ended) {
-		rc = ctl_receive(c, id, inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0, &answer,
+		rc = ctl_receive(c, id, inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0, &reply,
 				 &inv->err);
 		if (rc < 0)
 			break;
-		if (answer->body_case == GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP) {
+		if (reply->body_case == GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP) {
 			if (each)
-				each(data, answer->backup_step);
-			ended = answer->backup_step->ended;
+				each(data, reply->backup_step);
+			ended = reply->backup_step->ended;
 			if (ended && ret_last)
-				*ret_last = pb_clone(answer->backup_step);
+				*ret_last = pb_clone(reply->backup_step);
 		}
-		gantry__ctl_message__free_unpacked(answer, NULL);
+		gantry__ctl_message__free_unpacked(reply, NULL);
 	}
 	return rc;
 }
@@ -55,11 +56,11 @@ struct search {
 	const char *name, *time; /* "" : any time */
 };
 
-static void take(void *data, const Gantry__BackupStep *step)
+static void collect_backups(void *data, const Gantry__BackupStep *step)
 {
 	struct search *s = data;
 	const Gantry__Backup *b = step->backup;
-	_cleanup_free_ char *time = b ? utc_text(b->time_ms) : NULL;
+	_cleanup_free_ char *time = b ? utc_to_string(b->time_ms) : NULL;
 
 	if (!b || (!s->found->uuid && strcmp(b->domain_name, s->name) != 0 && strcmp(b->domain_uuid, s->name) != 0) ||
 	    (strcmp(s->time, LAST) != 0 && strncmp(time, s->time, strlen(s->time)) != 0))
@@ -71,7 +72,7 @@ static void take(void *data, const Gantry__BackupStep *step)
 				      .damage = step->n_damage ? str_dup(step->damage[0]) : NULL};
 }
 
-static int newest_first(const void *a, const void *b)
+static int compare_newest_first(const void *a, const void *b)
 {
 	const struct found_backup *x = a, *y = b;
 
@@ -91,7 +92,7 @@ static size_t count_copies(const struct found_backups *f)
 	return n;
 }
 
-static void keep_first(struct found_backups *f, size_t n)
+static void truncate_backup_list(struct found_backups *f, size_t n)
 {
 	while (f->n > n) {
 		struct found_backup *b = &f->list[--f->n];
@@ -102,31 +103,31 @@ static void keep_first(struct found_backups *f, size_t n)
 	}
 }
 
-static int search_all(struct invocation *inv, const Gantry__ClusterModel *m, struct search *s)
+static int search_all_repositories(struct invocation *inv, const Gantry__ClusterModel *m, struct search *s)
 {
 	const char *only = invocation_option(inv, "repo");
-	Gantry__CtlRepositoryAsk ask = GANTRY__CTL_REPOSITORY_ASK__INIT;
+	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	int rc = 0;
 
-	ask.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_LIST;
+	request.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_LIST;
 	if (s->found->uuid)
-		ask.domain = s->found->uuid;
+		request.domain = s->found->uuid;
 	if (only) {
-		ask.repository = (char *)(s->repository = only);
-		return repository_ask(inv, &ask, take, s, NULL);
+		request.repository = (char *)(s->repository = only);
+		return repository_request(inv, &request, collect_backups, s, NULL);
 	}
 	if (!m->n_repositories)
 		return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
 				      "there is no repository for backups: add one with 'clusterctl repo create'");
 	for (size_t i = 0; rc == 0 && i < m->n_repositories; i++) {
-		ask.repository = (char *)(s->repository = m->repositories[i]->name);
-		rc = repository_ask(inv, &ask, take, s, NULL);
+		request.repository = (char *)(s->repository = m->repositories[i]->name);
+		rc = repository_request(inv, &request, collect_backups, s, NULL);
 	}
 	return rc;
 }
 
 /* A name may contain '@', too: a time begins with a digit. */
-static char *split(const char *what, const char **ret_time)
+static char *split_name_and_time(const char *what, const char **ret_time)
 {
 	const char *at = strrchr(what, '@');
 	bool has_time = at && ((at[1] >= '0' && at[1] <= '9') || strcmp(at + 1, LAST) == 0);
@@ -138,11 +139,11 @@ static char *split(const char *what, const char **ret_time)
 int backups_find(struct invocation *inv, const char *what, struct found_backups *ret)
 {
 	struct search s = {.found = ret};
-	_cleanup_free_ char *name = split(what, &s.time);
+	_cleanup_free_ char *name = split_name_and_time(what, &s.time);
 	const char *const names[] = {name};
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Domain *d;
-	int rc = cmd_model_needed(
+	int rc = cmd_fetch_partial_model(
 		inv, &(struct model_needs){.kinds = NEEDS(DOMAIN), .domains = names, .n_domains = 1, .brief = true},
 		&m);
 
@@ -150,22 +151,22 @@ int backups_find(struct invocation *inv, const char *what, struct found_backups 
 	if (rc < 0)
 		return rc;
 	s.name = name;
-	d = view_domain(m, name);
+	d = view_find_domain(m, name);
 	ret->uuid = d ? str_dup(d->spec->uuid) : NULL;
-	rc = search_all(inv, m->model, &s);
+	rc = search_all_repositories(inv, m->model, &s);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	if (rc == 0 && !ret->n)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
 				    "no backup '%.100s'; see 'clusterctl backup list %.60s'", what, name);
 	if (rc < 0)
 		return rc;
-	qsort(ret->list, ret->n, sizeof(*ret->list), newest_first);
+	qsort(ret->list, ret->n, sizeof(*ret->list), compare_newest_first);
 	if (strcmp(s.time, LAST) == 0)
-		keep_first(ret, count_copies(ret));
+		truncate_backup_list(ret, count_copies(ret));
 	return 0;
 }
 
-int backup_check_one(struct invocation *inv, const char *what, const struct found_backups *found)
+int backup_check_unambiguous(struct invocation *inv, const char *what, const struct found_backups *found)
 {
 	if (found->n > 1)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
@@ -180,24 +181,25 @@ int backup_find_one(struct invocation *inv, const char *what, struct found_backu
 	int rc = backups_find(inv, what, ret);
 
 	if (rc == 0 && count_copies(ret) == ret->n)
-		keep_first(ret, 1);
-	return rc == 0 ? backup_check_one(inv, what, ret) : rc;
+		truncate_backup_list(ret, 1);
+	return rc == 0 ? backup_check_unambiguous(inv, what, ret) : rc;
 }
 
 void found_backups_free(struct found_backups *f)
 {
-	keep_first(f, 0);
+	truncate_backup_list(f, 0);
 	free(f->list);
 	free(f->uuid);
 	*f = (struct found_backups){0};
 }
 
-void backup_ask_about(const struct found_backups *f, const struct found_backup *b, Gantry__CtlRepositoryAsk *ask)
+void backup_fill_query(const struct found_backups *f, const struct found_backup *b,
+		       Gantry__CtlRepositoryRequest *request)
 {
-	ask->repository = b->repository;
+	request->repository = b->repository;
 	if (f->uuid)
-		ask->domain = f->uuid;
+		request->domain = f->uuid;
 	else
-		ask->uuid = b->backup->domain_uuid;
-	ask->time_ms = b->backup->time_ms;
+		request->uuid = b->backup->domain_uuid;
+	request->time_ms = b->backup->time_ms;
 }

@@ -17,17 +17,19 @@ struct found_backups {
 
 /* Asks a repository. each: called for each answer, also the last one; may be NULL. Fails like ctl_connect() or
  * ctl_receive(). Owner of *ret_last: caller; it may be NULL. */
-int repository_ask(struct invocation *inv, Gantry__CtlRepositoryAsk *ask,
-		   void (*each)(void *data, const Gantry__BackupStep *step), void *data, Gantry__BackupStep **ret_last);
+int repository_request(struct invocation *inv, Gantry__CtlRepositoryRequest *request,
+		       void (*each)(void *data, const Gantry__BackupStep *step), void *data,
+		       Gantry__BackupStep **ret_last);
 /* Finds the backups of "web1", or those of "web1@TIME", of which the beginning is enough, or the newest one with
  * "web1@last". Looks in all repositories, or in the one of --repo. The domain may no longer exist. -ENOENT: there are
- * none. Free *ret in any case. Also fails like repository_ask(). */
+ * none. Free *ret in any case. Also fails like repository_request(). */
 int backups_find(struct invocation *inv, const char *what, struct found_backups *ret);
 /* The same for exactly one backup. If several repositories have it, returns one that is not damaged. Fails like
- * backups_find() or backup_check_one(). */
+ * backups_find() or backup_check_unambiguous(). */
 int backup_find_one(struct invocation *inv, const char *what, struct found_backups *ret);
 /* Returns -EINVAL if `what` names several backups, or one that is in several repositories. */
-int backup_check_one(struct invocation *inv, const char *what, const struct found_backups *found);
+int backup_check_unambiguous(struct invocation *inv, const char *what, const struct found_backups *found);
 void found_backups_free(struct found_backups *f);
 /* Sets the domain and the time of a question about this backup. The strings are borrowed. */
-void backup_ask_about(const struct found_backups *f, const struct found_backup *b, Gantry__CtlRepositoryAsk *ask);
+void backup_fill_query(const struct found_backups *f, const struct found_backup *b,
+		       Gantry__CtlRepositoryRequest *request);

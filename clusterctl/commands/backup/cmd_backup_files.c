@@ -21,7 +21,7 @@ struct arrival {
 	int rc;
 };
 
-static int open_target(struct arrival *a)
+static int open_output_file(struct arrival *a)
 {
 	const char *path = a->inv->n_args > 2 ? a->inv->args[2] : "-";
 	int rc = file_target_open(a->inv, path, invocation_option(a->inv, "force") != NULL, &a->target);
@@ -32,12 +32,12 @@ static int open_target(struct arrival *a)
 	return a->fd < 0 ? file_target_fail(a->inv, "open", a->target.file) : 0;
 }
 
-static void take_part(void *data, const Gantry__BackupStep *step)
+static void write_file_chunk(void *data, const Gantry__BackupStep *step)
 {
 	struct arrival *a = data;
 
 	if (step->ready && a->fd < 0 && a->rc == 0)
-		a->rc = open_target(a);
+		a->rc = open_output_file(a);
 	if (a->rc == 0 && a->fd >= 0 && write_all(a->fd, step->data.data, step->data.len) < 0)
 		a->rc = file_target_fail(a->inv, "write to", a->target.file);
 }
@@ -56,7 +56,7 @@ static int show_file_systems(struct invocation *inv, const Gantry__BackupStep *l
 	return output_table_finish(t, &inv->err);
 }
 
-static int show_folder(struct invocation *inv, const Gantry__BackupStep *last)
+static int show_directory(struct invocation *inv, const Gantry__BackupStep *last)
 {
 	static const struct output_column columns[] = {
 		{"Mode", false}, {"Size", true}, {"Changed", false}, {"Name", false}};
@@ -74,21 +74,21 @@ static int show_folder(struct invocation *inv, const Gantry__BackupStep *last)
 
 static int read_backup(struct invocation *inv, const struct found_backups *found, struct arrival *a)
 {
-	Gantry__CtlRepositoryAsk ask = GANTRY__CTL_REPOSITORY_ASK__INIT;
+	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	const char *on = invocation_option(inv, "on");
 	Gantry__BackupStep *last = NULL;
 	int rc;
 
-	ask.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_FILES;
-	ask.path = (char *)(inv->n_args > 1 ? inv->args[1] : "");
-	ask.file_system = (char *)(on ? on : "");
-	backup_ask_about(found, &found->list[0], &ask);
-	rc = repository_ask(inv, &ask, take_part, a, &last);
+	request.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_FILES;
+	request.path = (char *)(inv->n_args > 1 ? inv->args[1] : "");
+	request.file_system = (char *)(on ? on : "");
+	backup_fill_query(found, &found->list[0], &request);
+	rc = repository_request(inv, &request, write_file_chunk, a, &last);
 	rc = rc ?: a->rc;
 	if (rc == 0 && a->fd >= 0)
-		rc = file_target_publish(inv, &a->target);
+		rc = file_target_commit(inv, &a->target);
 	else if (rc == 0)
-		rc = *ask.path ? show_folder(inv, last) : show_file_systems(inv, last);
+		rc = *request.path ? show_directory(inv, last) : show_file_systems(inv, last);
 	if (last)
 		gantry__backup_step__free_unpacked(last, NULL);
 	return rc;

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "lib/cluster/backup_plan.h"
-#include "lib/cluster/object_words.h"
+#include "lib/cluster/object_strings.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/task_wait.h"
 #include "lib/base/cleanup.h"
@@ -34,7 +34,7 @@ static int read_plan(struct invocation *inv, Gantry__BackupPlan *plan)
 	if (rc == 0 && on)
 		rc = backup_weekdays_parse(on, &plan->weekdays, &plan->n_weekdays, &inv->err);
 	if (rc == 0 && keep)
-		rc = backup_keep_parse(keep, &plan->keep, &inv->err);
+		rc = backup_retention_parse(keep, &plan->keep, &inv->err);
 	return rc;
 }
 
@@ -49,7 +49,7 @@ int cmd_backup_plan_set(struct invocation *inv)
 	body.plan = plan;
 	rc = read_plan(inv, plan);
 	if (rc == 0) {
-		_cleanup_free_ char *when = backup_plan_when(plan);
+		_cleanup_free_ char *when = backup_schedule_to_string(plan);
 		_cleanup_free_ char *done = str_printf("plan %s runs at %s", plan->name, when);
 
 		rc = task_run(inv, &body.base, done);
@@ -63,15 +63,15 @@ int cmd_backup_plan_list(struct invocation *inv)
 	static const struct output_column columns[] = {
 		{"Plan", false}, {"Domains", false}, {"At", false}, {"Repository", false}, {"Keeps", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, 0, &m);
+	int rc = cmd_fetch_lists(inv, 0, &m);
 
 	if (rc < 0)
 		return rc;
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_plans; i++) {
 		const Gantry__BackupPlan *p = m->model->plans[i];
-		char *const cells[] = {str_dup(p->name), words_joined(p->who, p->n_who), backup_plan_when(p),
-				       str_dup(p->repository), backup_keep_text(p->keep)};
+		char *const cells[] = {str_dup(p->name), strings_join(p->who, p->n_who), backup_schedule_to_string(p),
+				       str_dup(p->repository), backup_retention_to_string(p->keep)};
 
 		output_table_row(t, cells, pbjson_from_message(&p->base, true));
 	}

@@ -27,14 +27,14 @@ int cmd_backup_create(struct invocation *inv)
 
 /* ---- lists ---------------------------------------------------------------------- */
 
-static void add_record(struct output_table *t, const Gantry__Domain *d, const Gantry__BackupRecord *r)
+static void add_backup_row(struct output_table *t, const Gantry__Domain *d, const Gantry__BackupRecord *r)
 {
 	json_t *json = pbjson_from_message(&r->base, true);
 	char *const cells[] = {
 		str_dup(d->spec->name),
 		str_dup(r->repository),
 		str_dup(r->plan[0] ? r->plan : "-"),
-		cmd_time(r->good_ms),
+		cmd_format_time(r->good_ms),
 		str_printf("%u", r->kept),
 		str_dup(r->reason[0] ? r->reason : r->tried_ms ? "ok" : "-"),
 	};
@@ -44,20 +44,20 @@ static void add_record(struct output_table *t, const Gantry__Domain *d, const Ga
 }
 
 /* Of all domains, as the cluster knows them. */
-static int list_records(struct invocation *inv)
+static int list_backup_records(struct invocation *inv)
 {
 	static const struct output_column columns[] = {{"Domain", false}, {"Repository", false},
 						       {"Plan", false},	  {"Last backup", false},
 						       {"Backups", true}, {"Last run", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_domains; i++)
 		for (size_t k = 0; k < m->model->domains[i]->n_backups; k++)
-			add_record(t, m->model->domains[i], m->model->domains[i]->backups[k]);
+			add_backup_row(t, m->model->domains[i], m->model->domains[i]->backups[k]);
 	rc = output_table_finish(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
@@ -71,14 +71,14 @@ int cmd_backup_list(struct invocation *inv)
 	int rc;
 
 	if (inv->n_args == 0)
-		return list_records(inv);
+		return list_backup_records(inv);
 	rc = backups_find(inv, inv->args[0], &found);
 	if (rc == 0) {
 		struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
 		for (size_t i = 0; i < found.n; i++) {
 			const Gantry__Backup *b = found.list[i].backup;
-			_cleanup_free_ char *time = utc_text(b->time_ms);
+			_cleanup_free_ char *time = utc_to_string(b->time_ms);
 			uint64_t size = 0;
 
 			for (size_t k = 0; k < b->n_disks; k++)
@@ -105,7 +105,7 @@ int cmd_backup_show(struct invocation *inv)
 	int rc = backup_find_one(inv, inv->args[0], &found);
 
 	if (rc == 0) {
-		secrets_hide(found.list[0].backup);
+		secrets_redact(found.list[0].backup);
 		rc = output_object(inv->format, pbjson_from_message(&found.list[0].backup->base, true), &inv->err);
 	}
 	found_backups_free(&found);
@@ -117,7 +117,7 @@ int cmd_backup_show(struct invocation *inv)
 static void print_damage(void *data, const Gantry__BackupStep *step)
 {
 	size_t *damaged = data;
-	_cleanup_free_ char *time = step->backup ? utc_text(step->backup->time_ms) : NULL;
+	_cleanup_free_ char *time = step->backup ? utc_to_string(step->backup->time_ms) : NULL;
 
 	if (!step->backup || !step->n_damage)
 		return;
@@ -129,18 +129,18 @@ static void print_damage(void *data, const Gantry__BackupStep *step)
 }
 
 /* Verifies everything in all repositories, or in that of --repo. */
-static int verify_all(struct invocation *inv, size_t *damaged)
+static int verify_all_backups(struct invocation *inv, size_t *damaged)
 {
 	const char *only = invocation_option(inv, "repo");
-	Gantry__CtlRepositoryAsk ask = GANTRY__CTL_REPOSITORY_ASK__INIT;
+	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, 0, &m);
+	int rc = cmd_fetch_lists(inv, 0, &m);
 
-	ask.verb = VERB(VERIFY);
+	request.verb = VERB(VERIFY);
 	for (size_t i = 0; rc == 0 && i < m->model->n_repositories; i++) {
-		ask.repository = m->model->repositories[i]->name;
-		if (!only || strcmp(only, ask.repository) == 0)
-			rc = repository_ask(inv, &ask, print_damage, damaged, NULL);
+		request.repository = m->model->repositories[i]->name;
+		if (!only || strcmp(only, request.repository) == 0)
+			rc = repository_request(inv, &request, print_damage, damaged, NULL);
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
@@ -150,14 +150,14 @@ int cmd_backup_verify(struct invocation *inv)
 {
 	struct found_backups found = {0};
 	size_t damaged = 0;
-	int rc = inv->n_args ? backups_find(inv, inv->args[0], &found) : verify_all(inv, &damaged);
+	int rc = inv->n_args ? backups_find(inv, inv->args[0], &found) : verify_all_backups(inv, &damaged);
 
 	for (size_t i = 0; rc == 0 && i < found.n; i++) {
-		Gantry__CtlRepositoryAsk ask = GANTRY__CTL_REPOSITORY_ASK__INIT;
+		Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 
-		ask.verb = VERB(VERIFY);
-		backup_ask_about(&found, &found.list[i], &ask);
-		rc = repository_ask(inv, &ask, print_damage, &damaged, NULL);
+		request.verb = VERB(VERIFY);
+		backup_fill_query(&found, &found.list[i], &request);
+		rc = repository_request(inv, &request, print_damage, &damaged, NULL);
 	}
 	found_backups_free(&found);
 	if (rc == 0 && damaged)
@@ -171,35 +171,35 @@ int cmd_backup_verify(struct invocation *inv)
 
 int cmd_backup_delete(struct invocation *inv)
 {
-	Gantry__CtlRepositoryAsk ask = GANTRY__CTL_REPOSITORY_ASK__INIT;
+	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	struct found_backups found;
 	int rc = backups_find(inv, inv->args[0], &found);
 
 	if (rc == 0)
-		rc = backup_check_one(inv, inv->args[0], &found);
+		rc = backup_check_unambiguous(inv, inv->args[0], &found);
 	if (rc == 0 && !strrchr(inv->args[0], '@'))
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE), "name the backup with its time: %.60s@TIME",
 				    inv->args[0]);
 	if (rc == 0) {
-		ask.verb = VERB(DELETE);
-		backup_ask_about(&found, &found.list[0], &ask);
-		rc = repository_ask(inv, &ask, NULL, NULL, NULL);
+		request.verb = VERB(DELETE);
+		backup_fill_query(&found, &found.list[0], &request);
+		rc = repository_request(inv, &request, NULL, NULL, NULL);
 	}
 	if (rc == 0 && !inv->quiet)
-		puts("the backup is deleted; the next garbage collection of the repository frees its room");
+		puts("the backup is deleted; the next garbage collection of the repository frees its space");
 	found_backups_free(&found);
 	return rc;
 }
 
 int cmd_repo_gc(struct invocation *inv)
 {
-	Gantry__CtlRepositoryAsk ask = GANTRY__CTL_REPOSITORY_ASK__INIT;
+	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	Gantry__BackupStep *last = NULL;
 	int rc;
 
-	ask.verb = VERB(GC);
-	ask.repository = (char *)inv->args[0];
-	rc = repository_ask(inv, &ask, NULL, NULL, &last);
+	request.verb = VERB(GC);
+	request.repository = (char *)inv->args[0];
+	rc = repository_request(inv, &request, NULL, NULL, &last);
 	if (rc < 0)
 		return rc;
 	_cleanup_free_ char *freed = units_format_bytes(last->freed_bytes);

@@ -16,9 +16,9 @@
 /* ---- list ---------------------------------------------------------------------- */
 
 /* Returns "03:12" for a time of the last day, otherwise with its date. */
-static char *moment(uint64_t ms, uint64_t now_ms)
+static char *format_recent_time(uint64_t ms, uint64_t now_ms)
 {
-	char *text = cmd_time(ms);
+	char *text = cmd_format_time(ms);
 	size_t date = strlen("2026-12-23 "), length = strlen("2026-12-23 03:12");
 
 	if (strlen(text) <= length)
@@ -29,16 +29,16 @@ static char *moment(uint64_t ms, uint64_t now_ms)
 	return text;
 }
 
-static uint64_t number(const json_t *object, const char *key)
+static uint64_t get_json_integer(const json_t *object, const char *key)
 {
 	return (uint64_t)json_integer_value(json_object_get(object, key));
 }
 
 /* Returns "met; last tested at 03:12 in 4 min 10 s", or what is wrong. */
-static char *state_of(const json_t *domain, uint64_t now_ms)
+static char *objective_state_to_string(const json_t *domain, uint64_t now_ms)
 {
 	const json_t *breaches = json_object_get(domain, "breaches"), *one;
-	uint64_t tested_ms = number(domain, "tested_ms");
+	uint64_t tested_ms = get_json_integer(domain, "tested_ms");
 	struct buf out = {0};
 	char *text;
 	size_t i;
@@ -48,7 +48,8 @@ static char *state_of(const json_t *domain, uint64_t now_ms)
 	if (json_array_size(breaches) == 0)
 		buf_printf(&out, "met");
 	if (tested_ms) {
-		_cleanup_free_ char *at = moment(tested_ms, now_ms), *took = units_format_ms(number(domain, "took_ms"));
+		_cleanup_free_ char *at = format_recent_time(tested_ms, now_ms),
+				    *took = units_format_ms(get_json_integer(domain, "took_ms"));
 
 		buf_printf(&out, "; last tested at %s in %s", at, took);
 	} else {
@@ -82,7 +83,7 @@ static void add_objective(struct output_table *t, const Gantry__ClusterModel *s,
 	size_t i;
 
 	json_array_foreach (domains, i, domain)
-		add_row(t, p, domain, state_of(domain, now_ms));
+		add_row(t, p, domain, objective_state_to_string(domain, now_ms));
 	if (json_array_size(domains) == 0)
 		add_row(t, p, NULL, str_dup("there is no such domain with a disk"));
 	json_decref(json);
@@ -94,7 +95,7 @@ int cmd_objective_list(struct invocation *inv)
 		{"Objective", false}, {"Domain", false}, {"RPO", true}, {"RTO", true}, {"State", false}};
 	uint64_t now_ms = (uint64_t)time(NULL) * 1000;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;

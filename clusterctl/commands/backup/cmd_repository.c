@@ -21,7 +21,7 @@
 #define DAY_S 86400
 
 /* Reads a file with one word. Owner of *ret: caller. */
-static int read_word(const char *path, char **ret, struct err *err)
+static int read_token_file(const char *path, char **ret, struct err *err)
 {
 	struct buf text = {0};
 	int rc = atomic_file_read(path, SECRET_FILE_MAX, &text, err);
@@ -60,7 +60,7 @@ static int read_key(struct invocation *inv, ProtobufCBinaryData *key, bool *ret_
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "backups are encrypted: name the file with the key, or a new one, with "
 				      "--key-file FILE");
-	rc = read_word(path, &digits, &inv->err);
+	rc = read_token_file(path, &digits, &inv->err);
 	*ret_new = rc == -ENOENT;
 	if (*ret_new)
 		rc = write_new_key(path, &digits, &inv->err);
@@ -73,7 +73,7 @@ static int read_key(struct invocation *inv, ProtobufCBinaryData *key, bool *ret_
 	return 0;
 }
 
-static int read_s3(struct invocation *inv, Gantry__Repository *r)
+static int read_s3_options(struct invocation *inv, Gantry__Repository *r)
 {
 	const char *access = invocation_option(inv, "access-key"), *secret = invocation_option(inv, "secret-key-file"),
 		   *locked = invocation_option(inv, "locked");
@@ -87,11 +87,11 @@ static int read_s3(struct invocation *inv, Gantry__Repository *r)
 	pb_set_string(&r->region, invocation_option(inv, "region"));
 	pb_set_string(&r->access_key, access);
 	if (rc == 0 && secret) {
-		_cleanup_free_ char *word = NULL;
+		_cleanup_free_ char *token = NULL;
 
-		rc = read_word(secret, &word, &inv->err);
+		rc = read_token_file(secret, &token, &inv->err);
 		if (rc == 0)
-			pb_set_string(&r->secret_key, word);
+			pb_set_string(&r->secret_key, token);
 	}
 	return rc;
 }
@@ -105,15 +105,15 @@ static int check_without_key(struct invocation *inv, Gantry__Repository *r)
 	return repository_check(r, &inv->err);
 }
 
-int cmd_try_repository(struct invocation *inv, Gantry__Repository *r)
+int cmd_probe_repository(struct invocation *inv, Gantry__Repository *r)
 {
-	Gantry__CtlRepositoryAsk ask = GANTRY__CTL_REPOSITORY_ASK__INIT;
+	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	Gantry__BackupStep *last = NULL;
 	int rc;
 
-	ask.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE;
-	ask.probe = r;
-	rc = repository_ask(inv, &ask, NULL, NULL, &last);
+	request.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE;
+	request.probe = r;
+	rc = repository_request(inv, &request, NULL, NULL, &last);
 	if (rc < 0)
 		return err_prefix(&inv->err, rc, "repository %s cannot be used", r->name);
 	if (last->mark) {
@@ -134,13 +134,13 @@ int cmd_repo_create(struct invocation *inv)
 
 	pb_set_string(&r->name, inv->args[0]);
 	pb_set_string(&r->url, inv->args[1]);
-	rc = read_s3(inv, r);
+	rc = read_s3_options(inv, r);
 	if (rc == 0)
 		rc = check_without_key(inv, r);
 	if (rc == 0)
 		rc = read_key(inv, &r->key, &is_new);
 	if (rc == 0)
-		rc = cmd_try_repository(inv, r);
+		rc = cmd_probe_repository(inv, r);
 	body.repository = r;
 	if (rc == 0) {
 		done = str_printf(
@@ -155,19 +155,19 @@ int cmd_repo_create(struct invocation *inv)
 
 int cmd_repo_recover(struct invocation *inv)
 {
-	Gantry__CtlRepositoryAsk ask = GANTRY__CTL_REPOSITORY_ASK__INIT;
+	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	Gantry__BackupStep *last = NULL;
 	int rc = -EINVAL;
 
-	ask.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_RECOVER;
-	ask.repository = (char *)inv->args[0];
+	request.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_RECOVER;
+	request.repository = (char *)inv->args[0];
 	if (invocation_option(inv, "since"))
-		rc = event_filter_parse_since(invocation_option(inv, "since"), (uint64_t)time(NULL), &ask.time_ms,
+		rc = event_filter_parse_since(invocation_option(inv, "since"), (uint64_t)time(NULL), &request.time_ms,
 					      &inv->err);
 	else
 		err_set_status(&inv->err, EINVAL, STATUS(USAGE), "name the time before the damage with --since TIME");
 	if (rc == 0)
-		rc = repository_ask(inv, &ask, NULL, NULL, &last);
+		rc = repository_request(inv, &request, NULL, NULL, &last);
 	if (rc < 0)
 		return rc;
 	printf("%llu objects are as they were then; read them with 'clusterctl backup verify --repo %s'\n",
@@ -217,9 +217,9 @@ int cmd_repo_sync(struct invocation *inv)
 }
 
 /* Returns where the repository is synced, and when the last complete sync began. */
-static char *sync_text(const Gantry__RepositorySync *sync)
+static char *sync_status_to_string(const Gantry__RepositorySync *sync)
 {
-	_cleanup_free_ char *time = sync ? cmd_time(sync->good_ms) : NULL;
+	_cleanup_free_ char *time = sync ? cmd_format_time(sync->good_ms) : NULL;
 
 	return sync ? str_printf("%s: %s%s", sync->into, time, *sync->reason ? " (failed since)" : "") : str_dup("-");
 }
@@ -251,7 +251,7 @@ int cmd_repo_list(struct invocation *inv)
 						       {"Last backup", false},
 						       {"Last sync", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
@@ -260,8 +260,8 @@ int cmd_repo_list(struct invocation *inv)
 		const Gantry__Repository *r = m->model->repositories[i];
 		uint64_t last_ms;
 		size_t domains = count_domains(m->model, r->name, &last_ms);
-		char *const cells[] = {str_dup(r->name), str_dup(r->url), str_printf("%zu", domains), cmd_time(last_ms),
-				       sync_text(r->sync)};
+		char *const cells[] = {str_dup(r->name), str_dup(r->url), str_printf("%zu", domains),
+				       cmd_format_time(last_ms), sync_status_to_string(r->sync)};
 
 		output_table_row(t, cells, pbjson_from_message(&r->base, true));
 	}
@@ -273,7 +273,7 @@ int cmd_repo_list(struct invocation *inv)
 int cmd_repo_show(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, 0, &m);
+	int rc = cmd_fetch_lists(inv, 0, &m);
 	const Gantry__Repository *r = NULL;
 
 	if (rc < 0)

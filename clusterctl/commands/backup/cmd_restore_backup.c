@@ -9,7 +9,7 @@
 #include "lib/spec/backup_restore.h"
 
 /* Labels decide who may do what, so restoring them needs more rights than the rest. */
-static int restore(struct invocation *inv, Gantry__CmdBackupRestore *body)
+static int restore_backup(struct invocation *inv, Gantry__CmdBackupRestore *body)
 {
 	size_t n = body->n_labels;
 	int rc = task_run(inv, &body->base, NULL);
@@ -29,13 +29,13 @@ static int restore(struct invocation *inv, Gantry__CmdBackupRestore *body)
 
 int restore_backup_run(struct invocation *inv, const char *what)
 {
-	struct restore_wish wish = {
+	struct restore_options options = {
 		.as = invocation_option(inv, "as"),
 		.pool = invocation_option(inv, "pool"),
 		.start = invocation_option(inv, "start"),
 		.live = invocation_option(inv, "live"),
 	};
-	Gantry__CtlRepositoryAsk ask = GANTRY__CTL_REPOSITORY_ASK__INIT;
+	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	Gantry__CmdBackupRestore *body = NULL;
 	Gantry__BackupStep *shown = NULL;
 	Gantry__CtlModel *m = NULL;
@@ -44,22 +44,22 @@ int restore_backup_run(struct invocation *inv, const char *what)
 	int rc = backup_find_one(inv, what, &found);
 
 	if (rc == 0)
-		rc = cmd_model_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME), &m);
+		rc = cmd_fetch_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME), &m);
 	if (rc == 0) {
-		ask.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW;
-		backup_ask_about(&found, &found.list[0], &ask);
-		rc = repository_ask(inv, &ask, NULL, NULL, &shown);
+		request.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW;
+		backup_fill_query(&found, &found.list[0], &request);
+		rc = repository_request(inv, &request, NULL, NULL, &shown);
 	}
 	if (rc == 0 && !shown->backup)
 		rc = err_set(&inv->err, EIO, "the repository did not show the backup");
 	if (rc == 0 && getrandom(random, sizeof(random), 0) != sizeof(random))
 		rc = err_set(&inv->err, EIO, "the system has no random numbers for the UUID");
 	if (rc == 0) {
-		wish.repository = found.list[0].repository;
-		rc = backup_restore_plan(m->model, shown->backup, &wish, random, &body, &inv->err);
+		options.repository = found.list[0].repository;
+		rc = backup_restore_plan(m->model, shown->backup, &options, random, &body, &inv->err);
 	}
 	if (rc == 0)
-		rc = restore(inv, body);
+		rc = restore_backup(inv, body);
 	if (body)
 		gantry__cmd_backup_restore__free_unpacked(body, NULL);
 	if (shown)

@@ -23,7 +23,7 @@ static int export_state(struct invocation *inv)
 						   NEEDS(IMAGE) | NEEDS(SNAPSHOT) | NEEDS(VOLUME),
 					  .host_facts = true};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_needed(inv, &needs, &m);
+	int rc = cmd_fetch_partial_model(inv, &needs, &m);
 
 	if (rc < 0)
 		return rc;
@@ -40,7 +40,7 @@ int cmd_cluster_export(struct invocation *inv)
 
 	if (invocation_option(inv, "state"))
 		return export_state(inv);
-	rc = cmd_model_lists(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(DOMAIN), &m);
+	rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
@@ -70,18 +70,19 @@ static int print_plan(struct invocation *inv, const struct cluster_plan *plan)
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < plan->n_lines; i++) {
 		const struct cluster_plan_line *l = &plan->lines[i];
-		const char *word = cluster_plan_word(l->action);
-		char *const cells[] = {str_dup(word), str_dup(l->what), str_dup(l->from[0] ? l->from : "-"),
+		const char *name = cluster_plan_action_to_string(l->action);
+		char *const cells[] = {str_dup(name), str_dup(l->what), str_dup(l->from[0] ? l->from : "-"),
 				       str_dup(l->to[0] ? l->to : "-")};
 		output_table_row(t, cells,
-				 json_pack("{s:s, s:s, s:s, s:s}", "change", word, "what", l->what, "from", l->from,
+				 json_pack("{s:s, s:s, s:s, s:s}", "change", name, "what", l->what, "from", l->from,
 					   "to", l->to));
 	}
 	return output_table_finish(t, &inv->err);
 }
 
 /* Prints the error, which begins with the place in the file. */
-static int at_place(struct invocation *inv, const char *path, const struct cluster_plan *plan, size_t change, int rc)
+static int print_file_error(struct invocation *inv, const char *path, const struct cluster_plan *plan, size_t change,
+			    int rc)
 {
 	const struct cluster_plan_place *place = &plan->places[change];
 
@@ -89,7 +90,7 @@ static int at_place(struct invocation *inv, const char *path, const struct clust
 }
 
 /* A new repository is created by the test, so a dry run leaves it out. */
-static int try_storage(struct invocation *inv, const char *path, const struct cluster_plan *plan, bool dry_run)
+static int probe_new_storage(struct invocation *inv, const char *path, const struct cluster_plan *plan, bool dry_run)
 {
 	Gantry__PoolCheck check = GANTRY__POOL_CHECK__INIT;
 	int rc = 0;
@@ -99,18 +100,18 @@ static int try_storage(struct invocation *inv, const char *path, const struct cl
 
 		if (c->body_case == GANTRY__CLUSTER_CHANGE__BODY_POOL_ADD) {
 			check.pool = c->pool_add->pool;
-			rc = cmd_try_pool(inv, &check);
+			rc = cmd_probe_pool(inv, &check);
 		} else if (c->body_case == GANTRY__CLUSTER_CHANGE__BODY_REPOSITORY_ADD && !dry_run) {
-			rc = cmd_try_repository(inv, c->repository_add->repository);
+			rc = cmd_probe_repository(inv, c->repository_add->repository);
 		}
 		if (rc < 0)
-			rc = at_place(inv, path, plan, i, rc);
+			rc = print_file_error(inv, path, plan, i, rc);
 	}
 	return rc;
 }
 
 /* With an old revision in the file the next 'apply' would be refused, as if somebody else had changed the cluster. */
-static void print_done(const char *path, const struct cluster_plan *plan, uint64_t revision)
+static void print_apply_result(const char *path, const struct cluster_plan *plan, uint64_t revision)
 {
 	printf("\ndone; the cluster is at revision %" PRIu64 " now", revision);
 	if (plan->revision_line > 0)
@@ -118,7 +119,7 @@ static void print_done(const char *path, const struct cluster_plan *plan, uint64
 	puts("");
 }
 
-static int propose(struct invocation *inv, const char *path, const struct cluster_plan *plan, bool dry_run)
+static int propose_changes(struct invocation *inv, const char *path, const struct cluster_plan *plan, bool dry_run)
 {
 	Gantry__CommandResult *result = NULL;
 	struct ctl_client *c;
@@ -128,19 +129,19 @@ static int propose(struct invocation *inv, const char *path, const struct cluste
 	if (rc < 0)
 		return rc;
 	rc = ctl_propose(c, &plan->command->base, &result, &inv->err);
-	if (rc < 0 && ctl_refused_change(c) > 0 && ctl_refused_change(c) <= plan->command->n_changes)
-		return at_place(inv, path, plan, ctl_refused_change(c) - 1, rc);
+	if (rc < 0 && ctl_refused_change_index(c) > 0 && ctl_refused_change_index(c) <= plan->command->n_changes)
+		return print_file_error(inv, path, plan, ctl_refused_change_index(c) - 1, rc);
 	if (rc < 0)
 		return rc;
 	if (inv->format == OUTPUT_TABLE && !inv->quiet && dry_run)
 		puts("\nthe cluster accepts these changes; nothing was changed");
 	else if (inv->format == OUTPUT_TABLE && !inv->quiet)
-		print_done(path, plan, result->log_index);
+		print_apply_result(path, plan, result->log_index);
 	gantry__command_result__free_unpacked(result, NULL);
 	return 0;
 }
 
-static int carry_out(struct invocation *inv, const char *path, const struct cluster_plan *plan)
+static int apply_plan(struct invocation *inv, const char *path, const struct cluster_plan *plan)
 {
 	bool dry_run = invocation_option(inv, "dry-run") != NULL;
 	size_t n = cluster_plan_count(plan, PLAN_REMOVE);
@@ -156,8 +157,8 @@ static int carry_out(struct invocation *inv, const char *path, const struct clus
 		return err_set_status(&inv->err, EPERM, STATUS(NEEDS_FORCE),
 				      "nothing was changed: this would remove %zu of these; confirm with --yes", n);
 	if (!invocation_option(inv, "force"))
-		rc = try_storage(inv, path, plan, dry_run);
-	return rc < 0 ? rc : propose(inv, path, plan, dry_run);
+		rc = probe_new_storage(inv, path, plan, dry_run);
+	return rc < 0 ? rc : propose_changes(inv, path, plan, dry_run);
 }
 
 int cmd_cluster_apply(struct invocation *inv)
@@ -170,17 +171,17 @@ int cmd_cluster_apply(struct invocation *inv)
 	int rc = cmd_read_file(inv->args[0], LIMIT_CLUSTER_FILE_BYTES, &text, &inv->err);
 
 	if (rc == 0)
-		rc = cmd_model_needed(inv,
-				      &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(POOL) | NEEDS(DOMAIN),
-							    .fence_secrets = true},
-				      &m);
+		rc = cmd_fetch_partial_model(inv,
+					     &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(POOL) | NEEDS(DOMAIN),
+								   .fence_secrets = true},
+					     &m);
 	if (rc == 0) {
 		file.text = buf_str(&text);
 		file.len = text.len;
 		rc = cluster_file_read(&file, m->model, &plan, &inv->err);
 	}
 	if (rc == 0) {
-		rc = carry_out(inv, path, &plan);
+		rc = apply_plan(inv, path, &plan);
 		cluster_plan_free(&plan);
 	}
 	if (m)

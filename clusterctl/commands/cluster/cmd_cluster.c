@@ -25,7 +25,7 @@
 
 #define JOIN_TRIES 100
 #define START_TIMEOUT_MS 60000
-#define ASK_PAUSE_MS 200
+#define QUERY_PAUSE_MS 200
 #define AGENT_WAIT_MS 15000
 
 static uint64_t start_deadline(const struct invocation *inv)
@@ -38,7 +38,7 @@ static int wait_for_daemon(struct invocation *inv, struct ctl_client *c, uint64_
 {
 	for (;;) {
 		Gantry__CtlStatus *status = NULL;
-		int rc = cmd_ask_status(c, &status, &inv->err);
+		int rc = cmd_query_status(c, &status, &inv->err);
 
 		if (rc == 0)
 			gantry__ctl_status__free_unpacked(status, NULL);
@@ -48,25 +48,25 @@ static int wait_for_daemon(struct invocation *inv, struct ctl_client *c, uint64_
 			return err_prefix(&inv->err, rc,
 					  "this host is configured, but clusterd does not answer; once it runs, repeat "
 					  "the command");
-		rc = ctl_pause(c, ASK_PAUSE_MS, &inv->err);
+		rc = ctl_sleep(c, QUERY_PAUSE_MS, &inv->err);
 		if (rc < 0)
 			return rc;
 	}
 }
 
 /* Asks this host's own clusterd for the host's state; *ret_state describes it for users. */
-static void ask_own_state(struct invocation *inv, struct ctl_client *c, const char *name, bool *ret_online,
-			  bool *ret_agent, char ret_state[160])
+static void query_local_host_state(struct invocation *inv, struct ctl_client *c, const char *name, bool *ret_online,
+				   bool *ret_agent, char ret_state[160])
 {
 	Gantry__CtlStatus *status = NULL;
 	Gantry__CtlModel *m = NULL;
 
 	*ret_online = *ret_agent = false;
 	snprintf(ret_state, 160, "clusterd is still receiving the cluster's log");
-	if (cmd_ask_status(c, &status, &inv->err) < 0)
+	if (cmd_query_status(c, &status, &inv->err) < 0)
 		return;
-	if (status->quorate && cmd_model_lists(inv, NEEDS(HOST), &m) == 0) {
-		const Gantry__Host *h = view_host(m, name);
+	if (status->quorate && cmd_fetch_lists(inv, NEEDS(HOST), &m) == 0) {
+		const Gantry__Host *h = view_find_host(m, name);
 		*ret_online = h && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE;
 		*ret_agent = h && h->agent_connected && h->memory_bytes != 0;
 		if (h && h->state_reason[0])
@@ -88,7 +88,7 @@ static int wait_until_online(struct invocation *inv, struct ctl_client *c, const
 		bool online, agent;
 		char state[160];
 
-		ask_own_state(inv, c, name, &online, &agent, state);
+		query_local_host_state(inv, c, name, &online, &agent, state);
 		if (online && agent)
 			return 0;
 		uint64_t now = clock_monotonic_ms();
@@ -105,7 +105,7 @@ static int wait_until_online(struct invocation *inv, struct ctl_client *c, const
 				&inv->err, ETIMEDOUT, STATUS(TIMEOUT),
 				"host %s has joined, but is not online yet: %s; see 'clusterctl cluster status'", name,
 				state);
-		int rc = ctl_pause(c, ASK_PAUSE_MS, &inv->err);
+		int rc = ctl_sleep(c, QUERY_PAUSE_MS, &inv->err);
 		if (rc < 0)
 			return rc;
 	}
@@ -113,9 +113,9 @@ static int wait_until_online(struct invocation *inv, struct ctl_client *c, const
 
 /* ---- token */
 
-static int ask_token(struct invocation *inv, char **ret)
+static int request_join_token(struct invocation *inv, char **ret)
 {
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlToken body = GANTRY__CTL_TOKEN__INIT;
 	struct ctl_client *c;
 	int rc = invocation_client(inv, &c);
@@ -123,11 +123,11 @@ static int ask_token(struct invocation *inv, char **ret)
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_TOKEN;
 	request.token = &body;
 	if (rc == 0)
-		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_TOKEN_IS, &answer, &inv->err);
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_TOKEN_IS, &reply, &inv->err);
 	if (rc < 0)
 		return rc;
-	*ret = str_dup(answer->token_is->token);
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	*ret = str_dup(reply->token_is->token);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return 0;
 }
 
@@ -163,22 +163,22 @@ static int print_token(struct invocation *inv, const char *token)
 int cmd_cluster_token(struct invocation *inv)
 {
 	_cleanup_free_ char *token = NULL;
-	int rc = ask_token(inv, &token);
+	int rc = request_join_token(inv, &token);
 
 	return rc < 0 ? rc : print_token(inv, token);
 }
 
 /* ---- init */
 
-static int write_first_host(struct invocation *inv, const struct host_setup *s)
+static int write_first_host_config(struct invocation *inv, const struct host_setup *s)
 {
 	struct host_identity id = {0};
-	int rc = s->set_aside ? host_setup_set_aside(&inv->err) : 0;
+	int rc = s->set_aside ? host_setup_archive_old_state(&inv->err) : 0;
 
 	if (rc == 0)
 		rc = host_identity_make(inv->args[0], NULL, 1, s, &id, &inv->err);
 	if (rc == 0)
-		rc = host_setup_take_corosync(&inv->err);
+		rc = host_setup_move_corosync_aside(&inv->err);
 	if (rc == 0)
 		rc = host_setup_write(s, &id, &inv->err);
 	host_identity_free(&id);
@@ -210,7 +210,7 @@ static int propose_init(struct invocation *inv, struct ctl_client *c, uint64_t d
 		while (rc < 0 && rc != -EINTR &&
 		       (rc == -EAGAIN || inv->err.status == STATUS(UNAVAILABLE) ||
 			inv->err.status == STATUS(NO_QUORUM)) &&
-		       clock_monotonic_ms() < deadline && ctl_pause(c, ASK_PAUSE_MS, NULL) == 0);
+		       clock_monotonic_ms() < deadline && ctl_sleep(c, QUERY_PAUSE_MS, NULL) == 0);
 	}
 	if (rc == 0)
 		rc = wait_until_online(inv, c, conf.name, deadline);
@@ -219,10 +219,10 @@ static int propose_init(struct invocation *inv, struct ctl_client *c, uint64_t d
 	return rc;
 }
 
-int cluster_check_no_member(struct invocation *inv, struct ctl_client *c, bool force)
+int cluster_check_not_member(struct invocation *inv, struct ctl_client *c, bool force)
 {
 	Gantry__CtlStatus *status = NULL;
-	int rc = cmd_ask_status(c, &status, NULL);
+	int rc = cmd_query_status(c, &status, NULL);
 
 	if (rc == -EINTR)
 		return rc;
@@ -245,9 +245,9 @@ int cluster_check_no_member(struct invocation *inv, struct ctl_client *c, bool f
 }
 
 /* Returns whether an init was interrupted: it writes host.yaml last. */
-static bool goes_on(const struct host_setup *s)
+static bool is_interrupted_init(const struct host_setup *s)
 {
-	if (s->force || !host_setup_exists() || access(PATH_PKI_CA_KEY, F_OK) < 0 || host_setup_names_others())
+	if (s->force || !host_setup_exists() || access(PATH_PKI_CA_KEY, F_OK) < 0 || host_setup_has_other_nodes())
 		return false;
 	fprintf(stderr, "clusterctl: continuing with the existing files of this host (--force replaces them)\n");
 	return true;
@@ -257,7 +257,7 @@ int cluster_read_first_host(struct invocation *inv, struct host_setup *ret)
 {
 	const char *token = invocation_option(inv, "token");
 	uint64_t token_ms = 0;
-	int rc = host_setup_check_user(&inv->err);
+	int rc = host_setup_require_root(&inv->err);
 
 	if (rc == 0 && token)
 		rc = units_parse_number("--token", token, COROSYNC_CONF_TOKEN_MIN_MS, COROSYNC_CONF_TOKEN_MAX_MS,
@@ -276,17 +276,17 @@ static int set_up_first_host(struct invocation *inv, struct ctl_client *c)
 
 	if (rc < 0)
 		return rc;
-	rc = cluster_check_no_member(inv, c, s.force);
-	if (rc == 0 && !goes_on(&s)) {
+	rc = cluster_check_not_member(inv, c, s.force);
+	if (rc == 0 && !is_interrupted_init(&s)) {
 		rc = cmd_check_setup(inv, &s, NULL);
 		if (rc == 0)
-			rc = write_first_host(inv, &s);
+			rc = write_first_host_config(inv, &s);
 	}
 	host_setup_clear(&s);
 	return rc;
 }
 
-static void print_console(void)
+static void print_web_console_url(void)
 {
 	_cleanup_free_ char *address = own_address();
 	bool ipv6 = strchr(address, ':') != NULL;
@@ -313,21 +313,21 @@ int cmd_cluster_init(struct invocation *inv)
 	if (rc == 0)
 		rc = propose_init(inv, c, deadline);
 	if (rc == 0)
-		rc = ask_token(inv, &token);
+		rc = request_join_token(inv, &token);
 	if (rc < 0)
 		return rc;
 	if (inv->format != OUTPUT_TABLE)
 		return print_token(inv, token);
 	printf("Cluster '%s' is created, with this host as its first member.\n", inv->args[0]);
 	rc = print_token(inv, token);
-	print_console();
+	print_web_console_url();
 	return rc;
 }
 
 /* ---- join */
 
-static int ask_join(struct invocation *inv, const struct host_setup *s, const char *token, const struct buf *csr,
-		    Gantry__CtlMessage **ret)
+static int request_join(struct invocation *inv, const struct host_setup *s, const char *token, const struct buf *csr,
+			Gantry__CtlMessage **ret)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlJoin body = GANTRY__CTL_JOIN__INIT;
@@ -341,7 +341,7 @@ static int ask_join(struct invocation *inv, const struct host_setup *s, const ch
 		body.address = s->address;
 		body.replace = s->replace;
 		body.worker = s->worker;
-		body.level = level_supported();
+		body.level = feature_level_supported();
 		body.certificate_request.data = csr->data;
 		body.certificate_request.len = csr->len;
 		request.body_case = GANTRY__CTL_MESSAGE__BODY_JOIN;
@@ -349,7 +349,7 @@ static int ask_join(struct invocation *inv, const struct host_setup *s, const ch
 		/* A member admits one host at a time, and many may join at once. */
 		for (unsigned tries = 0;; tries++) {
 			rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_JOINED, ret, &inv->err);
-			if (rc != -EAGAIN || tries == JOIN_TRIES || ctl_pause(c, CTL_RETRY_PAUSE_MS, &inv->err) < 0)
+			if (rc != -EAGAIN || tries == JOIN_TRIES || ctl_sleep(c, CTL_RETRY_PAUSE_MS, &inv->err) < 0)
 				break;
 			inv->err = (struct err){0};
 		}
@@ -359,33 +359,33 @@ static int ask_join(struct invocation *inv, const struct host_setup *s, const ch
 	return rc;
 }
 
-static int join_and_write(struct invocation *inv, const struct host_setup *s)
+static int join_and_write_config(struct invocation *inv, const struct host_setup *s)
 {
 	const char *token = invocation_option(inv, "token");
 	struct host_identity id = {0};
-	Gantry__CtlMessage *answer = NULL;
+	Gantry__CtlMessage *reply = NULL;
 	struct buf csr = {0};
-	int rc = pki_make_request(s->name, &csr, &id.key, &inv->err);
+	int rc = pki_make_csr(s->name, &csr, &id.key, &inv->err);
 
 	if (rc == 0)
-		rc = ask_join(inv, s, token, &csr, &answer);
+		rc = request_join(inv, s, token, &csr, &reply);
 	buf_free(&csr);
-	if (rc == 0 && s->worker && !*answer->joined->worker_file)
+	if (rc == 0 && s->worker && !*reply->joined->worker_file)
 		rc = err_set_status(
 			&inv->err, ENOTSUP, STATUS(CONSTRAINT),
 			"the release of that cluster has no workers: run 'clusterctl host delete %s' there, "
 			"and upgrade it",
 			s->name);
 	if (rc == 0) {
-		const Gantry__CtlJoined *j = answer->joined;
+		const Gantry__CtlJoined *j = reply->joined;
 		buf_append(&id.ca, j->ca.data, j->ca.len);
 		buf_append(&id.cert, j->certificate.data, j->certificate.len);
 		buf_append(&id.authkey, j->authkey.data, j->authkey.len);
 		buf_append(&id.corosync_conf, j->corosync_conf, strlen(j->corosync_conf));
 		buf_append(&id.worker_file, j->worker_file, strlen(j->worker_file));
-		rc = s->set_aside ? host_setup_set_aside(&inv->err) : 0;
+		rc = s->set_aside ? host_setup_archive_old_state(&inv->err) : 0;
 		if (rc == 0)
-			rc = host_setup_take_corosync(&inv->err);
+			rc = host_setup_move_corosync_aside(&inv->err);
 		if (rc == 0)
 			rc = host_setup_write(s, &id, &inv->err);
 		if (rc == 0)
@@ -397,8 +397,8 @@ static int join_and_write(struct invocation *inv, const struct host_setup *s)
 				"run 'clusterctl host demote %s', and join further hosts with --worker\n",
 				j->members, LIMIT_MEMBERS_ADVISED, s->name);
 	}
-	if (answer)
-		gantry__ctl_message__free_unpacked(answer, NULL);
+	if (reply)
+		gantry__ctl_message__free_unpacked(reply, NULL);
 	host_identity_free(&id);
 	return rc;
 }
@@ -418,10 +418,10 @@ int cluster_bring_online(struct invocation *inv, struct ctl_client *c, const cha
 }
 
 /* Returns whether the cluster has removed this host, and its clusterd knows. */
-static bool is_out(struct ctl_client *c)
+static bool is_removed_from_cluster(struct ctl_client *c)
 {
 	Gantry__CtlStatus *status = NULL;
-	bool out = cmd_ask_status(c, &status, NULL) == 0 && status->out;
+	bool out = cmd_query_status(c, &status, NULL) == 0 && status->out;
 
 	if (status)
 		gantry__ctl_status__free_unpacked(status, NULL);
@@ -432,7 +432,7 @@ int cmd_cluster_join(struct invocation *inv)
 {
 	struct host_setup s = {0};
 	struct ctl_client *c;
-	int rc = host_setup_check_user(&inv->err);
+	int rc = host_setup_require_root(&inv->err);
 
 	if (rc == 0 && !invocation_option(inv, "token"))
 		rc = err_set_status(
@@ -446,11 +446,11 @@ int cmd_cluster_join(struct invocation *inv)
 		return rc;
 	s.replace = invocation_option(inv, "replace") != NULL;
 	s.worker = invocation_option(inv, "worker") != NULL;
-	rc = is_out(c) ? host_rejoin_prepare(inv, &s) : cluster_check_no_member(inv, c, s.force);
+	rc = is_removed_from_cluster(c) ? host_rejoin_prepare(inv, &s) : cluster_check_not_member(inv, c, s.force);
 	if (rc == 0)
 		rc = cmd_check_setup(inv, &s, invocation_option(inv, "token"));
 	if (rc == 0)
-		rc = join_and_write(inv, &s);
+		rc = join_and_write_config(inv, &s);
 	if (rc == 0)
 		rc = cluster_bring_online(inv, c, s.name);
 	host_setup_clear(&s);

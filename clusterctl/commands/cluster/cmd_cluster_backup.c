@@ -15,7 +15,7 @@
 #include "lib/base/paths.h"
 #include "lib/pb/pb.h"
 
-static void wipe(struct buf *b)
+static void wipe_buffer(struct buf *b)
 {
 	if (b->data)
 		explicit_bzero(b->data, b->len);
@@ -24,41 +24,41 @@ static void wipe(struct buf *b)
 
 /* ---- backup */
 
-static int fetch(struct invocation *inv, struct buf *ret)
+static int fetch_cluster_backup(struct invocation *inv, struct buf *ret)
 {
 	struct ctl_client *c;
 	uint64_t total = 0;
 	int rc = invocation_client(inv, &c);
 
 	while (rc == 0 && (ret->len == 0 || ret->len < total)) {
-		Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+		Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 		Gantry__CtlBackup body = GANTRY__CTL_BACKUP__INIT;
 
 		body.offset = ret->len;
 		request.body_case = GANTRY__CTL_MESSAGE__BODY_BACKUP;
 		request.backup = &body;
-		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_BACKUP_PART, &answer, &inv->err);
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_BACKUP_PART, &reply, &inv->err);
 		if (rc < 0)
 			break;
-		if (answer->backup_part->data.len == 0)
+		if (reply->backup_part->data.len == 0)
 			rc = err_set(&inv->err, EBADMSG, "clusterd sent an empty part of the backup");
-		buf_append(ret, answer->backup_part->data.data, answer->backup_part->data.len);
-		total = answer->backup_part->total_bytes;
-		gantry__ctl_message__free_unpacked(answer, NULL);
+		buf_append(ret, reply->backup_part->data.data, reply->backup_part->data.len);
+		total = reply->backup_part->total_bytes;
+		gantry__ctl_message__free_unpacked(reply, NULL);
 	}
 	return rc;
 }
 
 /* Warns if the host has no quorum, because its state may be outdated then. */
-static void warn_of_age(struct invocation *inv)
+static void warn_if_no_quorum(struct invocation *inv)
 {
 	Gantry__CtlStatus *status = NULL;
 	struct ctl_client *c;
 
-	if (invocation_client(inv, &c) < 0 || cmd_ask_status(c, &status, NULL) < 0)
+	if (invocation_client(inv, &c) < 0 || cmd_query_status(c, &status, NULL) < 0)
 		return;
 	if (!status->quorate) {
-		_cleanup_free_ char *until = cmd_time(status->current_ms);
+		_cleanup_free_ char *until = cmd_format_time(status->current_ms);
 		fprintf(stderr, "clusterctl: warning: host %s has no quorum; the backup has the state of %s\n",
 			status->host, until);
 	}
@@ -72,22 +72,22 @@ int cmd_cluster_backup(struct invocation *inv)
 	int rc = file_target_open(inv, inv->args[0], invocation_option(inv, "force") != NULL, &t);
 
 	if (rc == 0)
-		rc = fetch(inv, &packed);
+		rc = fetch_cluster_backup(inv, &packed);
 	if (rc == 0) {
 		backup_file_write(&packed, &file);
 		rc = atomic_file_write(t.file, file.data, file.len, 0600, &inv->err);
 	}
 	if (rc == 0)
-		rc = file_target_publish(inv, &t);
+		rc = file_target_commit(inv, &t);
 	if (rc == 0)
-		warn_of_age(inv);
+		warn_if_no_quorum(inv);
 	if (rc == 0 && inv->format == OUTPUT_TABLE)
 		fprintf(t.final ? stdout : stderr,
 			"The backup contains the cluster's keys and passwords: whoever can read it controls the "
 			"cluster. Store it in a safe place, not on the hosts.\n");
 	file_target_clear(&t);
-	wipe(&packed);
-	wipe(&file);
+	wipe_buffer(&packed);
+	wipe_buffer(&file);
 	return rc;
 }
 
@@ -109,9 +109,9 @@ static int read_backup(struct invocation *inv, struct restore *r)
 
 	if (rc == 0)
 		rc = backup_file_read(&file, inv->args[0], &r->backup, &inv->err);
-	wipe(&file);
+	wipe_buffer(&file);
 	if (rc == 0)
-		rc = model_install(&r->model, r->backup->state.data, r->backup->state.len, &inv->err);
+		rc = model_load_snapshot(&r->model, r->backup->state.data, r->backup->state.len, &inv->err);
 	if (rc == -ENOTSUP)
 		return err_set_status(
 			&inv->err, ENOTSUP, STATUS(CONSTRAINT),
@@ -123,7 +123,7 @@ static int read_backup(struct invocation *inv, struct restore *r)
 }
 
 /* Checks everything that can fail before anything changes on the host. */
-static int prepare(struct invocation *inv, struct restore *r)
+static int prepare_cluster_restore(struct invocation *inv, struct restore *r)
 {
 	const Gantry__ClusterModel *s = r->model.state;
 	const Gantry__ClusterBackup *b = r->backup;
@@ -132,8 +132,8 @@ static int prepare(struct invocation *inv, struct restore *r)
 	for (size_t i = 0; i < s->n_domains; i++)
 		if (s->domains[i]->goal != GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED)
 			buf_printf(&r->ran, " %s", s->domains[i]->spec->name);
-	int rc = model_begin_again(&r->model, r->setup.name, r->setup.address, (uint64_t)time(NULL) * 1000, &r->node_id,
-				   &inv->err);
+	int rc = model_restore_cluster(&r->model, r->setup.name, r->setup.address, (uint64_t)time(NULL) * 1000,
+				       &r->node_id, &inv->err);
 	if (rc < 0)
 		return err_prefix(&inv->err, rc, "cannot restore the cluster on this host");
 	buf_append(&id->ca, b->ca.data, b->ca.len);
@@ -143,7 +143,7 @@ static int prepare(struct invocation *inv, struct restore *r)
 }
 
 /* Writes the state as the first snapshot of the new log. */
-static int write_log(const struct restore *r, struct err *err)
+static int write_initial_log_snapshot(const struct restore *r, struct err *err)
 {
 	const Gantry__ClusterModel *s = r->model.state;
 	struct buf packed = {0};
@@ -171,24 +171,24 @@ static int write_log(const struct restore *r, struct err *err)
 		rc = store_db_write(db, op, err);
 	store_op_free(op);
 	store_db_close(db);
-	wipe(&packed);
+	wipe_buffer(&packed);
 	return rc;
 }
 
-static int write_host(struct invocation *inv, const struct restore *r)
+static int write_host_config(struct invocation *inv, const struct restore *r)
 {
-	int rc = r->setup.force ? host_setup_set_aside(&inv->err) : 0;
+	int rc = r->setup.force ? host_setup_archive_old_state(&inv->err) : 0;
 
 	if (rc == 0)
-		rc = host_setup_take_corosync(&inv->err);
+		rc = host_setup_move_corosync_aside(&inv->err);
 	if (rc == 0)
-		rc = write_log(r, &inv->err);
+		rc = write_initial_log_snapshot(r, &inv->err);
 	return rc < 0 ? rc : host_setup_write(&r->setup, &r->identity, &inv->err);
 }
 
-static void tell(struct restore *r)
+static void print_restore_summary(struct restore *r)
 {
-	_cleanup_free_ char *saved = cmd_time(r->backup->saved_ms);
+	_cleanup_free_ char *saved = cmd_format_time(r->backup->saved_ms);
 
 	printf("Cluster '%s' is restored as of %s, with this host as its only member. All domains are stopped.\n\n- "
 	       "First make sure that all old hosts are off: a domain that runs twice corrupts its disks.\n",
@@ -212,19 +212,19 @@ int cmd_cluster_restore(struct invocation *inv)
 	if (rc == 0)
 		rc = cluster_read_first_host(inv, &r.setup);
 	if (rc == 0)
-		rc = cluster_check_no_member(inv, c, r.setup.force);
+		rc = cluster_check_not_member(inv, c, r.setup.force);
 	if (rc == 0)
 		rc = read_backup(inv, &r);
 	if (rc == 0)
 		rc = cmd_check_setup(inv, &r.setup, NULL);
 	if (rc == 0)
-		rc = prepare(inv, &r);
+		rc = prepare_cluster_restore(inv, &r);
 	if (rc == 0)
-		rc = write_host(inv, &r);
+		rc = write_host_config(inv, &r);
 	if (rc == 0)
 		rc = cluster_bring_online(inv, c, r.setup.name);
 	if (rc == 0 && inv->format == OUTPUT_TABLE)
-		tell(&r);
+		print_restore_summary(&r);
 	host_setup_clear(&r.setup);
 	host_identity_free(&r.identity);
 	if (r.backup)

@@ -20,14 +20,14 @@ void cmd_print_event(const struct invocation *inv, const Gantry__Event *e)
 	static const char *const marks[] = {"", "WARNING: ", "ERROR: "};
 
 	if (inv->format == OUTPUT_TABLE || inv->format == OUTPUT_NAME) {
-		_cleanup_free_ char *time = cmd_time(e->time_ms);
+		_cleanup_free_ char *time = cmd_format_time(e->time_ms);
 		_cleanup_free_ char *who = e->by ? actor_view_text(e->by) : NULL;
 		_cleanup_free_ char *by = who ? str_printf(" [%s]", who) : str_dup("");
 		_cleanup_free_ char *line =
 			str_printf("%s  %s: %s%s%s\n", time, e->subject,
 				   (size_t)e->severity < ARRAY_SIZE(marks) ? marks[e->severity] : "", e->text, by);
 		struct buf text = {0};
-		text_wrap(&text, line, output_width());
+		text_wrap(&text, line, output_terminal_width());
 		fputs(buf_str(&text), stdout);
 		buf_free(&text);
 		return;
@@ -42,7 +42,7 @@ struct follow {
 	bool ended;
 };
 
-static void follow_message(struct follow *f, const Gantry__CtlMessage *message)
+static void handle_event_message(struct follow *f, const Gantry__CtlMessage *message)
 {
 	if (message->body_case != GANTRY__CTL_MESSAGE__BODY_EVENTS)
 		return;
@@ -53,7 +53,8 @@ static void follow_message(struct follow *f, const Gantry__CtlMessage *message)
 }
 
 /* Receives events until the connection ends or the callback stops. */
-static int follow(struct invocation *inv, struct ctl_client *c, bool go_on, uint64_t deadline_ms, struct follow *f)
+static int follow_events(struct invocation *inv, struct ctl_client *c, bool go_on, uint64_t deadline_ms,
+			 struct follow *f)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *message;
 	Gantry__CtlWatchEvents body = GANTRY__CTL_WATCH_EVENTS__INIT;
@@ -70,7 +71,7 @@ static int follow(struct invocation *inv, struct ctl_client *c, bool go_on, uint
 		rc = ctl_receive(c, id, deadline_ms, &message, &inv->err);
 		if (rc < 0)
 			return rc;
-		follow_message(f, message);
+		handle_event_message(f, message);
 		gantry__ctl_message__free_unpacked(message, NULL);
 		if (fflush(stdout) != 0)
 			return err_set(&inv->err, EPIPE, "cannot write the output");
@@ -92,7 +93,7 @@ int cmd_watch_events(struct invocation *inv, bool go_on, uint64_t deadline_ms, u
 		return rc;
 	for (;;) {
 		uint64_t before = *after_id;
-		rc = follow(inv, c, go_on, deadline_ms, &f);
+		rc = follow_events(inv, c, go_on, deadline_ms, &f);
 		if (!go_on || f.ended || rc == -EINTR || rc == -ETIMEDOUT || rc == -EREMOTEIO || rc == -EPIPE ||
 		    (before == 0 && *after_id == 0))
 			return rc;
@@ -100,7 +101,7 @@ int cmd_watch_events(struct invocation *inv, bool go_on, uint64_t deadline_ms, u
 			lost_at = clock_monotonic_ms();
 		if (clock_monotonic_ms() - lost_at >= CTL_RECONNECT_MS)
 			return rc;
-		rc = ctl_pause(c, CTL_RETRY_PAUSE_MS, &inv->err);
+		rc = ctl_sleep(c, CTL_RETRY_PAUSE_MS, &inv->err);
 		if (rc < 0)
 			return rc;
 	}
@@ -117,27 +118,27 @@ struct wanted {
 };
 
 /* The last events are known only after all have been received. */
-static bool keep_each(void *data, const Gantry__Event *e)
+static bool buffer_event(void *data, const Gantry__Event *e)
 {
 	struct wanted *w = data;
 
-	if (!event_filter_wants(&w->filter, e))
+	if (!event_filter_matches(&w->filter, e))
 		return true;
 	w->kept = mem_realloc(w->kept, (w->n_kept + 1) * sizeof(*w->kept));
 	w->kept[w->n_kept++] = pb_clone(e);
 	return true;
 }
 
-static bool print_each(void *data, const Gantry__Event *e)
+static bool print_matching_event(void *data, const Gantry__Event *e)
 {
 	struct wanted *w = data;
 
-	if (event_filter_wants(&w->filter, e))
+	if (event_filter_matches(&w->filter, e))
 		cmd_print_event(w->inv, e);
 	return true;
 }
 
-static void print_kept(struct wanted *w)
+static void print_buffered_events(struct wanted *w)
 {
 	for (size_t i = 0; i < w->n_kept; i++) {
 		if (w->last == 0 || i + w->last >= w->n_kept)
@@ -160,14 +161,14 @@ int cmd_events(struct invocation *inv)
 	if (rc == 0 && last)
 		rc = units_parse_number("--lines", last, 1, 1000000, &w.last, &inv->err);
 	if (rc == 0)
-		rc = cmd_watch_events(inv, false, clock_monotonic_ms() + CTL_ANSWER_TIMEOUT_MS, &after_id, keep_each,
+		rc = cmd_watch_events(inv, false, clock_monotonic_ms() + CTL_REPLY_TIMEOUT_MS, &after_id, buffer_event,
 				      &w);
 	if (rc == 0 && w.n_kept == 0 && inv->n_args > 0 && !go_on)
 		fprintf(stderr, "clusterctl: no events%s about %s%s\n", since ? " since then" : "", inv->args[0],
 			inv->n_args > 1 ? " or the others" : "");
-	print_kept(&w);
+	print_buffered_events(&w);
 	fflush(stdout);
 	if (rc == 0 && go_on)
-		rc = cmd_watch_events(inv, true, 0, &after_id, print_each, &w);
+		rc = cmd_watch_events(inv, true, 0, &after_id, print_matching_event, &w);
 	return rc == -EINTR ? 130 : rc;
 }

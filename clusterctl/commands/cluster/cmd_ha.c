@@ -6,7 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/cluster/domain_tag.h"
+#include "lib/cluster/domain_etag.h"
 #include "lib/cluster/ha_defaults.h"
 #include "lib/cluster/units.h"
 #include "clusterctl/cluster_file/settings_write.h"
@@ -21,7 +21,7 @@
 
 static int show_policy(struct invocation *inv, const Gantry__Domain *d, const Gantry__HaPolicy *p)
 {
-	_cleanup_free_ char *text = ha_policy_text(p);
+	_cleanup_free_ char *text = ha_policy_to_string(p);
 
 	if (inv->format != OUTPUT_TABLE)
 		return output_object(inv->format,
@@ -35,7 +35,7 @@ static int show_policy(struct invocation *inv, const Gantry__Domain *d, const Ga
 /* The policy is written as a whole, so this is refused if somebody else has changed the domain since it was read. */
 static int write_policy(struct invocation *inv, const Gantry__Domain *d, Gantry__HaPolicy *p)
 {
-	_cleanup_free_ char *text = ha_policy_text(p), *done = str_printf("%s: %s", d->spec->name, text);
+	_cleanup_free_ char *text = ha_policy_to_string(p), *done = str_printf("%s: %s", d->spec->name, text);
 	Gantry__CmdDomainEdit edit = GANTRY__CMD_DOMAIN_EDIT__INIT;
 	char tag[DOMAIN_TAG_CHARS];
 
@@ -46,22 +46,22 @@ static int write_policy(struct invocation *inv, const Gantry__Domain *d, Gantry_
 			d->spec->name);
 	edit.domain = d->spec->uuid;
 	edit.policy = p;
-	domain_tag(d, tag);
+	domain_etag(d, tag);
 	edit.tag = tag;
 	edit.seen = edit.spec = d->spec;
 	return task_run(inv, &edit.base, done);
 }
 
-static int set_or_show(struct invocation *inv)
+static int set_or_show_ha_policy(struct invocation *inv)
 {
 	Gantry__HaPolicy *p = NULL;
 	Gantry__CtlModel *m = NULL;
 	bool changed = false;
-	int rc = cmd_model_of_domain(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;
-	const Gantry__Domain *d = view_domain(m, inv->args[0]);
+	const Gantry__Domain *d = view_find_domain(m, inv->args[0]);
 	if (!d) {
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no domain '%.60s'; see 'clusterctl list'",
 				    inv->args[0]);
@@ -79,25 +79,25 @@ static int set_or_show(struct invocation *inv)
 
 int cmd_ha_set(struct invocation *inv)
 {
-	return settings_write(inv, set_or_show);
+	return settings_write(inv, set_or_show_ha_policy);
 }
 
 /* ---- arm, disarm */
 
-char *cmd_ha_disarmed(const Gantry__ClusterModel *m)
+char *cmd_ha_disarmed_notice(const Gantry__ClusterModel *m)
 {
 	uint64_t now_ms = (uint64_t)time(NULL) * 1000;
 
 	if (!m->ha || !m->ha->disarmed)
 		return NULL;
-	_cleanup_free_ char *until = cmd_time(m->ha->until_ms);
+	_cleanup_free_ char *until = cmd_format_time(m->ha->until_ms);
 	_cleanup_free_ char *left = units_format_ms(m->ha->until_ms > now_ms ? m->ha->until_ms - now_ms : 0);
 	return str_printf("HA is DISARMED until %s (%s left)%s%s: no fencing, no restarts, no balancing", until, left,
 			  m->ha->reason[0] ? ": " : "", m->ha->reason);
 }
 
 /* Says who disarmed the cluster, so that others know whom to ask. */
-static char *reason_text(const char *reason)
+static char *format_disarm_reason(const char *reason)
 {
 	const char *user = getenv("SUDO_USER");
 	char host[65] = "";
@@ -108,7 +108,7 @@ static char *reason_text(const char *reason)
 			  host);
 }
 
-static int propose_arm(struct invocation *inv, Gantry__CmdHaArm *body, const char *done)
+static int propose_ha_armed_state(struct invocation *inv, Gantry__CmdHaArm *body, const char *done)
 {
 	return task_run(inv, &body->base, done);
 }
@@ -116,7 +116,7 @@ static int propose_arm(struct invocation *inv, Gantry__CmdHaArm *body, const cha
 int cmd_ha_disarm(struct invocation *inv)
 {
 	const char *text = invocation_option(inv, "for");
-	_cleanup_free_ char *reason = reason_text(invocation_option(inv, "reason"));
+	_cleanup_free_ char *reason = format_disarm_reason(invocation_option(inv, "reason"));
 	Gantry__CmdHaArm body = GANTRY__CMD_HA_ARM__INIT;
 	uint64_t seconds = HA_DISARM_MS_DEFAULT / 1000;
 	int rc = text ? units_parse_seconds("--for", text, 1, HA_DISARM_MS_MAX / 1000, &seconds, &inv->err) : 0;
@@ -125,14 +125,14 @@ int cmd_ha_disarm(struct invocation *inv)
 		return rc;
 	body.for_ms = seconds * 1000;
 	body.reason = reason;
-	_cleanup_free_ char *until = cmd_time((uint64_t)time(NULL) * 1000 + body.for_ms),
+	_cleanup_free_ char *until = cmd_format_time((uint64_t)time(NULL) * 1000 + body.for_ms),
 			    *span = units_format_ms(seconds * 1000);
-	_cleanup_free_ char *done =
-		str_printf("HA is disarmed until %s (for %s).\nUntil then the cluster does nothing automatically: no "
-			   "host is fenced, no domain is restarted or stopped to make room,\nand a host without quorum "
-			   "keeps its domains running. Commands still work. 'clusterctl ha arm' ends this earlier.",
-			   until, span);
-	return propose_arm(inv, &body, done);
+	_cleanup_free_ char *done = str_printf(
+		"HA is disarmed until %s (for %s).\nUntil then the cluster does nothing automatically: no "
+		"host is fenced, no domain is restarted or stopped to free capacity,\nand a host without quorum "
+		"keeps its domains running. Commands still work. 'clusterctl ha arm' ends this earlier.",
+		until, span);
+	return propose_ha_armed_state(inv, &body, done);
 }
 
 int cmd_ha_arm(struct invocation *inv)
@@ -140,6 +140,6 @@ int cmd_ha_arm(struct invocation *inv)
 	Gantry__CmdHaArm body = GANTRY__CMD_HA_ARM__INIT;
 
 	body.armed = true;
-	return propose_arm(inv, &body,
-			   "HA is armed: failed hosts are fenced, and their domains restart on other hosts");
+	return propose_ha_armed_state(inv, &body,
+				      "HA is armed: failed hosts are fenced, and their domains restart on other hosts");
 }

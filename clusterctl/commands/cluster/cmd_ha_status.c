@@ -18,23 +18,23 @@
 
 /* Returns where the domain's disks have a secondary replica, and how good that is; NULL: they are not meant to have
  * one. */
-static char *replicas_text(const Gantry__CtlModel *m, const Gantry__Domain *d)
+static char *replicas_to_string(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
-	const Gantry__Volume *lone = replica_view_lone(m, d);
+	const Gantry__Volume *lone = replica_view_find_degraded(m, d);
 
 	if (lone)
-		return replica_view_lone_text(lone);
+		return replica_view_degraded_text(lone);
 	if (d->replica)
 		return async_replica_view_text(d, (uint64_t)time(NULL) * 1000);
 	for (size_t i = 0; i < m->model->n_volumes; i++)
-		if (m->model->volumes[i]->replica && derived_disk_of(d->spec, m->model->volumes[i]))
+		if (m->model->volumes[i]->replica && derived_disk_of_volume(d->spec, m->model->volumes[i]))
 			return str_printf("replica on %s: same", m->model->volumes[i]->replica->host);
 	return NULL;
 }
 
 static char *domain_records(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
-	_cleanup_free_ char *replicas = replicas_text(m, d);
+	_cleanup_free_ char *replicas = replicas_to_string(m, d);
 	struct buf text = {0};
 
 	if (d->quarantined)
@@ -49,14 +49,14 @@ static char *domain_records(const Gantry__CtlModel *m, const Gantry__Domain *d)
 	return notes;
 }
 
-static void domain_row(struct output_table *t, const Gantry__CtlModel *m, const Gantry__Domain *d)
+static void add_domain_row(struct output_table *t, const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
 	Gantry__HaPolicy *p = ha_policy_of(d);
-	_cleanup_free_ char *by = ha_policy_ready_text(p);
+	_cleanup_free_ char *by = ha_policy_ready_to_string(p);
 	char *const cells[] = {
 		str_dup(d->spec->name),
 		str_dup(d->host[0] ? d->host : "-"),
-		str_dup(pbjson_enum_word(&gantry__domain_state__descriptor, d->state)),
+		str_dup(pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state)),
 		str_printf("%u", p->priority),
 		str_printf("%u", p->order),
 		str_printf("%s, by %s", d->ready ? "yes" : "no", by),
@@ -68,11 +68,11 @@ static void domain_row(struct output_table *t, const Gantry__CtlModel *m, const 
 	gantry__ha_policy__free_unpacked(p, NULL);
 }
 
-static json_t *domain_json(const Gantry__Domain *d)
+static json_t *domain_to_json(const Gantry__Domain *d)
 {
 	Gantry__HaPolicy *p = ha_policy_of(d);
 	json_t *json = json_pack("{s:s, s:s, s:s, s:s, s:b, s:b, s:i, s:o}", "name", d->spec->name, "host", d->host,
-				 "state", pbjson_enum_word(&gantry__domain_state__descriptor, d->state), "reason",
+				 "state", pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state), "reason",
 				 d->reason, "ready", d->ready, "quarantined", d->quarantined, "restarts_used",
 				 (int)d->restart_failures, "policy", pbjson_from_message(&p->base, true));
 
@@ -84,15 +84,16 @@ static json_t *domain_json(const Gantry__Domain *d)
 
 /* ---- the hosts: plans[i] belongs to m->model->hosts[i]; NULL if it runs nothing of the cluster */
 
-static char *plan_outcome(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan)
+static char *failover_plan_outcome(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan)
 {
 	struct buf text = {0};
 
-	if (plan_count(m, plan).no_quorum)
+	if (plan_count_outcomes(m, plan).no_quorum)
 		buf_printf(&text, "%zu HA domains would be down because the quorum is lost",
-			   plan_count(m, plan).no_quorum);
+			   plan_count_outcomes(m, plan).no_quorum);
 	for (size_t i = 0; i < plan->n_moves; i++)
-		if (plan_finds_no_room(m, plan->moves[i]) || plan->moves[i]->fate == GANTRY__PLAN_FATE__PLAN_FATE_BOUND)
+		if (plan_lacks_capacity(m, plan->moves[i]) ||
+		    plan->moves[i]->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND)
 			buf_printf(&text, "%s%s: %s", text.len ? "; " : "", plan->moves[i]->domain,
 				   plan->moves[i]->reason);
 	for (size_t i = 0; i < plan->n_notes; i++)
@@ -102,17 +103,17 @@ static char *plan_outcome(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan
 	return outcome;
 }
 
-static void host_row(struct output_table *t, const Gantry__CtlModel *m, const Gantry__Host *h,
-		     const Gantry__CtlPlan *plan)
+static void add_host_row(struct output_table *t, const Gantry__CtlModel *m, const Gantry__Host *h,
+			 const Gantry__CtlPlan *plan)
 {
-	struct plan_sum sum = plan_count(m, plan);
+	struct plan_sum sum = plan_count_outcomes(m, plan);
 	char *const cells[] = {
 		str_dup(h->name),
 		str_printf("%zu", sum.starts),
-		str_printf("%zu", sum.no_room + sum.bound + sum.no_quorum),
+		str_printf("%zu", sum.no_capacity + sum.bound + sum.no_quorum),
 		str_printf("%zu", sum.down),
 		str_dup(plan->quorum_text),
-		plan_outcome(m, plan),
+		failover_plan_outcome(m, plan),
 	};
 
 	output_table_row(t, cells, json_null());
@@ -121,13 +122,13 @@ static void host_row(struct output_table *t, const Gantry__CtlModel *m, const Ga
 static int print_hosts(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan *const *plans)
 {
 	static const struct output_column columns[] = {{"If it failed now", false}, {"Start elsewhere", true},
-						       {"Without room", true},	    {"Not HA", true},
+						       {"Without capacity", true},  {"Not HA", true},
 						       {"Quorum", false},	    {"Notes", false}};
 	struct output_table *t = output_table_new(OUTPUT_TABLE, columns, ARRAY_SIZE(columns));
 
 	for (size_t i = 0; i < m->model->n_hosts; i++)
 		if (plans[i])
-			host_row(t, m, m->model->hosts[i], plans[i]);
+			add_host_row(t, m, m->model->hosts[i], plans[i]);
 	putchar('\n');
 	return output_table_finish(t, &inv->err);
 }
@@ -137,13 +138,13 @@ static int print_table(struct invocation *inv, const Gantry__CtlModel *m, Gantry
 	static const struct output_column columns[] = {{"Domain", false},  {"Host", false}, {"State", false},
 						       {"Priority", true}, {"Order", true}, {"Ready", false},
 						       {"Restarts", true}, {"Notes", false}};
-	_cleanup_free_ char *disarmed = cmd_ha_disarmed(m->model);
+	_cleanup_free_ char *disarmed = cmd_ha_disarmed_notice(m->model);
 	struct output_table *t = output_table_new(OUTPUT_TABLE, columns, ARRAY_SIZE(columns));
 
 	printf("%s\n\n", disarmed ? disarmed : "HA is armed");
 	for (size_t i = 0; i < m->model->n_domains; i++)
 		if (m->model->domains[i]->ha)
-			domain_row(t, m, m->model->domains[i]);
+			add_domain_row(t, m, m->model->domains[i]);
 	int rc = output_table_finish(t, &inv->err);
 	return rc < 0 || !plans ? rc : print_hosts(inv, m, plans);
 }
@@ -155,12 +156,12 @@ static int print_json(struct invocation *inv, const Gantry__CtlModel *m, Gantry_
 
 	for (size_t i = 0; i < m->model->n_domains; i++)
 		if (m->model->domains[i]->ha)
-			json_array_append_new(domains, domain_json(m->model->domains[i]));
+			json_array_append_new(domains, domain_to_json(m->model->domains[i]));
 	for (size_t i = 0; plans && i < m->model->n_hosts; i++) {
 		const char *name = m->model->hosts[i]->name;
 		if (!plans[i])
 			continue;
-		json_t *json = plan_json(m, plans[i], &name, 1);
+		json_t *json = plan_to_json(m, plans[i], &name, 1);
 		json_object_set_new(json, "host", json_string(name));
 		json_array_append_new(hosts, json);
 	}
@@ -175,15 +176,15 @@ int cmd_ha_status(struct invocation *inv)
 {
 	Gantry__CtlPlan **plans = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model(inv, &m);
+	int rc = cmd_fetch_model(inv, &m);
 
 	if (rc < 0)
 		return rc;
 	if (m->quorate)
-		rc = cmd_plans(inv, m, &plans);
+		rc = cmd_fetch_failover_plans(inv, m, &plans);
 	if (rc == 0)
 		rc = inv->format == OUTPUT_TABLE ? print_table(inv, m, plans) : print_json(inv, m, plans);
-	cmd_plans_free(plans, m->model->n_hosts);
+	cmd_free_failover_plans(plans, m->model->n_hosts);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

@@ -10,11 +10,11 @@ int cmd_metrics(struct invocation *inv)
 	const char *path = invocation_option(inv, "file");
 	Gantry__CtlModel *m = NULL;
 	struct buf text = {0};
-	int rc = cmd_model(inv, &m);
+	int rc = cmd_fetch_model(inv, &m);
 
 	if (rc < 0)
 		return rc;
-	metrics_text(m, &text);
+	metrics_render_prometheus(m, &text);
 	/* The file must be readable for the collector, which is not root. */
 	if (path)
 		rc = atomic_file_write(path, text.data, text.len, 0644, &inv->err);

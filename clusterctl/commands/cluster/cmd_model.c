@@ -12,22 +12,22 @@
 
 #define KIND_LAST GANTRY__MODEL_KIND__MODEL_KIND_EVENT
 
-static int ask_page(struct invocation *inv, Gantry__CtlModelRequest *body, Gantry__CtlModel **ret)
+static int query_model_page(struct invocation *inv, Gantry__CtlModelRequest *body, Gantry__CtlModel **ret)
 {
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	struct ctl_client *c;
 	int rc = invocation_client(inv, &c);
 
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST;
 	request.model_request = body;
 	if (rc == 0)
-		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_MODEL, &answer, &inv->err);
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_MODEL, &reply, &inv->err);
 	if (rc < 0)
 		return rc;
-	*ret = answer->model;
-	answer->model = NULL;
-	answer->body_case = GANTRY__CTL_MESSAGE__BODY__NOT_SET;
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	*ret = reply->model;
+	reply->model = NULL;
+	reply->body_case = GANTRY__CTL_MESSAGE__BODY__NOT_SET;
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	if ((*ret)->model)
 		return 0;
 	gantry__ctl_model__free_unpacked(*ret, NULL);
@@ -35,16 +35,16 @@ static int ask_page(struct invocation *inv, Gantry__CtlModelRequest *body, Gantr
 	return err_set_status(&inv->err, EREMOTEIO, STATUS(FAILED), "clusterd sent no model");
 }
 
-static int ask_pages(struct invocation *inv, Gantry__CtlModelRequest *body, Gantry__CtlModel **ret)
+static int query_all_model_pages(struct invocation *inv, Gantry__CtlModelRequest *body, Gantry__CtlModel **ret)
 {
 	Gantry__CtlModel *all = NULL;
-	int rc = ask_page(inv, body, &all);
+	int rc = query_model_page(inv, body, &all);
 
 	while (rc == 0 && all->last) {
 		Gantry__CtlModel *page = NULL;
 
 		body->after = all->last;
-		rc = ask_page(inv, body, &page);
+		rc = query_model_page(inv, body, &page);
 		if (rc == 0 && page->last && pb_equal(page->last, all->last))
 			rc = err_set_status(&inv->err, EREMOTEIO, STATUS(FAILED),
 					    "clusterd does not stop sending pages");
@@ -60,7 +60,7 @@ static int ask_pages(struct invocation *inv, Gantry__CtlModelRequest *body, Gant
 	return rc;
 }
 
-int cmd_model_needed(struct invocation *inv, const struct model_needs *needs, Gantry__CtlModel **ret)
+int cmd_fetch_partial_model(struct invocation *inv, const struct model_needs *needs, Gantry__CtlModel **ret)
 {
 	Gantry__CtlModelRequest body = GANTRY__CTL_MODEL_REQUEST__INIT;
 	Gantry__ModelKind kinds[KIND_LAST + 1];
@@ -82,7 +82,7 @@ int cmd_model_needed(struct invocation *inv, const struct model_needs *needs, Ga
 		body.domains = (char **)needs->domains;
 		body.n_domains = needs->n_domains;
 	}
-	int rc = ask_pages(inv, &body, ret);
+	int rc = query_all_model_pages(inv, &body, ret);
 	if (rc < 0)
 		return rc;
 	if (!(*ret)->quorate && !inv->warned)
@@ -92,31 +92,31 @@ int cmd_model_needed(struct invocation *inv, const struct model_needs *needs, Ga
 	return 0;
 }
 
-int cmd_model_of_domain(struct invocation *inv, const char *domain, Gantry__CtlModel **ret)
+int cmd_fetch_domain_model(struct invocation *inv, const char *domain, Gantry__CtlModel **ret)
 {
-	return cmd_model_needed(inv,
-				&(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN) | NEEDS(IMAGE),
-						      .domains = &domain,
-						      .n_domains = domain != NULL},
-				ret);
+	return cmd_fetch_partial_model(inv,
+				       &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN) | NEEDS(IMAGE),
+							     .domains = &domain,
+							     .n_domains = domain != NULL},
+				       ret);
 }
 
-int cmd_model_with_secrets(struct invocation *inv, const char *domain, Gantry__CtlModel **ret)
+int cmd_fetch_model_secrets(struct invocation *inv, const char *domain, Gantry__CtlModel **ret)
 {
-	return cmd_model_needed(inv,
-				&(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN) | NEEDS(IMAGE),
-						      .domains = &domain,
-						      .n_domains = 1,
-						      .secrets_of = domain},
-				ret);
+	return cmd_fetch_partial_model(inv,
+				       &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN) | NEEDS(IMAGE),
+							     .domains = &domain,
+							     .n_domains = 1,
+							     .secrets_of = domain},
+				       ret);
 }
 
-int cmd_model_lists(struct invocation *inv, unsigned kinds, Gantry__CtlModel **ret)
+int cmd_fetch_lists(struct invocation *inv, unsigned kinds, Gantry__CtlModel **ret)
 {
-	return cmd_model_needed(inv, &(struct model_needs){.kinds = kinds}, ret);
+	return cmd_fetch_partial_model(inv, &(struct model_needs){.kinds = kinds}, ret);
 }
 
-int cmd_model(struct invocation *inv, Gantry__CtlModel **ret)
+int cmd_fetch_model(struct invocation *inv, Gantry__CtlModel **ret)
 {
-	return cmd_model_lists(inv, (2u * NEEDS(EVENT) - 1) & ~(NEEDS(EVENT) | NEEDS(NONE)), ret);
+	return cmd_fetch_lists(inv, (2u * NEEDS(EVENT) - 1) & ~(NEEDS(EVENT) | NEEDS(NONE)), ret);
 }

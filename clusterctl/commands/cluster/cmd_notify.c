@@ -94,9 +94,9 @@ static int cmd_notify_delete(struct invocation *inv)
 	return task_run(inv, &body.base, done);
 }
 
-static char *state_text(const Gantry__NotifyProgress *p)
+static char *state_to_string(const Gantry__NotifyProgress *p)
 {
-	_cleanup_free_ char *since = cmd_time(p->failing_ms);
+	_cleanup_free_ char *since = cmd_format_time(p->failing_ms);
 	_cleanup_free_ char *dropped = p->dropped ? str_printf(" (%u dropped)", p->dropped) : str_dup("");
 
 	return p->failing_ms ? str_printf("FAILING since %s%s: %s", since, dropped, p->reason)
@@ -108,7 +108,7 @@ static int cmd_notify_list(struct invocation *inv)
 	static const struct output_column columns[] = {{"Name", false},	     {"To", false},	{"For", false},
 						       {"Last sent", false}, {"Waiting", true}, {"State", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, 0, &m);
+	int rc = cmd_fetch_lists(inv, 0, &m);
 
 	if (rc < 0)
 		return rc;
@@ -116,11 +116,11 @@ static int cmd_notify_list(struct invocation *inv)
 	for (size_t i = 0; i < m->model->n_notify_targets; i++) {
 		const Gantry__NotifyTarget *t = m->model->notify_targets[i];
 		char *const cells[] = {str_dup(t->name),
-				       notify_target_text(t),
+				       notify_target_to_string(t),
 				       str_dup(t->errors_only ? "errors" : "all"),
-				       cmd_time(t->progress->sent_ms),
+				       cmd_format_time(t->progress->sent_ms),
 				       str_printf("%u", t->progress->waiting),
-				       state_text(t->progress)};
+				       state_to_string(t->progress)};
 
 		output_table_row(table, cells, pbjson_from_message(&t->base, true));
 	}
@@ -130,7 +130,7 @@ static int cmd_notify_list(struct invocation *inv)
 
 static int cmd_notify_test(struct invocation *inv)
 {
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlNotifyTest test = GANTRY__CTL_NOTIFY_TEST__INIT;
 	struct ctl_client *c;
 	int rc = invocation_client(inv, &c);
@@ -139,15 +139,15 @@ static int cmd_notify_test(struct invocation *inv)
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_NOTIFY_TEST;
 	request.notify_test = &test;
 	if (rc == 0)
-		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_NOTIFY_TESTED, &answer, &inv->err);
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_NOTIFY_TESTED, &reply, &inv->err);
 	if (rc < 0)
 		return rc;
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		rc = output_object(inv->format, pbjson_from_message(&answer->notify_tested->base, true), &inv->err);
+		rc = output_object(inv->format, pbjson_from_message(&reply->notify_tested->base, true), &inv->err);
 	else
-		printf("%s has sent a test message; the server answered: %s\n", answer->notify_tested->host,
-		       answer->notify_tested->answer);
-	gantry__ctl_message__free_unpacked(answer, NULL);
+		printf("%s has sent a test message; the server answered: %s\n", reply->notify_tested->host,
+		       reply->notify_tested->reply);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }
 

@@ -8,34 +8,34 @@
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 
-#define ASK(x) GANTRY__PLAN_QUESTION__PLAN_QUESTION_##x
+#define QUERY(x) GANTRY__PLAN_QUERY__PLAN_QUERY_##x
 
-int cmd_ask_planner(struct invocation *inv, Gantry__CtlPlanAsk *ask, Gantry__CtlPlanned **ret)
+int cmd_query_planner(struct invocation *inv, Gantry__CtlPlanRequest *query, Gantry__CtlPlanned **ret)
 {
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	struct ctl_client *c;
 	int rc;
 
-	request.body_case = GANTRY__CTL_MESSAGE__BODY_PLAN_ASK;
-	request.plan_ask = ask;
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_PLAN_REQUEST;
+	request.plan_request = query;
 	rc = invocation_client(inv, &c);
 	if (rc == 0)
-		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_PLANNED, &answer, &inv->err);
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_PLANNED, &reply, &inv->err);
 	if (rc < 0)
 		return rc;
-	*ret = answer->planned;
-	answer->planned = NULL;
-	answer->body_case = GANTRY__CTL_MESSAGE__BODY__NOT_SET;
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	*ret = reply->planned;
+	reply->planned = NULL;
+	reply->body_case = GANTRY__CTL_MESSAGE__BODY__NOT_SET;
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return 0;
 }
 
 /* With --state it reads the cluster's state from a file. */
-static int ask_planner(struct invocation *inv, Gantry__CtlPlanAsk *ask, Gantry__CtlPlanned **ret)
+static int query_planner(struct invocation *inv, Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret)
 {
 	const char *state = invocation_option(inv, "state");
 
-	return state ? cluster_state_ask(state, ask, ret, &inv->err) : cmd_ask_planner(inv, ask, ret);
+	return state ? cluster_state_run_planner(state, request, ret, &inv->err) : cmd_query_planner(inv, request, ret);
 }
 
 /* ---- rule check */
@@ -43,10 +43,10 @@ static int ask_planner(struct invocation *inv, Gantry__CtlPlanAsk *ask, Gantry__
 int cmd_rule_check(struct invocation *inv)
 {
 	static const struct output_column columns[] = {{"Rule", false}, {"Moves", true}, {"Broken", false}};
-	Gantry__CtlPlanAsk ask = GANTRY__CTL_PLAN_ASK__INIT;
+	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	Gantry__CtlPlanned *plan = NULL;
 	bool hard = false;
-	int rc = ask_planner(inv, &ask, &plan);
+	int rc = query_planner(inv, &request, &plan);
 
 	if (rc < 0)
 		return rc;
@@ -69,7 +69,7 @@ int cmd_rule_check(struct invocation *inv)
 
 /* ---- plan start */
 
-static char *parts_text(const Gantry__PlanVerdict *v)
+static char *score_parts_to_string(const Gantry__PlanVerdict *v)
 {
 	struct buf text = {0};
 	char *ret;
@@ -82,20 +82,20 @@ static char *parts_text(const Gantry__PlanVerdict *v)
 }
 
 /* Plans the start of a domain, or of a domain's file. */
-static int ask_start(struct invocation *inv, Gantry__CtlPlanned **ret)
+static int query_start_placement(struct invocation *inv, Gantry__CtlPlanned **ret)
 {
-	Gantry__CtlPlanAsk ask = GANTRY__CTL_PLAN_ASK__INIT;
+	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	int rc = 0;
 
-	ask.question = ASK(START);
+	request.query = QUERY(START);
 	if (cmd_is_file(inv->args[0]))
-		rc = domain_file_read(inv, inv->args[0], NULL, 0, NULL, &ask.spec);
+		rc = domain_file_read(inv, inv->args[0], NULL, 0, NULL, &request.spec);
 	else
-		ask.name = (char *)inv->args[0];
+		request.name = (char *)inv->args[0];
 	if (rc == 0)
-		rc = ask_planner(inv, &ask, ret);
-	if (ask.spec)
-		gantry__domain_spec__free_unpacked(ask.spec, NULL);
+		rc = query_planner(inv, &request, ret);
+	if (request.spec)
+		gantry__domain_spec__free_unpacked(request.spec, NULL);
 	return rc;
 }
 
@@ -103,7 +103,7 @@ int cmd_plan_start(struct invocation *inv)
 {
 	static const struct output_column columns[] = {{"Host", false}, {"Score", true}, {"Why", false}};
 	Gantry__CtlPlanned *plan = NULL;
-	int rc = ask_start(inv, &plan);
+	int rc = query_start_placement(inv, &plan);
 	bool nowhere;
 
 	if (rc < 0)
@@ -119,7 +119,7 @@ int cmd_plan_start(struct invocation *inv)
 			char *const cells[] = {
 				str_dup(v->host),
 				can ? str_printf("%.2f", v->score) : str_dup("-"),
-				can ? parts_text(v) : str_printf("%s: %s", v->filter, v->why),
+				can ? score_parts_to_string(v) : str_printf("%s: %s", v->filter, v->why),
 			};
 
 			output_table_row(t, cells, json_null());
@@ -167,15 +167,15 @@ static int print_steps(struct invocation *inv, const Gantry__CtlPlanned *plan)
 	return rc;
 }
 
-static int show_plan(struct invocation *inv, Gantry__PlanQuestion question, const char *name)
+static int show_plan(struct invocation *inv, Gantry__PlanQuery query, const char *name)
 {
-	Gantry__CtlPlanAsk ask = GANTRY__CTL_PLAN_ASK__INIT;
+	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	Gantry__CtlPlanned *plan = NULL;
 	int rc;
 
-	ask.question = question;
-	ask.name = (char *)name;
-	rc = ask_planner(inv, &ask, &plan);
+	request.query = query;
+	request.name = (char *)name;
+	rc = query_planner(inv, &request, &plan);
 
 	if (rc < 0)
 		return rc;
@@ -188,10 +188,10 @@ static int show_plan(struct invocation *inv, Gantry__PlanQuestion question, cons
 
 int cmd_plan_drain(struct invocation *inv)
 {
-	return show_plan(inv, ASK(DRAIN), inv->args[0]);
+	return show_plan(inv, QUERY(DRAIN), inv->args[0]);
 }
 
 int cmd_plan_balance(struct invocation *inv)
 {
-	return show_plan(inv, ASK(BALANCE), "");
+	return show_plan(inv, QUERY(BALANCE), "");
 }

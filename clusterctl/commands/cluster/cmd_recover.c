@@ -7,7 +7,7 @@
 #include "lib/base/cleanup.h"
 
 /* Returns "hostB hostC" or "hostB, hostC" for the hosts that are missing, or for those that remain. */
-static char *names(const Gantry__CtlStatus *s, bool here, const char *between)
+static char *join_host_names(const Gantry__CtlStatus *s, bool here, const char *between)
 {
 	struct buf text = {0};
 
@@ -19,10 +19,10 @@ static char *names(const Gantry__CtlStatus *s, bool here, const char *between)
 	return result;
 }
 
-static int explain(struct invocation *inv, const Gantry__CtlStatus *s)
+static int explain_recovery_risk(struct invocation *inv, const Gantry__CtlStatus *s)
 {
-	_cleanup_free_ char *gone = names(s, false, " "), *left = names(s, true, ", "),
-			    *until = cmd_time(s->current_ms);
+	_cleanup_free_ char *gone = join_host_names(s, false, " "), *left = join_host_names(s, true, ", "),
+			    *until = cmd_format_time(s->current_ms);
 
 	if (s->worker)
 		return err_set_status(&inv->err, EINVAL, STATUS(CONSTRAINT),
@@ -38,7 +38,8 @@ static int explain(struct invocation *inv, const Gantry__CtlStatus *s)
 	       "volumes that were created,\n  changed, migrated or deleted later are back in their earlier state.\n- "
 	       "The lost hosts must be off now. If one still runs, its domains may run twice, and only the leases of "
 	       "their volumes\n  prevent damage.\n- Their HA domains restart on the remaining hosts, as far as there "
-	       "is room.\n- Connect a lost host to the network before you switch it on again. It then learns from the "
+	       "is capacity.\n- Connect a lost host to the network before you switch it on again. It then learns from "
+	       "the "
 	       "remaining hosts that it was\n  removed, and takes no part. It can join again with 'cluster join "
 	       "--replace'.\n\n",
 	       left, gone, until, s->host);
@@ -47,22 +48,22 @@ static int explain(struct invocation *inv, const Gantry__CtlStatus *s)
 		"nothing was changed; if these hosts are off for good: clusterctl cluster recover %s --yes", gone);
 }
 
-static int ask_recover(struct invocation *inv, struct ctl_client *c)
+static int request_recovery(struct invocation *inv, struct ctl_client *c)
 {
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlRecover body = GANTRY__CTL_RECOVER__INIT;
 
 	body.given_up = (char **)inv->args;
 	body.n_given_up = inv->n_args;
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_RECOVER;
 	request.recover = &body;
-	int rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_RESULT, &answer, &inv->err);
+	int rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_RESULT, &reply, &inv->err);
 	if (rc < 0)
 		return rc;
-	const Gantry__CommandResult *result = answer->result->result;
+	const Gantry__CommandResult *result = reply->result->result;
 	if (result->status != STATUS(OK))
 		rc = err_set_status(&inv->err, EREMOTEIO, (int)result->status, "%s", result->text);
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }
 
@@ -73,15 +74,15 @@ int cmd_cluster_recover(struct invocation *inv)
 	int rc = invocation_client(inv, &c);
 
 	if (rc == 0 && (!invocation_option(inv, "yes") || inv->n_args == 0)) {
-		rc = cmd_ask_status(c, &status, &inv->err);
+		rc = cmd_query_status(c, &status, &inv->err);
 		if (rc == 0)
-			rc = explain(inv, status);
+			rc = explain_recovery_risk(inv, status);
 		if (status)
 			gantry__ctl_status__free_unpacked(status, NULL);
 		return rc;
 	}
 	if (rc == 0)
-		rc = ask_recover(inv, c);
+		rc = request_recovery(inv, c);
 	if (rc == 0 && inv->format == OUTPUT_TABLE)
 		printf("The cluster is running again. Check it with 'clusterctl list' and 'clusterctl cluster verify'; "
 		       "'clusterctl events' shows what happened.\nLost hosts join again with 'cluster join --replace', "

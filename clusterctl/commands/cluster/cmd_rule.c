@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "lib/cluster/object_words.h"
+#include "lib/cluster/object_strings.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/task_wait.h"
 #include "lib/base/buf.h"
@@ -11,7 +11,7 @@
 
 #define RULE(x) GANTRY__RULE_KIND__RULE_##x
 
-static int fill(struct invocation *inv, Gantry__PlacementRule *rule)
+static int read_rule_arguments(struct invocation *inv, Gantry__PlacementRule *rule)
 {
 	const char *whom = invocation_option(inv, "for"), *across = invocation_option(inv, "across");
 	int rc = rule_kind_parse(inv->args[1], &rule->kind, &inv->err);
@@ -45,7 +45,7 @@ int cmd_rule_create(struct invocation *inv)
 	int rc;
 
 	body.rule = PB_NEW(Gantry__PlacementRule, gantry__placement_rule__init);
-	rc = fill(inv, body.rule);
+	rc = read_rule_arguments(inv, body.rule);
 	if (rc == 0)
 		rc = task_run(inv, &body.base, done);
 	gantry__placement_rule__free_unpacked(body.rule, NULL);
@@ -66,7 +66,7 @@ int cmd_rule_list(struct invocation *inv)
 	static const struct output_column columns[] = {
 		{"Rule", false}, {"Kind", false}, {"Domains", false}, {"Hosts", false}, {"Across", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(SETTINGS), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(SETTINGS), &m);
 
 	if (rc < 0)
 		return rc;
@@ -75,9 +75,9 @@ int cmd_rule_list(struct invocation *inv)
 		const Gantry__PlacementRule *r = m->model->rules[i];
 		char *const cells[] = {
 			str_dup(r->name),
-			str_printf("%s%s", rule_kind_word(r->kind), r->soft ? " (soft)" : ""),
-			words_joined(r->who, r->n_who),
-			words_joined(r->hosts, r->n_hosts),
+			str_printf("%s%s", rule_kind_to_string(r->kind), r->soft ? " (soft)" : ""),
+			strings_join(r->who, r->n_who),
+			strings_join(r->hosts, r->n_hosts),
 			str_dup(r->across),
 		};
 		output_table_row(t, cells, view_rule_json(r));

@@ -7,12 +7,12 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 
-static int show(struct invocation *inv, const Gantry__ClusterModel *m)
+static int show_settings(struct invocation *inv, const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
 	for (Gantry__SettingKey key = 1; settings_name(key); key++) {
-		_cleanup_free_ char *value = settings_text(m, key);
+		_cleanup_free_ char *value = settings_to_string(m, key);
 
 		if (inv->format == OUTPUT_TABLE)
 			printf("%s=%s\n", settings_name(key), value);
@@ -46,7 +46,7 @@ static int read_arguments(struct invocation *inv, Gantry__CmdClusterSet *body)
 	return 0;
 }
 
-static int set_or_show(struct invocation *inv)
+static int set_or_show_settings(struct invocation *inv)
 {
 	Gantry__CmdClusterSet *body = PB_NEW(Gantry__CmdClusterSet, gantry__cmd_cluster_set__init);
 	Gantry__CtlModel *m = NULL;
@@ -54,9 +54,9 @@ static int set_or_show(struct invocation *inv)
 	int rc = read_arguments(inv, body);
 
 	if (rc == 0 && !inv->n_args)
-		rc = cmd_model_lists(inv, NEEDS(SETTINGS) | NEEDS(HOST), &m);
+		rc = cmd_fetch_lists(inv, NEEDS(SETTINGS) | NEEDS(HOST), &m);
 	if (rc == 0 && !inv->n_args) {
-		rc = show(inv, m->model);
+		rc = show_settings(inv, m->model);
 	} else if (rc == 0) {
 		for (size_t i = 0; i < inv->n_args; i++)
 			buf_printf(&done, "%s%s", i ? "\n" : "", inv->args[i]);
@@ -70,5 +70,5 @@ static int set_or_show(struct invocation *inv)
 
 int cmd_cluster_set(struct invocation *inv)
 {
-	return settings_write(inv, set_or_show);
+	return settings_write(inv, set_or_show_settings);
 }

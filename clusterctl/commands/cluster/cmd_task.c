@@ -12,7 +12,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pbjson.h"
 
-static int parse_task(struct invocation *inv, const char *text, uint64_t *ret)
+static int parse_task_id(struct invocation *inv, const char *text, uint64_t *ret)
 {
 	if (text[strspn(text, "0123456789")] != '\0')
 		return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
@@ -20,21 +20,21 @@ static int parse_task(struct invocation *inv, const char *text, uint64_t *ret)
 	return units_parse_number("the task", text, 1, UINT64_MAX, ret, &inv->err);
 }
 
-static void add_task(const struct invocation *inv, struct output_table *t, const Gantry__CtlModel *m,
-		     const Gantry__Task *j)
+static void add_task_row(const struct invocation *inv, struct output_table *t, const Gantry__CtlModel *m,
+			 const Gantry__Task *j)
 {
 	bool migration = j->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE;
-	const char *state = pbjson_enum_word(&gantry__task_state__descriptor, j->state);
+	const char *state = pbjson_enum_to_string(&gantry__task_state__descriptor, j->state);
 	char *const cells[] = {
 		str_printf("%" PRIu64, j->id),
-		str_dup(pbjson_enum_word(&gantry__task_kind__descriptor, j->kind)),
+		str_dup(pbjson_enum_to_string(&gantry__task_kind__descriptor, j->kind)),
 		str_dup(task_subject(j)),
 		migration && j->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING
-			? str_printf("%s", task_stage_word(j->stage))
+			? str_printf("%s", task_stage_to_string(j->stage))
 			: str_dup(state),
 		str_dup(j->source[0] ? j->source : "-"),
 		str_dup(j->destination[0] ? j->destination : "-"),
-		cmd_time(j->created_ms),
+		cmd_format_time(j->created_ms),
 		j->by ? actor_view_text(j->by) : str_dup("-"),
 		str_dup(j->reason),
 	};
@@ -49,14 +49,14 @@ int cmd_task_list(struct invocation *inv)
 						       {"Began", false}, {"By", false},	  {"Reason", false}};
 	bool running = invocation_option(inv, "running") != NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(TASK), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(TASK), &m);
 
 	if (rc < 0)
 		return rc;
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_tasks; i++)
 		if (!running || m->model->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
-			add_task(inv, t, m, m->model->tasks[i]);
+			add_task_row(inv, t, m, m->model->tasks[i]);
 	rc = output_table_finish(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
@@ -66,7 +66,7 @@ int cmd_task_watch(struct invocation *inv)
 {
 	Gantry__CtlTask *end = NULL;
 	uint64_t id;
-	int rc = parse_task(inv, inv->args[0], &id);
+	int rc = parse_task_id(inv, inv->args[0], &id);
 
 	if (rc == 0)
 		rc = task_wait(inv, id, &end);
@@ -77,12 +77,12 @@ int cmd_task_watch(struct invocation *inv)
 	return rc;
 }
 
-static int cancel_one(struct invocation *inv, const char *text)
+static int cancel_task(struct invocation *inv, const char *text)
 {
 	Gantry__CmdTaskCancel body = GANTRY__CMD_TASK_CANCEL__INIT;
 	Gantry__CommandResult *result = NULL;
 	struct ctl_client *c;
-	int rc = parse_task(inv, text, &body.task_id);
+	int rc = parse_task_id(inv, text, &body.task_id);
 
 	if (rc == 0)
 		rc = invocation_client(inv, &c);
@@ -105,7 +105,7 @@ int cmd_task_cancel(struct invocation *inv)
 	int worst = 0;
 
 	for (size_t i = 0; i < inv->n_args; i++) {
-		int rc = cancel_one(inv, inv->args[i]);
+		int rc = cancel_task(inv, inv->args[i]);
 		if (rc < 0 && worst == 0) {
 			worst = rc;
 			first = inv->err;

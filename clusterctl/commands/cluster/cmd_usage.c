@@ -30,7 +30,7 @@ static const struct {
 	{"Measured", "measured_s", FORM_TIME},
 };
 
-static char *cell(const json_t *json, enum form form)
+static char *format_usage_cell(const json_t *json, enum form form)
 {
 	double value = json_number_value(json);
 
@@ -62,7 +62,8 @@ static void add_row(struct output_table *t, char *first, const json_t *json, siz
 	for (size_t i = 0; i < ARRAY_SIZE(figures); i++) {
 		const json_t *value = json_object_get(json, figures[i].key);
 
-		cells[1 + i] = cell(json_is_array(value) ? json_array_get(value, at) : value, figures[i].form);
+		cells[1 + i] =
+			format_usage_cell(json_is_array(value) ? json_array_get(value, at) : value, figures[i].form);
 	}
 	output_table_row(t, cells, json_object());
 }
@@ -129,30 +130,30 @@ static int print_usage(struct invocation *inv, const Gantry__CtlUsage *usage, bo
 	return rc;
 }
 
-int cmd_top_since(struct invocation *inv)
+int cmd_top_history(struct invocation *inv)
 {
 	const char *since = invocation_option(inv, "since"), *host = invocation_option(inv, "of-host");
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
-	Gantry__CtlUsageAsk ask = GANTRY__CTL_USAGE_ASK__INIT;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
+	Gantry__CtlUsageRequest query = GANTRY__CTL_USAGE_REQUEST__INIT;
 	struct ctl_client *c;
-	int rc = since ? usage_view_since("--since", since, &ask.last_s, &inv->err) : 0;
+	int rc = since ? usage_view_parse_since("--since", since, &query.last_s, &inv->err) : 0;
 
 	if (rc == 0 && (invocation_option(inv, "count") || invocation_option(inv, "delay")))
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				    "the past is shown once: leave --count and --delay out");
 	if (inv->n_args > 0)
-		ask.domain = (char *)inv->args[0];
+		query.domain = (char *)inv->args[0];
 	if (host)
-		ask.host = (char *)host;
-	request.body_case = GANTRY__CTL_MESSAGE__BODY_USAGE_ASK;
-	request.usage_ask = &ask;
+		query.host = (char *)host;
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_USAGE_REQUEST;
+	request.usage_request = &query;
 	if (rc == 0)
 		rc = invocation_client(inv, &c);
 	if (rc == 0)
-		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_USAGE, &answer, &inv->err);
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_USAGE, &reply, &inv->err);
 	if (rc < 0)
 		return rc;
-	rc = print_usage(inv, answer->usage, *ask.domain || *ask.host);
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	rc = print_usage(inv, reply->usage, *query.domain || *query.host);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }

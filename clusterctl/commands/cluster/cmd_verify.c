@@ -21,7 +21,7 @@ int cmd_print_findings(struct invocation *inv, const struct findings *found)
 	for (size_t i = 0; i < found->n && inv->format == OUTPUT_NAME; i++)
 		puts(found->list[i].kind);
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		return output_object(inv->format, findings_json(found), &inv->err);
+		return output_object(inv->format, findings_to_json(found), &inv->err);
 	if (inv->format == OUTPUT_TABLE && found->n == 0)
 		puts("No problems found.");
 	return 0;
@@ -29,7 +29,7 @@ int cmd_print_findings(struct invocation *inv, const struct findings *found)
 
 int cmd_cluster_verify(struct invocation *inv)
 {
-	Gantry__CtlPlanAsk ask = GANTRY__CTL_PLAN_ASK__INIT; /* rules */
+	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT; /* rules */
 	struct verify_input in = {0};
 	struct findings found = {0};
 	Gantry__CtlStatus *status = NULL;
@@ -40,13 +40,13 @@ int cmd_cluster_verify(struct invocation *inv)
 	int rc = invocation_client(inv, &c);
 
 	if (rc == 0)
-		rc = cmd_ask_status(c, &status, &inv->err);
+		rc = cmd_query_status(c, &status, &inv->err);
 	if (rc == 0)
-		rc = cmd_model(inv, &m);
+		rc = cmd_fetch_model(inv, &m);
 	if (rc == 0 && m->quorate)
-		rc = cmd_plans(inv, m, &plans);
+		rc = cmd_fetch_failover_plans(inv, m, &plans);
 	if (rc == 0 && m->quorate && m->model->n_rules)
-		rc = cmd_ask_planner(inv, &ask, &rules);
+		rc = cmd_query_planner(inv, &request, &rules);
 	if (rc == 0) {
 		in = (struct verify_input){.m = m, .status = status, .plans = plans, .rules = rules};
 		cluster_verify(&in, &found);
@@ -57,7 +57,7 @@ int cmd_cluster_verify(struct invocation *inv)
 	findings_free(&found);
 	if (rules)
 		gantry__ctl_planned__free_unpacked(rules, NULL);
-	cmd_plans_free(plans, m ? m->model->n_hosts : 0);
+	cmd_free_failover_plans(plans, m ? m->model->n_hosts : 0);
 	if (m)
 		gantry__ctl_model__free_unpacked(m, NULL);
 	if (status)

@@ -12,9 +12,9 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 
-static int ask_plan(struct invocation *inv, const char *const *failed, size_t n, Gantry__CtlPlan **ret)
+static int query_failover_plan(struct invocation *inv, const char *const *failed, size_t n, Gantry__CtlPlan **ret)
 {
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlWhatIf body = GANTRY__CTL_WHAT_IF__INIT;
 	struct ctl_client *c;
 	int rc = invocation_client(inv, &c);
@@ -24,19 +24,19 @@ static int ask_plan(struct invocation *inv, const char *const *failed, size_t n,
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_WHAT_IF;
 	request.what_if = &body;
 	if (rc == 0)
-		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_PLAN, &answer, &inv->err);
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_PLAN, &reply, &inv->err);
 	if (rc < 0)
 		return rc;
-	*ret = answer->plan;
-	answer->plan = NULL;
-	answer->body_case = GANTRY__CTL_MESSAGE__BODY__NOT_SET;
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	*ret = reply->plan;
+	reply->plan = NULL;
+	reply->body_case = GANTRY__CTL_MESSAGE__BODY__NOT_SET;
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return 0;
 }
 
 /* ---- files outside of pools: only the hosts know where they exist */
 
-static bool has_own_files(const Gantry__Domain *d)
+static bool has_files_outside_pools(const Gantry__Domain *d)
 {
 	for (size_t i = 0; d && i < d->spec->n_disks; i++)
 		if (d->spec->disks[i]->pool[0] == '\0' && d->spec->disks[i]->path[0] == '/' &&
@@ -46,25 +46,25 @@ static bool has_own_files(const Gantry__Domain *d)
 }
 
 /* *ret_lacks: what the host lacks for the domain; NULL if it lacks nothing or does not answer. Owner: caller. */
-static int ask_files(struct invocation *inv, const char *domain, const char *host, char **ret_lacks)
+static int query_missing_files(struct invocation *inv, const char *domain, const char *host, char **ret_lacks)
 {
-	Gantry__CtlMessage *answer = NULL;
-	int rc = migrate_check_ask(inv, domain, host, NULL, false, &answer);
+	Gantry__CtlMessage *reply = NULL;
+	int rc = migrate_check_query(inv, domain, host, NULL, false, &reply);
 
 	if (rc < 0)
 		return rc;
-	for (size_t i = 0; i < answer->migrate_checked->n_findings && !*ret_lacks; i++) {
-		const Gantry__CheckFinding *f = answer->migrate_checked->findings[i];
+	for (size_t i = 0; i < reply->migrate_checked->n_findings && !*ret_lacks; i++) {
+		const Gantry__CheckFinding *f = reply->migrate_checked->findings[i];
 		if (strcmp(f->check, "files") == 0 && f->result == GANTRY__CHECK_RESULT__CHECK_FAILED)
 			*ret_lacks = str_dup(f->text);
 	}
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return 0;
 }
 
 /* The cluster would try one host after another, so the first one with the files gets the domain. */
-static int foresee_files(struct invocation *inv, const Gantry__CtlModel *m, const char *const *failed, size_t n,
-			 Gantry__PlanMove *move)
+static int predict_host_with_files(struct invocation *inv, const Gantry__CtlModel *m, const char *const *failed,
+				   size_t n, Gantry__PlanMove *move)
 {
 	struct buf why = {0};
 	int rc = 0;
@@ -73,9 +73,9 @@ static int foresee_files(struct invocation *inv, const Gantry__CtlModel *m, cons
 		const Gantry__Host *h = m->model->hosts[i];
 		_cleanup_free_ char *lacks = NULL;
 		if (h->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE ||
-		    pb_string_among((char *const *)failed, n, h->name))
+		    pb_strings_contain((char *const *)failed, n, h->name))
 			continue;
-		rc = ask_files(inv, move->domain, h->name, &lacks);
+		rc = query_missing_files(inv, move->domain, h->name, &lacks);
 		if (rc == 0 && !lacks) {
 			pb_set_string(&move->to, h->name);
 			buf_free(&why);
@@ -86,27 +86,27 @@ static int foresee_files(struct invocation *inv, const Gantry__CtlModel *m, cons
 	if (rc == 0) {
 		pb_set_string(&move->to, NULL);
 		pb_set_string(&move->reason, buf_str(&why));
-		move->fate = GANTRY__PLAN_FATE__PLAN_FATE_BOUND;
+		move->outcome = GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND;
 	}
 	buf_free(&why);
 	return rc;
 }
 
-static int foresee(struct invocation *inv, const Gantry__CtlModel *m, const char *const *failed, size_t n,
-		   Gantry__CtlPlan *plan)
+static int adjust_plan_for_local_files(struct invocation *inv, const Gantry__CtlModel *m, const char *const *failed,
+				       size_t n, Gantry__CtlPlan *plan)
 {
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < plan->n_moves; i++)
-		if (plan->moves[i]->to[0] != '\0' && has_own_files(plan_domain(m, plan->moves[i])))
-			rc = foresee_files(inv, m, failed, n, plan->moves[i]);
+		if (plan->moves[i]->to[0] != '\0' && has_files_outside_pools(plan_find_domain(m, plan->moves[i])))
+			rc = predict_host_with_files(inv, m, failed, n, plan->moves[i]);
 	return rc;
 }
 
-int cmd_plans(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan ***ret)
+int cmd_fetch_failover_plans(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan ***ret)
 {
 	Gantry__CtlPlan **plans = mem_alloc((m->model->n_hosts + 1) * sizeof(Gantry__CtlPlan *));
-	_cleanup_free_ bool *predicted = host_sums_predicted(m);
+	_cleanup_free_ bool *predicted = host_sums_select_for_whatif(m);
 	size_t left_out = 0;
 	int rc = 0;
 
@@ -114,12 +114,12 @@ int cmd_plans(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan
 		const char *name = m->model->hosts[i]->name;
 		left_out += !predicted[i] && m->model->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE;
 		if (predicted[i])
-			rc = ask_plan(inv, &name, 1, &plans[i]);
+			rc = query_failover_plan(inv, &name, 1, &plans[i]);
 		if (rc == 0 && plans[i])
-			rc = foresee(inv, m, &name, 1, plans[i]);
+			rc = adjust_plan_for_local_files(inv, m, &name, 1, plans[i]);
 	}
 	if (rc < 0) {
-		cmd_plans_free(plans, m->model->n_hosts);
+		cmd_free_failover_plans(plans, m->model->n_hosts);
 		return rc;
 	}
 	if (left_out)
@@ -131,7 +131,7 @@ int cmd_plans(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan
 	return 0;
 }
 
-void cmd_plans_free(Gantry__CtlPlan **plans, size_t n)
+void cmd_free_failover_plans(Gantry__CtlPlan **plans, size_t n)
 {
 	for (size_t i = 0; plans && i < n; i++)
 		if (plans[i])
@@ -141,23 +141,23 @@ void cmd_plans_free(Gantry__CtlPlan **plans, size_t n)
 
 /* ---- whatif fail */
 
-static const char *nowhere(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
+static const char *unplaced_reason(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
 {
-	if (move->fate == GANTRY__PLAN_FATE__PLAN_FATE_NO_QUORUM)
+	if (move->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_NO_QUORUM)
 		return "NO QUORUM";
-	if (move->fate == GANTRY__PLAN_FATE__PLAN_FATE_BOUND)
+	if (move->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND)
 		return "NO HOST";
-	return plan_finds_no_room(m, move) ? "NO ROOM" : "-";
+	return plan_lacks_capacity(m, move) ? "NO CAPACITY" : "-";
 }
 
-static void add_move(struct output_table *t, const Gantry__CtlModel *m, const Gantry__PlanMove *move)
+static void add_move_row(struct output_table *t, const Gantry__CtlModel *m, const Gantry__PlanMove *move)
 {
-	const Gantry__Domain *d = plan_domain(m, move);
+	const Gantry__Domain *d = plan_find_domain(m, move);
 	bool stays_down = move->to[0] == '\0' && d && !d->ha;
 	char *const cells[] = {
 		str_dup(move->domain),
 		str_dup(move->from),
-		str_dup(move->to[0] ? move->to : nowhere(m, move)),
+		str_dup(move->to[0] ? move->to : unplaced_reason(m, move)),
 		d && d->ha ? str_printf("%u", move->priority) : str_dup("-"),
 		stays_down ? str_dup("not HA: it stays off until somebody starts it") : str_dup(move->reason),
 	};
@@ -171,10 +171,10 @@ static int print_plan(struct invocation *inv, const Gantry__CtlModel *m, const G
 		{"Domain", false}, {"From", false}, {"To", false}, {"Priority", true}, {"Why", false}};
 
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		return output_object(inv->format, plan_json(m, plan, inv->args, inv->n_args), &inv->err);
+		return output_object(inv->format, plan_to_json(m, plan, inv->args, inv->n_args), &inv->err);
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < plan->n_moves; i++)
-		add_move(t, m, plan->moves[i]);
+		add_move_row(t, m, plan->moves[i]);
 	int rc = output_table_finish(t, &inv->err);
 	if (rc < 0 || inv->format == OUTPUT_NAME)
 		return rc;
@@ -185,9 +185,10 @@ static int print_plan(struct invocation *inv, const Gantry__CtlModel *m, const G
 }
 
 /* Fails, so that a script that switches hosts off stops at the first one that is still needed. */
-static int judge(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed, size_t n)
+static int check_failover_feasible(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed,
+				   size_t n)
 {
-	struct plan_sum sum = plan_count(m, plan);
+	struct plan_sum sum = plan_count_outcomes(m, plan);
 
 	if (sum.no_quorum != 0)
 		fprintf(stderr, "clusterctl: %zu HA domain%s would be down because the quorum is lost\n", sum.no_quorum,
@@ -195,10 +196,10 @@ static int judge(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const c
 	else if (sum.bound != 0)
 		fprintf(stderr, "clusterctl: %zu HA domain%s cannot run on any other host\n", sum.bound,
 			sum.bound == 1 ? "" : "s");
-	else if (sum.no_room != 0)
-		fprintf(stderr, "clusterctl: %zu HA domain%s would not find enough room\n", sum.no_room,
-			sum.no_room == 1 ? "" : "s");
-	else if (sum.starts != 0 && !plan_goes_on(m, plan, failed, n))
+	else if (sum.no_capacity != 0)
+		fprintf(stderr, "clusterctl: %zu HA domain%s would not find enough capacity\n", sum.no_capacity,
+			sum.no_capacity == 1 ? "" : "s");
+	else if (sum.starts != 0 && !plan_can_start_domains(m, plan, failed, n))
 		fprintf(stderr, "clusterctl: %zu HA domain%s would not be restarted because the quorum is lost\n",
 			sum.starts, sum.starts == 1 ? "" : "s");
 	else
@@ -210,16 +211,16 @@ int cmd_whatif_fail(struct invocation *inv)
 {
 	Gantry__CtlPlan *plan = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model(inv, &m);
+	int rc = cmd_fetch_model(inv, &m);
 
 	if (rc == 0)
-		rc = ask_plan(inv, inv->args, inv->n_args, &plan);
+		rc = query_failover_plan(inv, inv->args, inv->n_args, &plan);
 	if (rc == 0)
-		rc = foresee(inv, m, inv->args, inv->n_args, plan);
+		rc = adjust_plan_for_local_files(inv, m, inv->args, inv->n_args, plan);
 	if (rc == 0)
 		rc = print_plan(inv, m, plan);
 	if (rc == 0)
-		rc = judge(m, plan, inv->args, inv->n_args);
+		rc = check_failover_feasible(m, plan, inv->args, inv->n_args);
 	if (plan)
 		gantry__ctl_plan__free_unpacked(plan, NULL);
 	if (m)

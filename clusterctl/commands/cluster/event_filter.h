@@ -15,6 +15,6 @@ struct event_filter {
 	size_t n_names;
 };
 
-bool event_filter_wants(const struct event_filter *filter, const Gantry__Event *e);
+bool event_filter_matches(const struct event_filter *filter, const Gantry__Event *e);
 /* Parses "90s", "30m", "2h", "1d" (ago), "07:30[:12]" (today) or "2026-11-21[ 07:30[:12]]", in local time. -EINVAL. */
 int event_filter_parse_since(const char *text, uint64_t now_s, uint64_t *ret_ms, struct err *err);

@@ -44,7 +44,8 @@ static const struct figure {
 	{"hung", units_parse_seconds, HA_SECONDS_MAX, offsetof(Gantry__HaPolicy, hung_s)},
 };
 
-static int set_figure(const struct figure *f, const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
+static int set_numeric_field(const struct figure *f, const char *what, const char *text, Gantry__HaPolicy *p,
+			     struct err *err)
 {
 	uint64_t figure;
 	int rc = f->parse(what, text, 0, f->max, &figure, err);
@@ -61,7 +62,7 @@ static int set_figure(const struct figure *f, const char *what, const char *text
 }
 
 /* Parses one of two words. */
-static int read_word(const char *what, const char *text, const char *no, const char *yes, bool *ret, struct err *err)
+static int parse_choice(const char *what, const char *text, const char *no, const char *yes, bool *ret, struct err *err)
 {
 	if (strcmp(text, no) != 0 && strcmp(text, yes) != 0)
 		return err_set_status(err, EINVAL, STATUS(USAGE), "invalid %s '%.40s': use '%s' or '%s'", what, text,
@@ -72,7 +73,7 @@ static int read_word(const char *what, const char *text, const char *no, const c
 
 /* Parses ADDRESS:PORT, with IPv6 addresses in brackets. Names are not allowed, because the agent connects and a host
  * may be unable to resolve them. */
-static int set_port(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
+static int set_readiness_port(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
 {
 	const char *colon = strrchr(text, ':');
 	struct in6_addr ignored;
@@ -99,10 +100,10 @@ static int set_port(const char *what, const char *text, Gantry__HaPolicy *p, str
 	return 0;
 }
 
-static int set_ready(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
+static int set_readiness_check(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
 {
 	if (strncmp(text, "port:", 5) == 0)
-		return set_port(what, text + 5, p, err);
+		return set_readiness_port(what, text + 5, p, err);
 	if (strcmp(text, "running") == 0)
 		p->ready_by = READY(RUNNING);
 	else if (strcmp(text, "agent") == 0)
@@ -120,7 +121,7 @@ static int set_ready(const char *what, const char *text, Gantry__HaPolicy *p, st
 static int set_isolation(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
 {
 	bool leave = false;
-	int rc = read_word(what, text, "stop", "leave", &leave, err);
+	int rc = parse_choice(what, text, "stop", "leave", &leave, err);
 
 	if (rc == 0)
 		p->isolation = leave ? LEAVE : STOP;
@@ -130,20 +131,20 @@ static int set_isolation(const char *what, const char *text, Gantry__HaPolicy *p
 static int set_preemptible(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
 {
 	bool way = false;
-	int rc = read_word(what, text, "no", "yes", &way, err);
+	int rc = parse_choice(what, text, "no", "yes", &way, err);
 
 	if (rc == 0)
 		p->preemptible = way;
 	return rc;
 }
 
-static char *get_ready(const Gantry__HaPolicy *p)
+static char *get_readiness_check(const Gantry__HaPolicy *p)
 {
-	static const char *const words[] = {
+	static const char *const names[] = {
 		[READY(RUNNING)] = "running", [READY(AGENT)] = "agent", [READY(TIME)] = "time"};
 
 	if (p->ready_by != READY(PORT))
-		return str_dup(words[p->ready_by]);
+		return str_dup(names[p->ready_by]);
 	return str_printf(strchr(p->ready_address, ':') ? "port:[%s]:%u" : "port:%s:%u", p->ready_address,
 			  p->ready_port);
 }
@@ -163,8 +164,8 @@ static const struct {
 	const char *key;
 	int (*set)(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err);
 	char *(*get)(const Gantry__HaPolicy *p);
-} words[] = {
-	{"ready", set_ready, get_ready},
+} names[] = {
+	{"ready", set_readiness_check, get_readiness_check},
 	{"isolation", set_isolation, get_isolation},
 	{"preemptible", set_preemptible, get_preemptible},
 };
@@ -174,20 +175,20 @@ const char *ha_policy_key(size_t i)
 	if (i < ARRAY_SIZE(figures))
 		return figures[i].key;
 	i -= ARRAY_SIZE(figures);
-	return i < ARRAY_SIZE(words) ? words[i].key : NULL;
+	return i < ARRAY_SIZE(names) ? names[i].key : NULL;
 }
 
 int ha_policy_set(Gantry__HaPolicy *p, size_t i, const char *what, const char *text, struct err *err)
 {
 	if (i < ARRAY_SIZE(figures))
-		return set_figure(&figures[i], what, text, p, err);
-	return words[i - ARRAY_SIZE(figures)].set(what, text, p, err);
+		return set_numeric_field(&figures[i], what, text, p, err);
+	return names[i - ARRAY_SIZE(figures)].set(what, text, p, err);
 }
 
 char *ha_policy_get(const Gantry__HaPolicy *p, size_t i)
 {
 	if (i >= ARRAY_SIZE(figures))
-		return words[i - ARRAY_SIZE(figures)].get(p);
+		return names[i - ARRAY_SIZE(figures)].get(p);
 	return str_printf(figures[i].parse == units_parse_seconds ? "%us" : "%u",
 			  *(const uint32_t *)((const char *)p + figures[i].field));
 }
@@ -213,7 +214,7 @@ int ha_policy_change(const struct invocation *inv, Gantry__HaPolicy *p, bool *re
 
 /* ---- as text */
 
-char *ha_policy_ready_text(const Gantry__HaPolicy *p)
+char *ha_policy_ready_to_string(const Gantry__HaPolicy *p)
 {
 	switch (p->ready_by) {
 	case READY(AGENT):
@@ -228,9 +229,9 @@ char *ha_policy_ready_text(const Gantry__HaPolicy *p)
 	}
 }
 
-char *ha_policy_text(const Gantry__HaPolicy *p)
+char *ha_policy_to_string(const Gantry__HaPolicy *p)
 {
-	_cleanup_free_ char *ready = ha_policy_ready_text(p);
+	_cleanup_free_ char *ready = ha_policy_ready_to_string(p);
 	struct buf text = {0};
 
 	buf_printf(&text, "priority %u, order %u, ready by %s", p->priority, p->order, ready);

@@ -17,6 +17,6 @@ int ha_policy_set(Gantry__HaPolicy *p, size_t i, const char *what, const char *t
 /* Returns the value in the form that ha_policy_set() accepts. Owner: caller. */
 char *ha_policy_get(const Gantry__HaPolicy *p, size_t i);
 /* Returns "running", "agent", "port 10.0.0.5:80" or "time 30 s". Owner: caller. */
-char *ha_policy_ready_text(const Gantry__HaPolicy *p);
+char *ha_policy_ready_to_string(const Gantry__HaPolicy *p);
 /* Describes the whole policy in a sentence. Owner: caller. */
-char *ha_policy_text(const Gantry__HaPolicy *p);
+char *ha_policy_to_string(const Gantry__HaPolicy *p);

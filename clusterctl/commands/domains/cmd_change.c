@@ -1,4 +1,4 @@
-/* Changes to a domain's memory, vCPUs, disks, network cards and CD-ROMs, with xl's arguments. */
+/* Changes to a domain's memory, vCPUs, disks, NICs and CD-ROMs, with xl's arguments. */
 #include <ctype.h>
 #include <errno.h>
 #include <string.h>
@@ -20,7 +20,7 @@
 
 #define WHAT(x) GANTRY__CMD_DOMAIN_CHANGE__WHAT_##x
 
-static int change(struct invocation *inv, Gantry__CmdDomainChange *body)
+static int run_domain_change(struct invocation *inv, Gantry__CmdDomainChange *body)
 {
 	body->domain = (char *)inv->args[0];
 	return task_run(inv, &body->base, NULL);
@@ -29,7 +29,7 @@ static int change(struct invocation *inv, Gantry__CmdDomainChange *body)
 /* ---- memory and vCPUs ---- */
 
 /* Parses a size as xl does: without a unit it is in MiB; "b" means bytes. */
-static int read_memory(struct invocation *inv, uint64_t *ret)
+static int parse_memory_size(struct invocation *inv, uint64_t *ret)
 {
 	const char *text = inv->args[1];
 	size_t digits = strspn(text, "0123456789");
@@ -45,19 +45,19 @@ static int read_memory(struct invocation *inv, uint64_t *ret)
 int cmd_mem_set(struct invocation *inv)
 {
 	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
-	int rc = read_memory(inv, &body.memory_bytes);
+	int rc = parse_memory_size(inv, &body.memory_bytes);
 
 	body.what_case = WHAT(MEMORY_BYTES);
-	return rc < 0 ? rc : change(inv, &body);
+	return rc < 0 ? rc : run_domain_change(inv, &body);
 }
 
 int cmd_mem_max(struct invocation *inv)
 {
 	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
-	int rc = read_memory(inv, &body.max_memory_bytes);
+	int rc = parse_memory_size(inv, &body.max_memory_bytes);
 
 	body.what_case = WHAT(MAX_MEMORY_BYTES);
-	return rc < 0 ? rc : change(inv, &body);
+	return rc < 0 ? rc : run_domain_change(inv, &body);
 }
 
 int cmd_vcpu_set(struct invocation *inv)
@@ -68,13 +68,13 @@ int cmd_vcpu_set(struct invocation *inv)
 
 	body.what_case = WHAT(VCPUS);
 	body.vcpus = (uint32_t)vcpus;
-	return rc < 0 ? rc : change(inv, &body);
+	return rc < 0 ? rc : run_domain_change(inv, &body);
 }
 
 /* ---- disks ---- */
 
 /* Joins the arguments of one device, which may be one word or several. */
-static char *join(struct invocation *inv, size_t first)
+static char *join_arguments(struct invocation *inv, size_t first)
 {
 	struct buf text = {0};
 
@@ -85,19 +85,19 @@ static char *join(struct invocation *inv, size_t first)
 	return joined;
 }
 
-static void say_note(void *data, size_t offset, const char *text)
+static void print_note(void *data, size_t offset, const char *text)
 {
 	fprintf(stderr, "clusterctl: warning: %s\n", text);
 }
 
-static int bad_spec(struct invocation *inv, const char *what, const char *text)
+static int fail_invalid_spec(struct invocation *inv, const char *what, const char *text)
 {
 	struct err why = inv->err;
 
 	return err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA), "%s '%s': %s", what, text, why.text);
 }
 
-char *cmd_free_vdev(const Gantry__DomainSpec *spec)
+char *cmd_find_unused_vdev(const Gantry__DomainSpec *spec)
 {
 	struct vdev vdev;
 
@@ -118,59 +118,59 @@ static int parse_without_vdev(struct invocation *inv, const char *text, Gantry__
 	struct err first = inv->err;
 	Gantry__CtlModel *m = NULL;
 	size_t offset;
-	int rc = cmd_model_of_domain(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
 	const Gantry__Domain *d = NULL;
 
 	if (rc == 0)
-		rc = cmd_domain_named(inv, m, &d);
-	_cleanup_free_ char *vdev = rc == 0 ? cmd_free_vdev(d->spec) : NULL;
+		rc = cmd_find_domain(inv, m, &d);
+	_cleanup_free_ char *vdev = rc == 0 ? cmd_find_unused_vdev(d->spec) : NULL;
 	_cleanup_free_ char *whole = vdev ? str_printf("vdev=%s,%s", vdev, text) : NULL;
 	if (m)
 		gantry__ctl_model__free_unpacked(m, NULL);
 	if (rc < 0)
 		return rc;
-	if (whole && xlcfg_disk_parse(whole, ret, &offset, say_note, NULL, NULL) == 0)
+	if (whole && xlcfg_disk_parse(whole, ret, &offset, print_note, NULL, NULL) == 0)
 		return 0;
 	inv->err = first;
-	return bad_spec(inv, "disk", text);
+	return fail_invalid_spec(inv, "disk", text);
 }
 
 int cmd_block_attach(struct invocation *inv)
 {
 	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
-	_cleanup_free_ char *text = join(inv, 1);
+	_cleanup_free_ char *text = join_arguments(inv, 1);
 	size_t offset;
-	int rc = xlcfg_disk_parse(text, &body.attach_disk, &offset, say_note, NULL, &inv->err);
+	int rc = xlcfg_disk_parse(text, &body.attach_disk, &offset, print_note, NULL, &inv->err);
 
 	if (rc < 0)
 		rc = parse_without_vdev(inv, text, &body.attach_disk);
 	if (rc < 0)
 		return rc;
 	body.what_case = WHAT(ATTACH_DISK);
-	rc = domain_file_place_disk(inv, body.attach_disk);
-	rc = rc < 0 ? rc : change(inv, &body);
+	rc = domain_file_resolve_disk_path(inv, body.attach_disk);
+	rc = rc < 0 ? rc : run_domain_change(inv, &body);
 	gantry__disk__free_unpacked(body.attach_disk, NULL);
 	return rc;
 }
 
 /* *ret: the device name in the domain's specification; `text` may also be the device's number. Unknown names are
  * returned unchanged. Owner: caller. */
-static int disk_name(struct invocation *inv, const char *text, char **ret)
+static int resolve_disk_name(struct invocation *inv, const char *text, char **ret)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Domain *d;
-	struct vdev asked, vdev;
+	struct vdev requested, vdev;
 	int rc;
 
 	*ret = str_dup(text);
-	if (!isdigit((unsigned char)text[0]) || vdev_parse(text, &asked) < 0)
+	if (!isdigit((unsigned char)text[0]) || vdev_parse(text, &requested) < 0)
 		return 0;
-	rc = cmd_model_of_domain(inv, inv->args[0], &m);
+	rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
 	if (rc < 0)
 		return rc;
-	d = view_domain(m, inv->args[0]);
+	d = view_find_domain(m, inv->args[0]);
 	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
-		if (vdev_parse(d->spec->disks[i]->vdev, &vdev) < 0 || vdev_compare(&vdev, &asked) != 0)
+		if (vdev_parse(d->spec->disks[i]->vdev, &vdev) < 0 || vdev_compare(&vdev, &requested) != 0)
 			continue;
 		free(*ret);
 		*ret = str_dup(d->spec->disks[i]->vdev);
@@ -183,17 +183,17 @@ int cmd_block_detach(struct invocation *inv)
 {
 	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
 	_cleanup_free_ char *vdev = NULL;
-	int rc = disk_name(inv, inv->args[1], &vdev);
+	int rc = resolve_disk_name(inv, inv->args[1], &vdev);
 
 	body.what_case = WHAT(DETACH_DISK);
 	body.force = invocation_option(inv, "force") != NULL;
 	body.detach_disk = vdev;
-	return rc < 0 ? rc : change(inv, &body);
+	return rc < 0 ? rc : run_domain_change(inv, &body);
 }
 
 static int read_limits(struct invocation *inv, Gantry__DiskLimits **ret)
 {
-	_cleanup_free_ char *text = join(inv, 2);
+	_cleanup_free_ char *text = join_arguments(inv, 2);
 	int rc = 0;
 
 	for (char *rest = strcmp(text, "none") == 0 ? NULL : text; rc == 0 && rest;) {
@@ -201,7 +201,7 @@ static int read_limits(struct invocation *inv, Gantry__DiskLimits **ret)
 
 		rc = disk_limits_set(ret, key, value ? value : "", &inv->err);
 	}
-	return rc < 0 ? bad_spec(inv, "disk", inv->args[1]) : 0;
+	return rc < 0 ? fail_invalid_spec(inv, "disk", inv->args[1]) : 0;
 }
 
 int cmd_block_limit(struct invocation *inv)
@@ -212,11 +212,11 @@ int cmd_block_limit(struct invocation *inv)
 	int rc = read_limits(inv, &disk.limits);
 
 	if (rc == 0)
-		rc = disk_name(inv, inv->args[1], &vdev);
+		rc = resolve_disk_name(inv, inv->args[1], &vdev);
 	disk.vdev = vdev;
 	body.what_case = WHAT(LIMIT_DISK);
 	body.limit_disk = &disk;
-	rc = rc < 0 ? rc : change(inv, &body);
+	rc = rc < 0 ? rc : run_domain_change(inv, &body);
 	free(disk.limits);
 	return rc;
 }
@@ -231,12 +231,12 @@ int cmd_cd_insert(struct invocation *inv)
 	_cleanup_free_ char *text =
 		str_printf("vdev=%s,devtype=cdrom,access=ro,target=%s", inv->args[1], prefixed ? path + 1 : target);
 	size_t offset;
-	int rc = xlcfg_disk_parse(text, &body.medium, &offset, say_note, NULL, &inv->err);
+	int rc = xlcfg_disk_parse(text, &body.medium, &offset, print_note, NULL, &inv->err);
 
 	if (rc < 0)
-		return bad_spec(inv, "ISO image", inv->args[2]);
+		return fail_invalid_spec(inv, "ISO image", inv->args[2]);
 	body.what_case = WHAT(MEDIUM);
-	rc = change(inv, &body);
+	rc = run_domain_change(inv, &body);
 	gantry__disk__free_unpacked(body.medium, NULL);
 	return rc;
 }
@@ -250,7 +250,7 @@ int cmd_cd_eject(struct invocation *inv)
 	none.empty = true;
 	body.what_case = WHAT(MEDIUM);
 	body.medium = &none;
-	return change(inv, &body);
+	return run_domain_change(inv, &body);
 }
 
 /* ---- NICs ---- */
@@ -259,25 +259,25 @@ int cmd_network_attach(struct invocation *inv)
 {
 	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
 	Gantry__DomainSpec *spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
-	_cleanup_free_ char *text = join(inv, 1);
+	_cleanup_free_ char *text = join_arguments(inv, 1);
 	Gantry__Nic *nic = NULL;
 	uint8_t random[64];
 	size_t offset;
-	int rc = xlcfg_vif_parse(text, &nic, &offset, say_note, NULL, &inv->err);
+	int rc = xlcfg_vif_parse(text, &nic, &offset, print_note, NULL, &inv->err);
 
 	if (rc < 0)
-		rc = bad_spec(inv, "NIC", text);
+		rc = fail_invalid_spec(inv, "NIC", text);
 	else if (getrandom(random, sizeof(random), 0) != sizeof(random))
 		rc = err_set(&inv->err, EIO, "cannot get random numbers: %s", strerror(errno));
 	if (nic)
 		PB_APPEND(spec, nics, nic);
 	if (rc == 0) {
-		spec_choose_cards(spec, "virtio");
-		spec_complete(spec, random);
+		spec_choose_nic_models(spec, "virtio");
+		spec_fill_defaults(spec, random);
 		cmd_warn_of_bridges(inv, spec);
 		body.what_case = WHAT(ATTACH_NIC);
 		body.attach_nic = nic;
-		rc = change(inv, &body);
+		rc = run_domain_change(inv, &body);
 	}
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;
@@ -289,35 +289,35 @@ int cmd_network_detach(struct invocation *inv)
 
 	body.what_case = WHAT(DETACH_NIC);
 	body.detach_nic = (char *)inv->args[1];
-	return change(inv, &body);
+	return run_domain_change(inv, &body);
 }
 
 /* ---- lists ---- */
 
-static int domain_named(struct invocation *inv, Gantry__CtlModel **ret_model, const Gantry__Domain **ret)
+static int fetch_domain(struct invocation *inv, Gantry__CtlModel **ret_model, const Gantry__Domain **ret)
 {
-	int rc = cmd_model_of_domain(inv, inv->args[0], ret_model);
+	int rc = cmd_fetch_domain_model(inv, inv->args[0], ret_model);
 
 	if (rc < 0)
 		return rc;
-	*ret = view_domain(*ret_model, inv->args[0]);
+	*ret = view_find_domain(*ret_model, inv->args[0]);
 	return *ret ? 0
 		    : err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'",
 				     inv->args[0]);
 }
 
-static void add_disk(struct output_table *t, const Gantry__Disk *disk)
+static void add_disk_row(struct output_table *t, const Gantry__Disk *disk)
 {
 	char *const cells[] = {
 		str_dup(disk->vdev),
 		disk->empty		? str_dup("-")
 		: disk->pool[0] != '\0' ? str_printf("%s/%s", disk->pool, disk->volume)
 					: str_dup(disk->path),
-		str_dup(disk->empty ? "-" : pbjson_enum_word(&gantry__disk_format__descriptor, disk->format)),
+		str_dup(disk->empty ? "-" : pbjson_enum_to_string(&gantry__disk_format__descriptor, disk->format)),
 		str_dup(disk->cdrom	 ? "cdrom"
 			: disk->readonly ? "ro"
 					 : "rw"),
-		disk->limits ? disk_limits_text(disk->limits) : str_dup("-"),
+		disk->limits ? disk_limits_to_string(disk->limits) : str_dup("-"),
 	};
 
 	output_table_row(t, cells, pbjson_from_message(&disk->base, true));
@@ -329,12 +329,12 @@ int cmd_block_list(struct invocation *inv)
 		{"Vdev", false}, {"Target", false}, {"Format", false}, {"Access", false}, {"Limits", false}};
 	const Gantry__Domain *d;
 	Gantry__CtlModel *m = NULL;
-	int rc = domain_named(inv, &m, &d);
+	int rc = fetch_domain(inv, &m, &d);
 
 	if (rc == 0) {
 		struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 		for (size_t i = 0; i < d->spec->n_disks; i++)
-			add_disk(t, d->spec->disks[i]);
+			add_disk_row(t, d->spec->disks[i]);
 		rc = output_table_finish(t, &inv->err);
 	}
 	if (m)
@@ -342,7 +342,7 @@ int cmd_block_list(struct invocation *inv)
 	return rc;
 }
 
-static void add_nic(struct output_table *t, const Gantry__Nic *nic, size_t i)
+static void add_nic_row(struct output_table *t, const Gantry__Nic *nic, size_t i)
 {
 	uint32_t number = nic->number != 0 ? nic->number - 1 : (uint32_t)i;
 	char *const cells[] = {
@@ -363,12 +363,12 @@ int cmd_network_list(struct invocation *inv)
 		{"Idx", true}, {"Mac", false}, {"Bridge", false}, {"Model", false}};
 	const Gantry__Domain *d;
 	Gantry__CtlModel *m = NULL;
-	int rc = domain_named(inv, &m, &d);
+	int rc = fetch_domain(inv, &m, &d);
 
 	if (rc == 0) {
 		struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 		for (size_t i = 0; i < d->spec->n_nics; i++)
-			add_nic(t, d->spec->nics[i], i);
+			add_nic_row(t, d->spec->nics[i], i);
 		rc = output_table_finish(t, &inv->err);
 	}
 	if (m)

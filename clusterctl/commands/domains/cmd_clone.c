@@ -22,8 +22,8 @@ struct own_values {
 };
 
 /* Copies `like` with a new name, UUID and MAC addresses. The cluster names the volumes. */
-static int make_spec(struct invocation *inv, const Gantry__DomainSpec *like, const char *source_uuid, const char *name,
-		     Gantry__DomainSpec **ret)
+static int make_clone_spec(struct invocation *inv, const Gantry__DomainSpec *like, const char *source_uuid,
+			   const char *name, Gantry__DomainSpec **ret)
 {
 	Gantry__DomainSpec *spec = pb_clone(like);
 	uint8_t random[64];
@@ -40,7 +40,7 @@ static int make_spec(struct invocation *inv, const Gantry__DomainSpec *like, con
 	if (getrandom(random, sizeof(random), 0) != sizeof(random))
 		rc = err_set(&inv->err, EIO, "cannot get random numbers for the UUID");
 	if (rc == 0) {
-		spec_complete(spec, random);
+		spec_fill_defaults(spec, random);
 		rc = spec_check(spec, &inv->err);
 	}
 	while (spec->n_disks > 0)
@@ -53,7 +53,7 @@ static int make_spec(struct invocation *inv, const Gantry__DomainSpec *like, con
 }
 
 /* In --set memory=2048 vcpus=2 the second setting is an argument. */
-static int take_settings(struct invocation *inv, Gantry__DomainSpec *spec)
+static int parse_settings(struct invocation *inv, Gantry__DomainSpec *spec)
 {
 	static const char *const own[] = {"name=", "uuid=", "disk="};
 	const char *first = invocation_option(inv, "set"), *settings[COMMAND_OPTIONS_MAX];
@@ -78,7 +78,7 @@ static int take_settings(struct invocation *inv, Gantry__DomainSpec *spec)
 	return cmd_spec_change(inv, spec, settings, n);
 }
 
-static int propose(struct invocation *inv, const Gantry__Domain *d, Gantry__CmdDomainClone *body)
+static int propose_clone(struct invocation *inv, const Gantry__Domain *d, Gantry__CmdDomainClone *body)
 {
 	body->source = d->spec->uuid;
 	body->full = invocation_option(inv, "full") != NULL;
@@ -87,7 +87,7 @@ static int propose(struct invocation *inv, const Gantry__Domain *d, Gantry__CmdD
 }
 
 /* Expands the option's value for n machines; 'dhcp' applies to all of them. */
-static int take_each(struct invocation *inv, const char *option, size_t n, char ***ret, size_t *ret_n)
+static int expand_per_clone_option(struct invocation *inv, const char *option, size_t n, char ***ret, size_t *ret_n)
 {
 	const char *value = invocation_option(inv, option);
 	int rc;
@@ -104,21 +104,22 @@ static int take_each(struct invocation *inv, const char *option, size_t n, char 
 }
 
 /* Adds the cloud-init data of each clone. */
-static int take_cloud_init(struct invocation *inv, Gantry__DomainSpec *like, struct own_values *own)
+static int parse_cloud_init(struct invocation *inv, Gantry__DomainSpec *like, struct own_values *own)
 {
-	int rc = take_each(inv, "ip", own->n_names, &own->addresses, &own->n_addresses);
+	int rc = expand_per_clone_option(inv, "ip", own->n_names, &own->addresses, &own->n_addresses);
 
 	if (rc == 0)
-		rc = take_each(inv, "hostname", own->n_names, &own->hostnames, &own->n_hostnames);
+		rc = expand_per_clone_option(inv, "hostname", own->n_names, &own->hostnames, &own->n_hostnames);
 	cloud_init_forget_identity(like);
 	return rc == 0 ? cloud_init_options_apply(inv, like) : rc;
 }
 
-static int set_own_values(struct invocation *inv, const struct own_values *own, size_t i, Gantry__DomainSpec *spec)
+static int set_per_clone_cloud_init(struct invocation *inv, const struct own_values *own, size_t i,
+				    Gantry__DomainSpec *spec)
 {
 	if (own->n_hostnames > 0)
 		pb_set_string(&spec->cloud_init->hostname, own->hostnames[i]);
-	return own->n_addresses > 0 ? cloud_init_take_network(own->addresses[i], spec->cloud_init, &inv->err) : 0;
+	return own->n_addresses > 0 ? cloud_init_parse_network(own->addresses[i], spec->cloud_init, &inv->err) : 0;
 }
 
 static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
@@ -129,20 +130,20 @@ static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
 	int rc;
 
 	like->protected_ = false;
-	rc = take_settings(inv, like);
+	rc = parse_settings(inv, like);
 	if (rc == 0)
 		rc = name_range_expand(inv->args[1], &own.names, &own.n_names, &inv->err);
 	if (rc == 0)
-		rc = take_cloud_init(inv, like, &own);
+		rc = parse_cloud_init(inv, like, &own);
 	for (size_t i = 0; rc == 0 && i < own.n_names; i++) {
-		rc = set_own_values(inv, &own, i, like);
+		rc = set_per_clone_cloud_init(inv, &own, i, like);
 		if (rc == 0)
-			rc = make_spec(inv, like, d->spec->uuid, own.names[i], &spec);
+			rc = make_clone_spec(inv, like, d->spec->uuid, own.names[i], &spec);
 		if (rc == 0)
 			PB_APPEND(&body, clones, spec);
 	}
 	if (rc == 0)
-		rc = propose(inv, d, &body);
+		rc = propose_clone(inv, d, &body);
 	while (body.n_clones > 0)
 		PB_REMOVE(&body, clones, body.n_clones - 1);
 	free(body.clones);
@@ -156,11 +157,11 @@ static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
 int cmd_clone(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_with_secrets(inv, inv->args[0], &m);
+	int rc = cmd_fetch_model_secrets(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;
-	const Gantry__Domain *d = view_domain(m, inv->args[0]);
+	const Gantry__Domain *d = view_find_domain(m, inv->args[0]);
 	rc = d ? clone_domain(inv, d)
 	       : err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
 				"no template or domain '%.60s'; see 'clusterctl template list' and "

@@ -12,40 +12,40 @@
 #include "lib/spec/cloud_init.h"
 #include "lib/spec/spec.h"
 
-static int show(const struct invocation *inv, const Gantry__DomainSpec *spec, struct err *err)
+static int show_cloud_init(const struct invocation *inv, const Gantry__DomainSpec *spec, struct err *err)
 {
 	size_t n;
 
 	if (inv->format != OUTPUT_TABLE)
 		return output_object(inv->format, pbjson_from_message(&spec->cloud_init->base, true), err);
-	char **words = cloud_init_words(spec, &n);
+	char **items = cloud_init_to_items(spec, &n);
 	for (size_t i = 0; i < n; i++) {
-		puts(words[i]);
-		free(words[i]);
+		puts(items[i]);
+		free(items[i]);
 	}
-	free(words);
+	free(items);
 	if (spec->cloud_init->user_data[0] != '\0')
 		printf("\n%s", spec->cloud_init->user_data);
 	return 0;
 }
 
 /* Keeps the instance ID, so that the guest does not run cloud-init again. */
-static void forget(Gantry__CloudInit *c)
+static void forget_cloud_init_data(Gantry__CloudInit *c)
 {
 	pb_set_string(&c->user_data, NULL);
 	pb_set_string(&c->password_hash, NULL);
 }
 
-static int change(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec *spec)
+static int change_cloud_init(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec *spec)
 {
 	static const uint8_t zeros[64]; /* there is nothing left to choose */
 	_cleanup_free_ char *text = NULL;
 	int rc = cloud_init_options_apply(inv, spec);
 
-	spec_complete(spec, zeros);
-	cloud_init_renew(spec, seen);
+	spec_fill_defaults(spec, zeros);
+	cloud_init_renew_instance_id(spec, seen);
 	if (invocation_option(inv, "forget"))
-		forget(spec->cloud_init);
+		forget_cloud_init_data(spec->cloud_init);
 	if (rc == 0)
 		rc = spec_check_edited(spec, seen, &inv->err);
 	if (rc == 0)
@@ -63,7 +63,7 @@ int cmd_cloud_init(struct invocation *inv)
 	if (shows + forgets + cloud_init_options_given(inv) != 1)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "nothing to do: use --show, --forget or an option that changes the data");
-	int rc = cmd_next_spec(inv, &seen);
+	int rc = cmd_fetch_pending_spec(inv, &seen);
 	if (rc < 0)
 		return rc;
 	spec = pb_clone(seen);
@@ -71,7 +71,7 @@ int cmd_cloud_init(struct invocation *inv)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "domain '%s' has no cloud-init data",
 				    seen->name);
 	else
-		rc = shows ? show(inv, seen, &inv->err) : change(inv, seen, spec);
+		rc = shows ? show_cloud_init(inv, seen, &inv->err) : change_cloud_init(inv, seen, spec);
 	gantry__domain_spec__free_unpacked(seen, NULL);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;

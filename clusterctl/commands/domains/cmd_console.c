@@ -103,7 +103,7 @@ static int open_input(struct console *con, struct err *err)
 	return 0;
 }
 
-static void hold_input(struct console *con, bool hold)
+static void set_input_paused(struct console *con, bool hold)
 {
 	con->settling = hold;
 	if (!con->input_open || con->input_ended)
@@ -116,7 +116,7 @@ static void hold_input(struct console *con, bool hold)
 
 /* Runs until the console is closed (con->closed has the reason), the user detaches, or, without a terminal, the output
  * ends. */
-static int relay(struct console *con, uint64_t id, struct err *err)
+static int relay_console(struct console *con, uint64_t id, struct err *err)
 {
 	for (;;) {
 		Gantry__CtlMessage *message = NULL;
@@ -127,7 +127,7 @@ static int relay(struct console *con, uint64_t id, struct err *err)
 		int rc = ctl_receive(con->client, id, deadline, &message, err);
 
 		if (con->settling && (rc == 0 || rc == -ETIMEDOUT)) {
-			hold_input(con, false);
+			set_input_paused(con, false);
 			if (rc < 0)
 				continue;
 		}
@@ -167,10 +167,11 @@ static int open_console(struct invocation *inv, struct console *con, uint64_t *r
 }
 
 /* Finds out whether the guest still runs, here or on another host. A new host only has new output. */
-static bool lives_on(struct invocation *inv, struct console *con)
+static bool is_guest_still_running(struct invocation *inv, struct console *con)
 {
 	Gantry__CtlModel *m = NULL;
-	const Gantry__Domain *d = cmd_model_of_domain(inv, inv->args[0], &m) == 0 ? view_domain(m, inv->args[0]) : NULL;
+	const Gantry__Domain *d =
+		cmd_fetch_domain_model(inv, inv->args[0], &m) == 0 ? view_find_domain(m, inv->args[0]) : NULL;
 	bool lives =
 		d && d->host[0] != '\0' && d->up_since_ms != 0 && (!con->host || d->up_since_ms == con->up_since_ms);
 
@@ -186,9 +187,9 @@ static bool lives_on(struct invocation *inv, struct console *con)
 	return lives;
 }
 
-static int follow(struct invocation *inv, struct console *con)
+static int relay_with_reconnect(struct invocation *inv, struct console *con)
 {
-	bool known = lives_on(inv, con);
+	bool known = is_guest_still_running(inv, con);
 	uint64_t id;
 	int rc = open_console(inv, con, &id);
 
@@ -196,25 +197,26 @@ static int follow(struct invocation *inv, struct console *con)
 	if (rc == 0 && (!con->read_only || con->tty))
 		rc = open_input(con, &inv->err);
 	if (rc == 0)
-		rc = relay(con, id, &inv->err);
+		rc = relay_console(con, id, &inv->err);
 	if (rc < 0 && con->tty && !con->read_only && inv->err.status == STATUS(EXISTS)) {
 		fprintf(stderr, "somebody else is using this console: you can only watch\r\n");
 		con->read_only = true;
 		rc = open_console(inv, con, &id);
 		if (rc == 0)
-			rc = relay(con, id, &inv->err);
+			rc = relay_console(con, id, &inv->err);
 	}
 	/* The console is closed for a moment while the guest changes its host or the agent restarts. */
 	con->history = 0;
-	for (int tries = 0; known && con->closed && rc <= 0 && tries < FOLLOW_TRIES && lives_on(inv, con); tries++) {
+	for (int tries = 0; known && con->closed && rc <= 0 && tries < FOLLOW_TRIES && is_guest_still_running(inv, con);
+	     tries++) {
 		_cleanup_free_ char *closed = TAKE_PTR(con->closed);
 		struct err ignored;
 
-		hold_input(con, true);
+		set_input_paused(con, true);
 		rc = open_console(inv, con, &id);
 		if (rc == 0)
-			rc = relay(con, id, &ignored);
-		if (rc < 0 && ctl_pause(con->client, FOLLOW_PAUSE_MS, &ignored) == 0)
+			rc = relay_console(con, id, &ignored);
+		if (rc < 0 && ctl_sleep(con->client, FOLLOW_PAUSE_MS, &ignored) == 0)
 			con->closed = TAKE_PTR(closed);
 		else if (rc == 0)
 			tries = 0;
@@ -224,7 +226,7 @@ static int follow(struct invocation *inv, struct console *con)
 	return con->closed ? 0 : rc;
 }
 
-static int run(struct invocation *inv, struct console *con)
+static int run_in_raw_terminal(struct invocation *inv, struct console *con)
 {
 	struct termios before, raw;
 	int rc;
@@ -236,7 +238,7 @@ static int run(struct invocation *inv, struct console *con)
 		cfmakeraw(&raw);
 		tcsetattr(STDIN_FILENO, TCSAFLUSH, &raw);
 	}
-	rc = follow(inv, con);
+	rc = relay_with_reconnect(inv, con);
 	if (con->tty) {
 		tcsetattr(STDIN_FILENO, TCSAFLUSH, &before);
 		fputc('\n', stderr);
@@ -250,7 +252,7 @@ static int run_console(struct invocation *inv, struct console *con)
 
 	if (rc < 0)
 		return rc;
-	rc = run(inv, con);
+	rc = run_in_raw_terminal(inv, con);
 	if (con->input_open)
 		uv_close((uv_handle_t *)&con->input, NULL);
 	/* The handle is on the caller's stack, so the loop has to finish with it first. */
@@ -275,7 +277,7 @@ int cmd_console(struct invocation *inv)
 
 	if (type && strcmp(type, "pv") != 0 && strcmp(type, "serial") != 0)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-				      "invalid --type '%.20s': use pv or serial; for the screen use 'clusterctl vnc'",
+				      "invalid --type '%.20s': use pv or serial; for the display use 'clusterctl vnc'",
 				      type);
 	if (number && strcmp(number, "0") != 0)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),

@@ -20,7 +20,7 @@
 /* ---- files of this host ---- */
 
 /* Returns the path of a disk or ISO image that is a file or device of this host, or NULL. */
-static const char *own_disk(const Gantry__DomainSpec *spec)
+static const char *find_host_local_disk(const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
@@ -31,12 +31,12 @@ static const char *own_disk(const Gantry__DomainSpec *spec)
 }
 
 /* Finds the first file that this host lacks for the domain, with the reason; returns false if nothing is missing. */
-static bool lacks_file(const Gantry__DomainSpec *spec, char *buf, size_t size)
+static bool find_missing_file(const Gantry__DomainSpec *spec, char *buf, size_t size)
 {
 	const struct {
 		const char *key, *path;
-	} files[] = {{"kernel", spec_boots_kernel(spec) ? spec->kernel : ""},
-		     {"ramdisk", spec_boots_kernel(spec) ? spec->ramdisk : ""},
+	} files[] = {{"kernel", spec_is_direct_kernel_boot(spec) ? spec->kernel : ""},
+		     {"ramdisk", spec_is_direct_kernel_boot(spec) ? spec->ramdisk : ""},
 		     {"firmware", spec->firmware},
 		     {"gantry_uefi_vars", spec->uefi_vars}};
 
@@ -62,16 +62,16 @@ static bool lacks_file(const Gantry__DomainSpec *spec, char *buf, size_t size)
 static int check_files(struct invocation *inv, const Gantry__DomainSpec *spec, const struct hostconf *conf,
 		       const struct domain_file_way *way)
 {
-	bool is_asked = !way->host && !inv->host && !inv->socket;
+	bool is_requested = !way->host && !inv->host && !inv->socket;
 	char why[ERR_TEXT_MAX / 2];
 
-	if (!conf->name || (!is_asked && (!way->host || strcmp(way->host, conf->name) != 0)) ||
-	    !lacks_file(spec, why, sizeof(why)))
+	if (!conf->name || (!is_requested && (!way->host || strcmp(way->host, conf->name) != 0)) ||
+	    !find_missing_file(spec, why, sizeof(why)))
 		return 0;
 	if (way->start)
 		return err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA), "domain '%s': %s on this host, %s%s",
 				      spec->name, why, conf->name,
-				      is_asked ? "; if another host has it, select that host with --host" : "");
+				      is_requested ? "; if another host has it, select that host with --host" : "");
 	if (!inv->quiet)
 		fprintf(stderr,
 			"clusterctl: warning: %s: %s on this host, %s: the domain can only start where it exists\n",
@@ -93,7 +93,7 @@ int domain_file_check_host(struct invocation *inv, const Gantry__DomainSpec *spe
 static void choose_host(struct invocation *inv, const Gantry__DomainSpec *spec, const struct hostconf *conf,
 			struct domain_file_way *way)
 {
-	const char *disk = !inv->host && !inv->socket ? own_disk(spec) : NULL;
+	const char *disk = !inv->host && !inv->socket ? find_host_local_disk(spec) : NULL;
 
 	if (!conf->name || way->host || !disk || !way->start)
 		return;
@@ -104,7 +104,7 @@ static void choose_host(struct invocation *inv, const Gantry__DomainSpec *spec, 
 
 /* ---- an existing domain ---- */
 
-static bool same_target(const Gantry__Disk *a, const Gantry__Disk *b)
+static bool has_same_disk_target(const Gantry__Disk *a, const Gantry__Disk *b)
 {
 	return strcmp(a->pool, b->pool) == 0 && strcmp(a->volume, b->volume) == 0 && strcmp(a->path, b->path) == 0;
 }
@@ -115,29 +115,29 @@ static bool is_same_machine(const Gantry__DomainSpec *a, const Gantry__DomainSpe
 	bool a_writes = false, b_writes = false;
 
 	for (size_t i = 0; i < a->n_disks; i++)
-		a_writes |= derived_is_written(a->disks[i]);
+		a_writes |= derived_is_disk_writable(a->disks[i]);
 	for (size_t k = 0; k < b->n_disks; k++) {
-		b_writes |= derived_is_written(b->disks[k]);
+		b_writes |= derived_is_disk_writable(b->disks[k]);
 		for (size_t i = 0; i < a->n_disks; i++)
-			if (derived_is_written(a->disks[i]) && derived_is_written(b->disks[k]) &&
-			    same_target(a->disks[i], b->disks[k]))
+			if (derived_is_disk_writable(a->disks[i]) && derived_is_disk_writable(b->disks[k]) &&
+			    has_same_disk_target(a->disks[i], b->disks[k]))
 				return true;
 	}
 	return !a_writes || !b_writes;
 }
 
-static int check_again(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d,
-		       const Gantry__DomainSpec *spec, bool no_ha)
+static int check_can_recreate(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d,
+			      const Gantry__DomainSpec *spec, bool no_ha)
 {
 	const char *name = d->spec->name;
 
 	if (d->host[0] != '\0')
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "domain '%s' is already %s on %s", name,
-				      pbjson_enum_word(&gantry__domain_state__descriptor, d->state), d->host);
+				      pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state), d->host);
 	if (d->goal != GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED)
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
 				      "domain '%s' is already waiting for a host: %s", name, d->reason);
-	if (view_image_of_domain(m, d))
+	if (view_find_saved_image(m, d))
 		return err_set_status(&inv->err, EEXIST, STATUS(CONSTRAINT),
 				      "domain '%s' is saved: continue it with 'clusterctl restore %s', or boot it with "
 				      "'clusterctl start %s --discard'",
@@ -153,16 +153,16 @@ static int check_again(struct invocation *inv, const Gantry__CtlModel *m, const 
 }
 
 /* Updates the domain from its file, keeps its UUID and addresses, and starts it. */
-static int create_again(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d,
-			Gantry__DomainSpec *spec, const struct domain_file_way *way)
+static int recreate_domain(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d,
+			   Gantry__DomainSpec *spec, const struct domain_file_way *way)
 {
 	Gantry__CmdDomainStart body = GANTRY__CMD_DOMAIN_START__INIT;
-	Gantry__DomainSpec *seen = next_spec_of(d);
+	Gantry__DomainSpec *seen = next_spec_of_domain(d);
 	_cleanup_free_ char *changed = NULL;
-	int rc = domain_finish(spec, seen, &inv->err);
+	int rc = domain_finish_spec(spec, seen, &inv->err);
 
 	if (rc == 0)
-		rc = check_again(inv, m, d, spec, way->no_ha);
+		rc = check_can_recreate(inv, m, d, spec, way->no_ha);
 	if (rc == 0)
 		rc = domain_file_check_host(inv, spec, way);
 	if (rc == 0)
@@ -204,7 +204,7 @@ static int attach_console(struct invocation *inv, const char *name)
 	return rc;
 }
 
-static int define(struct invocation *inv, Gantry__DomainSpec *spec, struct domain_file_way *way)
+static int define_domain(struct invocation *inv, Gantry__DomainSpec *spec, struct domain_file_way *way)
 {
 	struct hostconf conf = {0};
 	Gantry__CtlModel *m = NULL;
@@ -214,14 +214,14 @@ static int define(struct invocation *inv, Gantry__DomainSpec *spec, struct domai
 		choose_host(inv, spec, &conf, way);
 	cmd_warn_of_bridges(inv, spec);
 	if (way->start)
-		rc = cmd_model_with_secrets(inv, spec->name, &m);
+		rc = cmd_fetch_model_secrets(inv, spec->name, &m);
 	if (m)
 		cmd_warn_of_default_bridge(inv, m, spec);
 	const Gantry__Domain *known = m ? domain_of_name(m, spec->name) : NULL;
 	if (rc == 0 && known) {
-		rc = create_again(inv, m, known, spec, way);
+		rc = recreate_domain(inv, m, known, spec, way);
 	} else if (rc == 0) {
-		rc = domain_finish(spec, NULL, &inv->err);
+		rc = domain_finish_spec(spec, NULL, &inv->err);
 		rc = rc < 0 ? rc : domain_file_check_host(inv, spec, way);
 		rc = rc < 0 ? rc : domain_file_propose(inv, spec, way);
 	}
@@ -233,12 +233,13 @@ static int define(struct invocation *inv, Gantry__DomainSpec *spec, struct domai
 
 static int dry_run(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way)
 {
-	int rc = domain_finish(spec, NULL, &inv->err);
+	int rc = domain_finish_spec(spec, NULL, &inv->err);
 
 	if (rc == 0)
 		rc = domain_file_check_host(inv, spec, way);
 	return rc < 0 ? rc
-		      : output_object(inv->format_given ? inv->format : OUTPUT_JSON, domain_file_json(spec), &inv->err);
+		      : output_object(inv->format_given ? inv->format : OUTPUT_JSON, domain_file_to_json(spec),
+				      &inv->err);
 }
 
 /* xl accepts KEY=VALUE also before the file. Moves the file to the front. */
@@ -288,7 +289,7 @@ int cmd_create(struct invocation *inv)
 		return rc;
 	rc = cloud_init_options_apply(inv, spec);
 	if (rc == 0)
-		rc = dry ? dry_run(inv, spec, &way) : define(inv, spec, &way);
+		rc = dry ? dry_run(inv, spec, &way) : define_domain(inv, spec, &way);
 	if (rc == 0 && console && !dry)
 		rc = attach_console(inv, spec->name);
 	gantry__domain_spec__free_unpacked(spec, NULL);

@@ -14,21 +14,21 @@
 
 static int read_model(struct invocation *inv, Gantry__CtlModel **ret)
 {
-	return cmd_model_needed(inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN), .host_facts = true},
-				ret);
+	return cmd_fetch_partial_model(
+		inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN), .host_facts = true}, ret);
 }
 
-static const char *text_of(const json_t *object, const char *key)
+static const char *get_json_string(const json_t *object, const char *key)
 {
 	return json_string_value(json_object_get(object, key));
 }
 
-static char *cell(const char *text)
+static char *cell_or_dash(const char *text)
 {
 	return str_dup(*text ? text : "-");
 }
 
-static char *list_cell(const json_t *list)
+static char *format_list_cell(const json_t *list)
 {
 	struct buf text = {0};
 	const json_t *one;
@@ -37,7 +37,7 @@ static char *list_cell(const json_t *list)
 
 	json_array_foreach (list, i, one)
 		buf_printf(&text, "%s%s", i ? "," : "", json_string_value(one));
-	joined = cell(buf_str(&text));
+	joined = cell_or_dash(buf_str(&text));
 	buf_free(&text);
 	return joined;
 }
@@ -45,7 +45,7 @@ static char *list_cell(const json_t *list)
 /* ---- the cluster's devices ---- */
 
 /* Returns "hostA: 1 of 2 free; hostB: ...". The functions of an IOMMU group count once. Owner: caller. */
-static char *hosts_cell(const Gantry__ClusterModel *s, const json_t *device)
+static char *format_hosts_cell(const Gantry__ClusterModel *s, const json_t *device)
 {
 	struct buf text = {0};
 	char *joined;
@@ -61,15 +61,15 @@ static char *hosts_cell(const Gantry__ClusterModel *s, const json_t *device)
 			json_int_t n = json_integer_value(json_object_get(one, "instances"));
 			json_int_t used = (json_int_t)json_array_size(json_object_get(one, "domains"));
 
-			if (strcmp(text_of(one, "host"), s->hosts[h]->name) ||
-			    json_object_get(groups, text_of(one, "group")))
+			if (strcmp(get_json_string(one, "host"), s->hosts[h]->name) ||
+			    json_object_get(groups, get_json_string(one, "group")))
 				continue;
-			if (*text_of(one, "obstacle")) {
-				obstacle = text_of(one, "obstacle");
+			if (*get_json_string(one, "obstacle")) {
+				obstacle = get_json_string(one, "obstacle");
 				continue;
 			}
-			if (*text_of(one, "group"))
-				json_object_set_new(groups, text_of(one, "group"), json_true());
+			if (*get_json_string(one, "group"))
+				json_object_set_new(groups, get_json_string(one, "group"), json_true());
 			all += n;
 			free_ones += used < n ? n - used : 0;
 		}
@@ -85,15 +85,15 @@ static char *hosts_cell(const Gantry__ClusterModel *s, const json_t *device)
 	return joined;
 }
 
-static int list_names(struct invocation *inv, const Gantry__ClusterModel *s)
+static int list_device_mappings(struct invocation *inv, const Gantry__ClusterModel *s)
 {
 	static const struct output_column columns[] = {{"Device", false}, {"Match", false}, {"Hosts", false}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
 	for (size_t i = 0; i < s->n_devices; i++) {
-		json_t *json = device_view(s, s->devices[i]);
+		json_t *json = device_view_to_json(s, s->devices[i]);
 		char *const cells[] = {str_dup(s->devices[i]->name), str_dup(s->devices[i]->match),
-				       hosts_cell(s, json)};
+				       format_hosts_cell(s, json)};
 
 		output_table_row(t, cells, json);
 	}
@@ -101,7 +101,7 @@ static int list_names(struct invocation *inv, const Gantry__ClusterModel *s)
 }
 
 /* The second column is what 'device create' takes. */
-static int list_host(struct invocation *inv, const Gantry__ClusterModel *s, const Gantry__Host *h)
+static int list_host_devices(struct invocation *inv, const Gantry__ClusterModel *s, const Gantry__Host *h)
 {
 	static const struct output_column columns[] = {{"Address", false},    {"Match", false}, {"Group", true},
 						       {"Driver", false},     {"Names", false}, {"Domains", false},
@@ -113,13 +113,13 @@ static int list_host(struct invocation *inv, const Gantry__ClusterModel *s, cons
 		json_t *json = device_view_of_host(s, h, d);
 		char *const cells[] = {
 			str_dup(d->address),
-			str_printf("%s:%s%s%s", device_kind_word(d->kind), *d->mdev_type ? d->mdev_type : d->id,
+			str_printf("%s:%s%s%s", device_kind_to_string(d->kind), *d->mdev_type ? d->mdev_type : d->id,
 				   *d->serial ? ",serial=" : "", d->serial),
-			cell(d->group),
-			cell(d->driver),
-			list_cell(json_object_get(json, "names")),
-			list_cell(json_object_get(json, "domains")),
-			str_printf("%s%s%s%s%s", d->product, *d->card ? " of " : "", d->card,
+			cell_or_dash(d->group),
+			cell_or_dash(d->driver),
+			format_list_cell(json_object_get(json, "names")),
+			format_list_cell(json_object_get(json, "domains")),
+			str_printf("%s%s%s%s%s", d->product, *d->nic ? " of " : "", d->nic,
 				   *d->obstacle ? "; not for domains: " : "", d->obstacle),
 		};
 
@@ -137,9 +137,9 @@ static int device_list(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	if (inv->n_args)
-		rc = cmd_host_named(inv, m, &h);
+		rc = cmd_find_host(inv, m, &h);
 	if (rc == 0)
-		rc = h ? list_host(inv, m->model, h) : list_names(inv, m->model);
+		rc = h ? list_host_devices(inv, m->model, h) : list_device_mappings(inv, m->model);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -161,8 +161,8 @@ static int device_add(struct invocation *inv)
 	body.device = &device;
 	body.change = invocation_option(inv, "change") != NULL;
 
-	json_t *json = device_view(m->model, &device);
-	_cleanup_free_ char *hosts = hosts_cell(m->model, json);
+	json_t *json = device_view_to_json(m->model, &device);
+	_cleanup_free_ char *hosts = format_hosts_cell(m->model, json);
 	_cleanup_free_ char *done =
 		str_printf("device %s is added (%s); domains use it with %s = [ '%s' ]", device.name, hosts,
 			   match.kind == DEVICE(USB) ? "usbdev" : "pci", device.name);
@@ -184,7 +184,7 @@ static int device_delete(struct invocation *inv)
 /* ---- the devices of a domain ---- */
 
 /* xl takes the parts of a USB device as separate arguments. */
-static int change(struct invocation *inv, Gantry__DeviceKind kind, Gantry__CmdDomainChange__WhatCase what)
+static int change_domain_device(struct invocation *inv, Gantry__DeviceKind kind, Gantry__CmdDomainChange__WhatCase what)
 {
 	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
 	char item[DEVICE_TEXT_BYTES];
@@ -206,26 +206,26 @@ static int change(struct invocation *inv, Gantry__DeviceKind kind, Gantry__CmdDo
 
 static int pci_attach(struct invocation *inv)
 {
-	return change(inv, DEVICE(PCI), WHAT(ATTACH_PCI));
+	return change_domain_device(inv, DEVICE(PCI), WHAT(ATTACH_PCI));
 }
 
 static int pci_detach(struct invocation *inv)
 {
-	return change(inv, DEVICE(PCI), WHAT(DETACH_PCI));
+	return change_domain_device(inv, DEVICE(PCI), WHAT(DETACH_PCI));
 }
 
 static int usb_attach(struct invocation *inv)
 {
-	return change(inv, DEVICE(USB), WHAT(ATTACH_USB));
+	return change_domain_device(inv, DEVICE(USB), WHAT(ATTACH_USB));
 }
 
 static int usb_detach(struct invocation *inv)
 {
-	return change(inv, DEVICE(USB), WHAT(DETACH_USB));
+	return change_domain_device(inv, DEVICE(USB), WHAT(DETACH_USB));
 }
 
 /* Returns what the domain has for items[i], or NULL. An item may be there several times. */
-static const Gantry__HeldDevice *held_for(const Gantry__DomainSpec *spec, char *const *items, size_t i)
+static const Gantry__HeldDevice *find_assigned_device(const Gantry__DomainSpec *spec, char *const *items, size_t i)
 {
 	size_t before = 0;
 
@@ -237,19 +237,19 @@ static const Gantry__HeldDevice *held_for(const Gantry__DomainSpec *spec, char *
 	return NULL;
 }
 
-static int list_items(struct invocation *inv, const Gantry__Domain *d, char *const *items, size_t n)
+static int list_passthrough_items(struct invocation *inv, const Gantry__Domain *d, char *const *items, size_t n)
 {
 	static const struct output_column columns[] = {{"Device", false}, {"Host", false}, {"Addresses", false}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
 	for (size_t i = 0; i < n; i++) {
-		const Gantry__HeldDevice *held = held_for(d->spec, items, i);
+		const Gantry__HeldDevice *held = find_assigned_device(d->spec, items, i);
 		const char *host = held ? d->host : device_is_name(items[i]) ? "" : d->spec->device_host;
 		json_t *addresses = json_array();
 
 		for (size_t k = 0; held && k < held->n_addresses; k++)
 			json_array_append_new(addresses, json_string(held->addresses[k]));
-		char *const cells[] = {str_dup(items[i]), cell(host), list_cell(addresses)};
+		char *const cells[] = {str_dup(items[i]), cell_or_dash(host), format_list_cell(addresses)};
 
 		output_table_row(t, cells,
 				 json_pack("{s:s, s:s, s:o}", "name", items[i], "host", host, "addresses", addresses));
@@ -257,18 +257,19 @@ static int list_items(struct invocation *inv, const Gantry__Domain *d, char *con
 	return output_table_finish(t, &inv->err);
 }
 
-static int list_of_domain(struct invocation *inv)
+static int list_domain_devices(struct invocation *inv)
 {
 	bool usb = inv->command->name[0] == 'u';
 	const Gantry__Domain *d;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_of_domain(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;
-	rc = cmd_domain_named(inv, m, &d);
+	rc = cmd_find_domain(inv, m, &d);
 	if (rc == 0)
-		rc = list_items(inv, d, usb ? d->spec->usb : d->spec->pci, usb ? d->spec->n_usb : d->spec->n_pci);
+		rc = list_passthrough_items(inv, d, usb ? d->spec->usb : d->spec->pci,
+					    usb ? d->spec->n_usb : d->spec->n_pci);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -306,12 +307,12 @@ const struct command commands_device[] = {
 	 .summary = "Attach a PCI device or mediated device of the host to a domain"},
 	{OF_DOMAIN("pci-detach", "DOMAIN NAME|ADDRESS", 2, 2, pci_detach),
 	 .summary = "Detach a PCI device from a domain, and give it back to the host"},
-	{OF_DOMAIN("pci-list", "DOMAIN", 1, 1, list_of_domain), .summary = "List a domain's PCI devices"},
+	{OF_DOMAIN("pci-list", "DOMAIN", 1, 1, list_domain_devices), .summary = "List a domain's PCI devices"},
 	{OF_DOMAIN("usbdev-attach", "DOMAIN NAME|ADDRESS...", 2, 6, usb_attach),
 	 .summary = "Attach a USB device of the host to a domain",
 	 .details = "ADDRESS is hostbus=N hostaddr=N, or VENDOR:PRODUCT, as lsusb shows them."},
 	{OF_DOMAIN("usbdev-detach", "DOMAIN NAME|ADDRESS...", 2, 6, usb_detach),
 	 .summary = "Detach a USB device from a domain, and give it back to the host"},
-	{OF_DOMAIN("usb-list", "DOMAIN", 1, 1, list_of_domain), .summary = "List a domain's USB devices"},
+	{OF_DOMAIN("usb-list", "DOMAIN", 1, 1, list_domain_devices), .summary = "List a domain's USB devices"},
 	{NULL},
 };

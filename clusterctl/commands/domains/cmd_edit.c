@@ -23,7 +23,7 @@
 #include "lib/spec/spec.h"
 #include "lib/spec/xlcfg.h"
 
-#define EDITOR_WORDS_MAX 16
+#define EDITOR_ARGS_MAX 16
 
 int cmd_rename(struct invocation *inv)
 {
@@ -37,7 +37,7 @@ int cmd_rename(struct invocation *inv)
 
 /* ---- edit ---- */
 
-static int propose(struct invocation *inv, const char *uuid, Gantry__DomainSpec *seen, Gantry__DomainSpec *spec)
+static int propose_edit(struct invocation *inv, const char *uuid, Gantry__DomainSpec *seen, Gantry__DomainSpec *spec)
 {
 	Gantry__CmdDomainEdit body = GANTRY__CMD_DOMAIN_EDIT__INIT;
 
@@ -47,22 +47,22 @@ static int propose(struct invocation *inv, const char *uuid, Gantry__DomainSpec 
 	return task_run(inv, &body.base, NULL);
 }
 
-int cmd_next_spec(struct invocation *inv, Gantry__DomainSpec **ret)
+int cmd_fetch_pending_spec(struct invocation *inv, Gantry__DomainSpec **ret)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Domain *d;
-	int rc = cmd_model_with_secrets(inv, inv->args[0], &m);
+	int rc = cmd_fetch_model_secrets(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;
-	rc = cmd_domain_named(inv, m, &d);
+	rc = cmd_find_domain(inv, m, &d);
 	if (rc == 0)
-		*ret = next_spec_of(d);
+		*ret = next_spec_of_domain(d);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
 
-static char *as_file(const Gantry__DomainSpec *seen)
+static char *spec_to_xlcfg(const Gantry__DomainSpec *seen)
 {
 	Gantry__DomainSpec *shown = pb_clone(seen);
 
@@ -79,10 +79,10 @@ static char *as_file(const Gantry__DomainSpec *seen)
 /* The file may contain a VNC password, so only its owner may read it. */
 static int write_file(struct invocation *inv, const Gantry__DomainSpec *seen, char **ret_path)
 {
-	const char *folder = getenv("TMPDIR");
+	const char *directory = getenv("TMPDIR");
 	_cleanup_free_ char *path =
-		str_printf("%s/%s-XXXXXX.cfg", folder && folder[0] == '/' ? folder : "/tmp", seen->name);
-	_cleanup_free_ char *text = as_file(seen);
+		str_printf("%s/%s-XXXXXX.cfg", directory && directory[0] == '/' ? directory : "/tmp", seen->name);
+	_cleanup_free_ char *text = spec_to_xlcfg(seen);
 	_cleanup_close_ int fd = mkstemps(path, 4);
 
 	if (fd < 0 || write_all(fd, text, strlen(text)) < 0)
@@ -96,32 +96,31 @@ static int run_editor(struct invocation *inv, char *path)
 {
 	const char *editor = getenv("VISUAL") ? getenv("VISUAL") : getenv("EDITOR");
 	_cleanup_free_ char *copy = str_dup(editor && editor[0] != '\0' ? editor : "vi");
-	char *words[EDITOR_WORDS_MAX + 2] = {0}, *rest = NULL;
-	const struct spawn_options options = {.argv = (const char *const *)words, SPAWN_INHERIT_STDIO};
+	char *argv[EDITOR_ARGS_MAX + 2] = {0}, *rest = NULL;
+	const struct spawn_options options = {.argv = (const char *const *)argv, SPAWN_INHERIT_STDIO};
 	int n = 0;
 
-	for (char *word = strtok_r(copy, " \t", &rest); word && n < EDITOR_WORDS_MAX;
-	     word = strtok_r(NULL, " \t", &rest))
-		words[n++] = word;
+	for (char *arg = strtok_r(copy, " \t", &rest); arg && n < EDITOR_ARGS_MAX; arg = strtok_r(NULL, " \t", &rest))
+		argv[n++] = arg;
 	if (n == 0)
-		words[n++] = (char *)"vi";
-	words[n] = path;
+		argv[n++] = (char *)"vi";
+	argv[n] = path;
 	/* Ctrl-C belongs to the editor meanwhile. */
 	void (*before)(int) = signal(SIGINT, SIG_IGN);
 	int status = spawn_run(&options, NULL);
 	signal(SIGINT, before);
 	if (status < 0)
 		return err_set(&inv->err, -status,
-			       "cannot run the editor '%s': %s; set EDITOR, or pass the changes as KEY=VALUE", words[0],
+			       "cannot run the editor '%s': %s; set EDITOR, or pass the changes as KEY=VALUE", argv[0],
 			       strerror(-status));
 	if (status != 0)
-		return err_set(&inv->err, ECANCELED, "the editor '%s' failed; nothing was changed", words[0]);
+		return err_set(&inv->err, ECANCELED, "the editor '%s' failed; nothing was changed", argv[0]);
 	return 0;
 }
 
 /* Applies the differences between the original and the edited file to *spec. Properties that the file cannot express
  * stay unchanged. */
-static void merge(Gantry__DomainSpec *spec, const Gantry__DomainSpec *before, Gantry__DomainSpec *after)
+static void merge_spec_edits(Gantry__DomainSpec *spec, const Gantry__DomainSpec *before, Gantry__DomainSpec *after)
 {
 	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
 
@@ -131,36 +130,36 @@ static void merge(Gantry__DomainSpec *spec, const Gantry__DomainSpec *before, Ga
 }
 
 /* Parses the domain's file; the caller looks for differences. */
-static int read_back(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec **ret)
+static int parse_domain_config(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec **ret)
 {
 	static const uint8_t zeros[64];
-	_cleanup_free_ char *text = as_file(seen);
-	int rc = xlcfg_read_back(seen->name, text, ret, &inv->err);
+	_cleanup_free_ char *text = spec_to_xlcfg(seen);
+	int rc = xlcfg_parse_existing(seen->name, text, ret, &inv->err);
 
 	if (rc == 0)
-		spec_complete(*ret, zeros);
+		spec_fill_defaults(*ret, zeros);
 	return rc;
 }
 
 int cmd_spec_change(struct invocation *inv, Gantry__DomainSpec *spec, const char *const *settings, size_t n)
 {
-	_cleanup_free_ char *text = as_file(spec);
+	_cleanup_free_ char *text = spec_to_xlcfg(spec);
 	Gantry__DomainSpec *before = NULL, *after = NULL;
 	struct xlcfg_warnings warnings = {0};
 	uint8_t random[64];
-	int rc = read_back(inv, spec, &before);
+	int rc = parse_domain_config(inv, spec, &before);
 
 	if (rc == 0)
 		rc = xlcfg_parse(spec->name, text, strlen(text), settings, n, &after, &warnings, &inv->err);
 	if (rc == 0 && getrandom(random, sizeof(random), 0) != sizeof(random))
 		rc = err_set(&inv->err, EIO, "cannot get random numbers for the MAC addresses");
 	if (rc == 0) {
-		/* A network card that is only connected to another network is the same card to the guest. */
+		/* A NIC that is only connected to another network is the same NIC to the guest. */
 		for (size_t i = 0; i < after->n_nics && i < spec->n_nics; i++)
 			if (after->nics[i]->mac[0] == '\0')
 				pb_set_string(&after->nics[i]->mac, spec->nics[i]->mac);
-		spec_complete(after, random);
-		merge(spec, before, after);
+		spec_fill_defaults(after, random);
+		merge_spec_edits(spec, before, after);
 	}
 	if (after)
 		gantry__domain_spec__free_unpacked(after, NULL);
@@ -173,7 +172,7 @@ int cmd_spec_change(struct invocation *inv, Gantry__DomainSpec *spec, const char
 static int edit_file(struct invocation *inv, char *path, Gantry__DomainSpec *spec)
 {
 	Gantry__DomainSpec *before = NULL, *after = NULL;
-	int rc = read_back(inv, spec, &before);
+	int rc = parse_domain_config(inv, spec, &before);
 
 	if (rc == 0 && inv->n_args == 1) {
 		/* The editor's and our signal handling would conflict. */
@@ -184,8 +183,8 @@ static int edit_file(struct invocation *inv, char *path, Gantry__DomainSpec *spe
 	if (rc == 0)
 		rc = domain_file_read(inv, path, inv->args + 1, inv->n_args - 1, NULL, &after);
 	if (rc == 0) {
-		cloud_init_renew(after, spec);
-		merge(spec, before, after);
+		cloud_init_renew_instance_id(after, spec);
+		merge_spec_edits(spec, before, after);
 	}
 	if (before)
 		gantry__domain_spec__free_unpacked(before, NULL);
@@ -201,10 +200,10 @@ int cmd_edit_by_spec(struct invocation *inv, const Gantry__DomainSpec *seen, Gan
 	Gantry__DomainSpec *before = NULL, *spec = pb_clone(seen);
 	Gantry__CommandResult *result = NULL;
 	struct ctl_client *c;
-	int rc = read_back(inv, seen, &before);
+	int rc = parse_domain_config(inv, seen, &before);
 
 	if (rc == 0) {
-		merge(spec, before, wanted);
+		merge_spec_edits(spec, before, wanted);
 		gantry__domain_spec__free_unpacked(before, NULL);
 		rc = invocation_client(inv, &c);
 	}
@@ -226,7 +225,7 @@ static int edit_by_file(struct invocation *inv)
 {
 	Gantry__DomainSpec *seen = NULL, *wanted = NULL;
 	_cleanup_free_ char *text = NULL;
-	int rc = cmd_next_spec(inv, &seen);
+	int rc = cmd_fetch_pending_spec(inv, &seen);
 
 	if (rc < 0)
 		return rc;
@@ -234,7 +233,7 @@ static int edit_by_file(struct invocation *inv)
 	if (rc == 0) {
 		/* The name is changed by 'rename' only. */
 		pb_set_string(&wanted->name, seen->name);
-		rc = domain_finish(wanted, seen, &inv->err);
+		rc = domain_finish_spec(wanted, seen, &inv->err);
 	}
 	if (rc == 0)
 		rc = cmd_edit_by_spec(inv, seen, wanted, &text);
@@ -246,11 +245,11 @@ static int edit_by_file(struct invocation *inv)
 	return rc;
 }
 
-static int edit_by_hand(struct invocation *inv)
+static int edit_in_editor(struct invocation *inv)
 {
 	Gantry__DomainSpec *seen = NULL, *spec;
 	_cleanup_free_ char *path = NULL;
-	int rc = cmd_next_spec(inv, &seen);
+	int rc = cmd_fetch_pending_spec(inv, &seen);
 
 	if (rc < 0)
 		return rc;
@@ -259,7 +258,7 @@ static int edit_by_hand(struct invocation *inv)
 	if (rc == 0)
 		rc = edit_file(inv, path, spec);
 	if (rc == 0)
-		rc = propose(inv, seen->uuid, seen, spec);
+		rc = propose_edit(inv, seen->uuid, seen, spec);
 	/* Keeps the user's text if it has an error. */
 	if (rc < 0 && inv->n_args == 1 && path)
 		fprintf(stderr, "clusterctl: your changes are kept in %s\n", path);
@@ -272,7 +271,7 @@ static int edit_by_hand(struct invocation *inv)
 
 int cmd_edit(struct invocation *inv)
 {
-	return inv->n_args > 1 && !strchr(inv->args[1], '=') ? edit_by_file(inv) : edit_by_hand(inv);
+	return inv->n_args > 1 && !strchr(inv->args[1], '=') ? edit_by_file(inv) : edit_in_editor(inv);
 }
 
 int cmd_set_data(struct invocation *inv)
@@ -299,12 +298,12 @@ static int set_flag(struct invocation *inv, size_t offset)
 	if (!on && strcmp(inv->args[1], "off") != 0)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "invalid value '%.20s': use on or off",
 				      inv->args[1]);
-	int rc = cmd_next_spec(inv, &seen);
+	int rc = cmd_fetch_pending_spec(inv, &seen);
 	if (rc < 0)
 		return rc;
 	spec = pb_clone(seen);
 	*(protobuf_c_boolean *)((char *)spec + offset) = on;
-	rc = propose(inv, seen->uuid, seen, spec);
+	rc = propose_edit(inv, seen->uuid, seen, spec);
 	gantry__domain_spec__free_unpacked(seen, NULL);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;
@@ -324,11 +323,11 @@ static int print_notes(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Domain *d;
-	int rc = cmd_model_of_domain(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;
-	rc = cmd_domain_named(inv, m, &d);
+	rc = cmd_find_domain(inv, m, &d);
 	if (rc == 0 && inv->format != OUTPUT_TABLE)
 		rc = output_object(inv->format, json_pack("{s:s}", "notes", d->spec->notes), &inv->err);
 	else if (rc == 0 && d->spec->notes[0] != '\0')
@@ -343,27 +342,27 @@ int cmd_notes(struct invocation *inv)
 
 	if (inv->n_args == 1)
 		return print_notes(inv);
-	int rc = cmd_next_spec(inv, &seen);
+	int rc = cmd_fetch_pending_spec(inv, &seen);
 	if (rc < 0)
 		return rc;
 	spec = pb_clone(seen);
 	pb_set_string(&spec->notes, inv->args[1]);
 	rc = spec_check_edited(spec, seen, &inv->err);
 	if (rc == 0)
-		rc = propose(inv, seen->uuid, seen, spec);
+		rc = propose_edit(inv, seen->uuid, seen, spec);
 	gantry__domain_spec__free_unpacked(seen, NULL);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;
 }
 
-#define BITLOCKER_ASKS                                                                                                 \
+#define BITLOCKER_WARNING                                                                                              \
 	"BitLocker will then ask for its recovery key, unless you first run 'manage-bde -protectors -disable C:' in "  \
 	"the guest"
 
 int cmd_enroll_keys(struct invocation *inv)
 {
 	Gantry__DomainSpec *seen = NULL, *spec;
-	int rc = cmd_next_spec(inv, &seen);
+	int rc = cmd_fetch_pending_spec(inv, &seen);
 
 	if (rc < 0)
 		return rc;
@@ -375,12 +374,12 @@ int cmd_enroll_keys(struct invocation *inv)
 		rc = err_set_status(
 			&inv->err, EPERM, STATUS(NEEDS_FORCE),
 			"domain '%s' would boot with Secure Boot and Microsoft's keys of 2011 and 2023 from "
-			"its next start on. " BITLOCKER_ASKS "; confirm with --yes",
+			"its next start on. " BITLOCKER_WARNING "; confirm with --yes",
 			seen->name);
 	if (rc == 0 && !pb_equal(spec, seen) && !inv->quiet)
-		fprintf(stderr, "clusterctl: the keys are enrolled at the next start. " BITLOCKER_ASKS "\n");
+		fprintf(stderr, "clusterctl: the keys are enrolled at the next start. " BITLOCKER_WARNING "\n");
 	if (rc == 0)
-		rc = propose(inv, seen->uuid, seen, spec);
+		rc = propose_edit(inv, seen->uuid, seen, spec);
 	gantry__domain_spec__free_unpacked(seen, NULL);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;
@@ -405,10 +404,10 @@ int cmd_uptime(struct invocation *inv)
 	uint64_t now_ms = (uint64_t)time(NULL) * 1000;
 	const Gantry__Domain *one = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_of_domain(inv, inv->n_args ? inv->args[0] : NULL, &m);
+	int rc = cmd_fetch_domain_model(inv, inv->n_args ? inv->args[0] : NULL, &m);
 
 	if (rc == 0 && inv->n_args > 0)
-		rc = cmd_domain_named(inv, m, &one);
+		rc = cmd_find_domain(inv, m, &one);
 	if (rc == 0) {
 		struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 		for (size_t i = 0; i < m->model->n_domains; i++) {

@@ -28,15 +28,15 @@ static int find_spec(struct invocation *inv, Gantry__DomainSpec **ret, Gantry__C
 	*ret_model = NULL;
 	if (cmd_is_file(inv->args[0]))
 		return domain_file_read(inv, inv->args[0], NULL, 0, NULL, ret);
-	rc = cmd_model_needed(inv,
-			      &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(POOL) | NEEDS(DOMAIN),
-						    .domains = inv->args,
-						    .n_domains = 1,
-						    .secrets_of = inv->args[0]},
-			      ret_model);
+	rc = cmd_fetch_partial_model(inv,
+				     &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(POOL) | NEEDS(DOMAIN),
+							   .domains = inv->args,
+							   .n_domains = 1,
+							   .secrets_of = inv->args[0]},
+				     ret_model);
 	if (rc < 0)
 		return rc;
-	const Gantry__Domain *d = view_domain(*ret_model, inv->args[0]);
+	const Gantry__Domain *d = view_find_domain(*ret_model, inv->args[0]);
 	if (!d) {
 		gantry__ctl_model__free_unpacked(*ret_model, NULL);
 		*ret_model = NULL;
@@ -73,16 +73,16 @@ int cmd_export(struct invocation *inv)
 				      "--to is only for --format ova; redirect the output with '>' instead");
 	rc = find_spec(inv, &spec, &model);
 	if (rc == 0 && strcmp(format, "ova") == 0) {
-		rc = model ? cmd_export_ova(inv, view_domain(model, inv->args[0]))
+		rc = model ? cmd_export_ova(inv, view_find_domain(model, inv->args[0]))
 			   : err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 					    "an OVA contains disks: export a domain, not a file");
 		free_spec(spec, model);
 		return rc;
 	}
 	if (rc == 0 && model)
-		next_spec_drop_choices(view_domain(model, inv->args[0]), spec);
+		next_spec_clear_auto_values(view_find_domain(model, inv->args[0]), spec);
 	if (rc == 0 && strcmp(format, "json") == 0) {
-		rc = output_object(OUTPUT_JSON, domain_file_json(spec), &inv->err);
+		rc = output_object(OUTPUT_JSON, domain_file_to_json(spec), &inv->err);
 	} else if (rc == 0) {
 		_cleanup_free_ char *text = strcmp(format, "xl") == 0 ? xlcfg_write(spec) : libvirt_xml_write(spec);
 		fputs(text, stdout);
@@ -112,7 +112,7 @@ static char *disk_uri(const Gantry__CtlModel *model, const Gantry__Disk *disk)
 }
 
 /* Uses the host's settings if there are any, and KVM if it is available. */
-static const char *accel_of(const Gantry__DomainSpec *spec, const struct hostconf *conf)
+static const char *choose_accelerator(const Gantry__DomainSpec *spec, const struct hostconf *conf)
 {
 	const char *accel = spec->accel[0] != '\0' && strcmp(spec->accel, "auto") != 0 ? spec->accel
 			    : conf->accel					       ? conf->accel
@@ -126,8 +126,8 @@ static const char *accel_of(const Gantry__DomainSpec *spec, const struct hostcon
 /* Uses the QEMU version of the domain's host. A domain with huge pages needs a QEMU that supports them. */
 static uint32_t qemu_version_for(const char *domain, const Gantry__DomainSpec *spec, const Gantry__CtlModel *model)
 {
-	const Gantry__Domain *d = model ? view_domain(model, domain) : NULL;
-	const Gantry__Host *host = d ? view_host(model, d->host) : NULL;
+	const Gantry__Domain *d = model ? view_find_domain(model, domain) : NULL;
+	const Gantry__Host *host = d ? view_find_host(model, d->host) : NULL;
 	unsigned major = 0, minor = 0;
 
 	if (host && sscanf(host->qemu_version, "%u.%u", &major, &minor) == 2 && major < 256 && minor < 256)
@@ -135,8 +135,8 @@ static uint32_t qemu_version_for(const char *domain, const Gantry__DomainSpec *s
 	return spec->huge_pages ? QEMU_VERSION_HUGE : QEMU_VERSION;
 }
 
-static int build_arguments(struct invocation *inv, const Gantry__DomainSpec *spec, const Gantry__CtlModel *model,
-			   char ***ret)
+static int build_qemu_arguments(struct invocation *inv, const Gantry__DomainSpec *spec, const Gantry__CtlModel *model,
+				char ***ret)
 {
 	struct qemu_args_disk *disks = mem_alloc((spec->n_disks + 1) * sizeof(*disks));
 	struct qemu_args_nic *nics = mem_alloc((spec->n_nics + 1) * sizeof(*nics));
@@ -153,7 +153,7 @@ static int build_arguments(struct invocation *inv, const Gantry__DomainSpec *spe
 	int rc = qemu_args_build(spec,
 				 &(struct qemu_args_host){
 					 .binary = conf.qemu_binary ? conf.qemu_binary : "qemu-system-x86_64",
-					 .accel = accel_of(spec, &conf),
+					 .accel = choose_accelerator(spec, &conf),
 					 .qemu_version = qemu_version_for(inv->args[0], spec, model),
 					 .run_dir = run_dir,
 					 .log_dir = PATH_LOG,
@@ -173,17 +173,17 @@ static int build_arguments(struct invocation *inv, const Gantry__DomainSpec *spe
 }
 
 /* Quotes a word for a shell. */
-static void append_quoted(struct buf *out, const char *word)
+static void append_quoted(struct buf *out, const char *arg)
 {
 	static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_@%+=:,./-";
 
-	if (word[0] != '\0' && word[strspn(word, plain)] == '\0') {
-		buf_append(out, word, strlen(word));
+	if (arg[0] != '\0' && arg[strspn(arg, plain)] == '\0') {
+		buf_append(out, arg, strlen(arg));
 		return;
 	}
 	buf_append(out, "'", 1);
-	for (; *word != '\0'; word++)
-		buf_append(out, *word == '\'' ? "'\\''" : word, *word == '\'' ? 4 : 1);
+	for (; *arg != '\0'; arg++)
+		buf_append(out, *arg == '\'' ? "'\\''" : arg, *arg == '\'' ? 4 : 1);
 	buf_append(out, "'", 1);
 }
 
@@ -218,7 +218,7 @@ int cmd_showcmd(struct invocation *inv)
 	int rc = find_spec(inv, &spec, &model);
 
 	if (rc == 0)
-		rc = build_arguments(inv, spec, model, &v);
+		rc = build_qemu_arguments(inv, spec, model, &v);
 	if (rc == 0)
 		rc = print_arguments(inv, v);
 	strv_free(v);

@@ -12,7 +12,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/formats/ovf.h"
 
-#define NAME_CHARS 80 /* limit of the domain's name in file names: tar has room for 99 */
+#define NAME_CHARS 80 /* limit of the domain's name in file names: tar has capacity for 99 */
 
 /* The temporary directory with the disks of the package. */
 struct package {
@@ -42,7 +42,7 @@ static int check_disks(struct invocation *inv, const Gantry__DomainSpec *spec)
 						   spec->name, n, OVF_DISKS_MAX);
 }
 
-static void note_sum(struct package *p, const char *name, const char *sum)
+static void add_manifest_checksum(struct package *p, const char *name, const char *sum)
 {
 	buf_printf(&p->manifest, "SHA256(%s)= %s\n", name, sum);
 }
@@ -56,7 +56,7 @@ static int add_disk(struct invocation *inv, const Gantry__DomainSpec *spec, cons
 
 	p->fds[p->n++] = -1;
 	d->name = str_printf("%.*s-disk%zu.vmdk", NAME_CHARS, spec->name, p->n);
-	_cleanup_free_ char *path = str_printf("%s/%s", p->target.folder, d->name);
+	_cleanup_free_ char *path = str_printf("%s/%s", p->target.directory, d->name);
 	file.format = "vmdk";
 	file.compress = true;
 	int rc = file_target_make(inv, path);
@@ -70,9 +70,9 @@ static int add_disk(struct invocation *inv, const Gantry__DomainSpec *spec, cons
 		return file_target_fail(inv, "read", path);
 	d->file_bytes = (uint64_t)st.st_size;
 	d->disk_bytes = ova_disk_bytes(&(struct ova_part){.fd = fd, .size = d->file_bytes});
-	rc = ova_sum(d->name, fd, d->file_bytes, sum, &inv->err);
+	rc = ova_checksum(d->name, fd, d->file_bytes, sum, &inv->err);
 	if (rc == 0)
-		note_sum(p, d->name, sum);
+		add_manifest_checksum(p, d->name, sum);
 	return rc;
 }
 
@@ -87,14 +87,14 @@ static int write_archive(struct invocation *inv, const Gantry__DomainSpec *spec,
 
 	if (out < 0)
 		return file_target_fail(inv, "write", p->target.file);
-	int rc = file_target_spool(inv, &text);
+	int rc = file_target_open_temporary(inv, &text);
 	if (rc == 0 && write(text, envelope, strlen(envelope)) != (ssize_t)strlen(envelope))
 		rc = file_target_fail(inv, "write", name);
 	if (rc == 0)
-		rc = ova_sum(name, text, strlen(envelope), sum, &inv->err);
+		rc = ova_checksum(name, text, strlen(envelope), sum, &inv->err);
 	if (rc != 0)
 		return rc;
-	note_sum(p, name, sum);
+	add_manifest_checksum(p, name, sum);
 	if (write(text, p->manifest.data, p->manifest.len) != (ssize_t)p->manifest.len)
 		return file_target_fail(inv, "write", manifest);
 	struct ova_part parts[2 + OVF_DISKS_MAX] = {
@@ -107,7 +107,7 @@ static int write_archive(struct invocation *inv, const Gantry__DomainSpec *spec,
 	return ova_write(out, parts, 2 + p->n, &inv->err);
 }
 
-static void clear(struct package *p)
+static void clear_export(struct package *p)
 {
 	for (size_t i = 0; i < p->n; i++) {
 		free(p->disks[i].name);
@@ -140,9 +140,9 @@ int cmd_export_ova(struct invocation *inv, const Gantry__Domain *d)
 	if (rc == 0)
 		rc = write_archive(inv, spec, &p);
 	if (rc == 0)
-		rc = file_target_publish(inv, &p.target);
+		rc = file_target_commit(inv, &p.target);
 	if (rc == 0 && inv->format == OUTPUT_TABLE && strcmp(path, "-") != 0)
 		printf("%s is exported\n", spec->name);
-	clear(&p);
+	clear_export(&p);
 	return rc;
 }

@@ -22,7 +22,7 @@ struct taken {
 	uint64_t bytes;
 };
 
-static int write_part(struct taken *t, const ProtobufCBinaryData *part, struct err *err)
+static int write_output_chunk(struct taken *t, const ProtobufCBinaryData *part, struct err *err)
 {
 	if (t->fd < 0)
 		t->fd = strcmp(t->path, "-") == 0 ? dup(STDOUT_FILENO)
@@ -33,7 +33,7 @@ static int write_part(struct taken *t, const ProtobufCBinaryData *part, struct e
 	return 0;
 }
 
-static int ask_more(struct ctl_client *c, struct err *err)
+static int request_next_chunk(struct ctl_client *c, struct err *err)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__DomainActMore more = GANTRY__DOMAIN_ACT_MORE__INIT;
@@ -45,20 +45,20 @@ static int ask_more(struct ctl_client *c, struct err *err)
 }
 
 /* Handles one answer; *ended is set by the last one. */
-static int take_answer(struct invocation *inv, uint64_t id, struct taken *taken, bool *ended)
+static int handle_reply(struct invocation *inv, uint64_t id, struct taken *taken, bool *ended)
 {
 	uint64_t deadline = inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0;
-	Gantry__CtlMessage *answer = NULL;
-	int rc = ctl_receive(inv->client, id, deadline, &answer, &inv->err);
+	Gantry__CtlMessage *reply = NULL;
+	int rc = ctl_receive(inv->client, id, deadline, &reply, &inv->err);
 
 	if (rc < 0)
 		return rc;
-	*ended = answer->body_case != GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACTED || answer->domain_acted->ended;
-	if (taken && answer->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACTED)
-		rc = write_part(taken, &answer->domain_acted->data, &inv->err);
+	*ended = reply->body_case != GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACTED || reply->domain_acted->ended;
+	if (taken && reply->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACTED)
+		rc = write_output_chunk(taken, &reply->domain_acted->data, &inv->err);
 	if (rc == 0 && !*ended)
-		rc = ask_more(inv->client, &inv->err);
-	gantry__ctl_message__free_unpacked(answer, NULL);
+		rc = request_next_chunk(inv->client, &inv->err);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }
 
@@ -79,11 +79,11 @@ static int run_guest_command(struct invocation *inv, Gantry__DomainAct *act, str
 	if (rc == 0)
 		rc = ctl_send(c, &message, &id, &inv->err);
 	while (rc == 0 && !ended)
-		rc = take_answer(inv, id, taken, &ended);
+		rc = handle_reply(inv, id, taken, &ended);
 	return rc;
 }
 
-static int say(struct invocation *inv, const char *done)
+static int print_result(struct invocation *inv, const char *done)
 {
 	if (inv->format == OUTPUT_TABLE)
 		puts(done);
@@ -104,13 +104,13 @@ int cmd_reboot(struct invocation *inv)
 
 	act.guest_command = force ? GUEST_COMMAND(RESET) : GUEST_COMMAND(REBOOT);
 	int rc = run_guest_command(inv, &act, NULL);
-	return rc < 0 ? rc : say(inv, done);
+	return rc < 0 ? rc : print_result(inv, done);
 }
 
 int cmd_trigger(struct invocation *inv)
 {
 	static const struct {
-		const char *word;
+		const char *name;
 		Gantry__DomainGuestCommand guest_command;
 		const char *done;
 	} triggers[] = {
@@ -123,18 +123,18 @@ int cmd_trigger(struct invocation *inv)
 	Gantry__DomainAct act = GANTRY__DOMAIN_ACT__INIT;
 
 	for (size_t i = 0; i < ARRAY_SIZE(triggers); i++) {
-		if (strcmp(inv->args[1], triggers[i].word) != 0)
+		if (strcmp(inv->args[1], triggers[i].name) != 0)
 			continue;
 		_cleanup_free_ char *done = str_printf("%s %s", inv->args[0], triggers[i].done);
 		act.guest_command = triggers[i].guest_command;
 		int rc = run_guest_command(inv, &act, NULL);
-		return rc < 0 ? rc : say(inv, done);
+		return rc < 0 ? rc : print_result(inv, done);
 	}
 	return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 			      "invalid trigger '%.20s': use nmi, reset, power, sleep or s3resume", inv->args[1]);
 }
 
-static int press(struct invocation *inv, Gantry__DomainGuestCommand guest_command)
+static int send_keys(struct invocation *inv, Gantry__DomainGuestCommand guest_command)
 {
 	Gantry__DomainAct act = GANTRY__DOMAIN_ACT__INIT;
 
@@ -142,7 +142,7 @@ static int press(struct invocation *inv, Gantry__DomainGuestCommand guest_comman
 	act.keys = (char **)(inv->args + 1);
 	act.n_keys = inv->n_args - 1;
 	int rc = run_guest_command(inv, &act, NULL);
-	return rc < 0 || inv->format == OUTPUT_TABLE ? rc : say(inv, "");
+	return rc < 0 || inv->format == OUTPUT_TABLE ? rc : print_result(inv, "");
 }
 
 int cmd_sysrq(struct invocation *inv)
@@ -152,15 +152,15 @@ int cmd_sysrq(struct invocation *inv)
 			&inv->err, EINVAL, STATUS(USAGE),
 			"invalid SysRq key '%.20s': use one letter, such as h for help or s to sync the disks",
 			inv->args[1]);
-	return press(inv, GUEST_COMMAND(SYSRQ));
+	return send_keys(inv, GUEST_COMMAND(SYSRQ));
 }
 
 int cmd_send_key(struct invocation *inv)
 {
-	return press(inv, GUEST_COMMAND(KEYS));
+	return send_keys(inv, GUEST_COMMAND(KEYS));
 }
 
-static int take(struct invocation *inv, Gantry__DomainGuestCommand guest_command, const char *what)
+static int capture_to_file(struct invocation *inv, Gantry__DomainGuestCommand guest_command, const char *what)
 {
 	Gantry__DomainAct act = GANTRY__DOMAIN_ACT__INIT;
 	_cleanup_free_ char *here = str_printf("%s.core", inv->args[0]);
@@ -177,15 +177,15 @@ static int take(struct invocation *inv, Gantry__DomainGuestCommand guest_command
 		return rc;
 	_cleanup_free_ char *size = units_format_bytes(taken.bytes),
 			    *done = str_printf("%s of %s is saved to %s (%s)", what, inv->args[0], taken.path, size);
-	return say(inv, done);
+	return print_result(inv, done);
 }
 
 int cmd_screenshot(struct invocation *inv)
 {
-	return take(inv, GUEST_COMMAND(SCREENSHOT), "the screen");
+	return capture_to_file(inv, GUEST_COMMAND(SCREENSHOT), "the display");
 }
 
 int cmd_dump_core(struct invocation *inv)
 {
-	return take(inv, GUEST_COMMAND(CORE), "the memory");
+	return capture_to_file(inv, GUEST_COMMAND(CORE), "the memory");
 }

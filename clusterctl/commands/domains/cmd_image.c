@@ -18,42 +18,42 @@
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 
-static bool is_disc(const Gantry__Volume *v)
+static bool is_iso(const Gantry__Volume *v)
 {
-	return v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && image_is_disc_name(v->name);
+	return v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && image_is_iso_name(v->name);
 }
 
 /* ---- create ---- */
 
 /* Returns "debian-12.iso" for --name debian-12 or for the file's own name. */
-static int disc_name(struct invocation *inv, char **ret)
+static int iso_volume_name(struct invocation *inv, char **ret)
 {
 	const char *given = invocation_option(inv, "name"), *slash = strrchr(inv->args[0], '/');
 	const char *name = given ? given : slash ? slash + 1 : inv->args[0];
 
-	*ret = str_printf("%s%s", name, image_is_disc_name(name) ? "" : IMAGE_DISC_SUFFIX);
-	return volume_name_ok(*ret) ? 0
-				    : err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
-						     "invalid volume name '%.60s': use " VOLUME_NAME_RULE
-						     "; choose another one with --name",
-						     *ret);
+	*ret = str_printf("%s%s", name, image_is_iso_name(name) ? "" : IMAGE_ISO_SUFFIX);
+	return volume_name_is_valid(*ret) ? 0
+					  : err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
+							   "invalid volume name '%.60s': use " VOLUME_NAME_RULE
+							   "; choose another one with --name",
+							   *ret);
 }
 
-static int check_disc(struct invocation *inv, int fd, char *ret_sum, uint64_t *ret_bytes)
+static int check_iso_magic(struct invocation *inv, int fd, char *ret_sum, uint64_t *ret_bytes)
 {
 	const char *file = inv->args[0];
-	char mark[IMAGE_DISC_MARK_BYTES] = "";
+	char mark[IMAGE_ISO_MAGIC_BYTES] = "";
 	struct stat st;
 
 	if (fstat(fd, &st) < 0)
 		return err_set(&inv->err, errno, "cannot read %s: %s", file, strerror(errno));
-	if (pread(fd, mark, sizeof(mark), IMAGE_DISC_MARK_AT) != sizeof(mark) || !image_is_disc_mark(mark))
+	if (pread(fd, mark, sizeof(mark), IMAGE_ISO_MAGIC_OFFSET) != sizeof(mark) || !image_is_iso_magic(mark))
 		return err_set_status(
 			&inv->err, EINVAL, STATUS(BAD_DATA),
 			"%s is not an ISO image (ISO 9660, UDF); to import a disk image use 'clusterctl vol import'",
 			file);
 	*ret_bytes = (uint64_t)st.st_size;
-	return ova_sum(file, fd, *ret_bytes, ret_sum, &inv->err);
+	return ova_checksum(file, fd, *ret_bytes, ret_sum, &inv->err);
 }
 
 int cmd_image_create(struct invocation *inv)
@@ -67,18 +67,18 @@ int cmd_image_create(struct invocation *inv)
 	if (!pool)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--pool is missing: it selects the pool for the ISO image");
-	int rc = disc_name(inv, &name);
+	int rc = iso_volume_name(inv, &name);
 	if (rc == 0)
 		rc = cmd_open_image(inv, inv->args[0], &fd);
 	if (rc == 0)
-		rc = check_disc(inv, fd, sum, &volume.sha256_bytes);
+		rc = check_iso_magic(inv, fd, sum, &volume.sha256_bytes);
 	volume.sha256 = sum;
 	volume.pool = (char *)pool;
 	volume.name = name;
 	volume.format = GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
 	inv->quiet = true;
 	if (rc == 0)
-		rc = cmd_volume_of_file(inv, &volume, fd, "raw");
+		rc = cmd_volume_from_file(inv, &volume, fd, "raw");
 	if (rc != 0 || inv->progress == PROGRESS_JSON)
 		return rc;
 	if (inv->format == OUTPUT_TABLE)
@@ -93,7 +93,7 @@ int cmd_image_create(struct invocation *inv)
 /* ---- list ---- */
 
 /* Returns the domains that use the image, as "web1, web2". Owner: caller. */
-static char *users_of(const Gantry__ClusterModel *m, const Gantry__Volume *v)
+static char *domains_using_image(const Gantry__ClusterModel *m, const Gantry__Volume *v)
 {
 	struct buf users = {0};
 
@@ -108,11 +108,11 @@ static char *users_of(const Gantry__ClusterModel *m, const Gantry__Volume *v)
 	return text;
 }
 
-static void add_disc(struct output_table *t, const Gantry__ClusterModel *m, const Gantry__Volume *v)
+static void add_iso_row(struct output_table *t, const Gantry__ClusterModel *m, const Gantry__Volume *v)
 {
-	char *users = users_of(m, v), *place = str_printf("%s/%s", v->pool, v->name);
+	char *users = domains_using_image(m, v), *place = str_printf("%s/%s", v->pool, v->name);
 	json_t *json = json_pack("{s:s, s:s, s:I, s:s, s:s}", "place", place, "domain_name", users, "size_bytes",
-				 (json_int_t)v->size_bytes, "state", "disc", "sha256", v->sha256);
+				 (json_int_t)v->size_bytes, "state", "iso", "sha256", v->sha256);
 	char *const cells[] = {
 		place, users, units_format_bytes(v->size_bytes),
 		str_dup(v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_READY ? "ISO image" : "ISO image, busy"),
@@ -121,16 +121,17 @@ static void add_disc(struct output_table *t, const Gantry__ClusterModel *m, cons
 	output_table_row(t, cells, json);
 }
 
-static void add_saved(struct output_table *t, const Gantry__SavedImage *image)
+static void add_saved_image_row(struct output_table *t, const Gantry__SavedImage *image)
 {
 	char *const cells[] = {
 		str_dup(image->place),
 		str_dup(image->domain_name),
 		units_format_bytes(image->size_bytes),
 		/* The memory of a snapshot matches the snapshot's disks, whatever has run since. */
-		str_dup(image->snapshot[0] != '\0' ? "snapshot"
-						   : pbjson_enum_word(&gantry__image_state__descriptor, image->state)),
-		cmd_time(image->created_ms),
+		str_dup(image->snapshot[0] != '\0'
+				? "snapshot"
+				: pbjson_enum_to_string(&gantry__image_state__descriptor, image->state)),
+		cmd_format_time(image->created_ms),
 	};
 
 	output_table_row(t, cells, pbjson_from_message(&image->base, true));
@@ -141,16 +142,16 @@ int cmd_image_list(struct invocation *inv)
 	static const struct output_column columns[] = {
 		{"Image", false}, {"Domain", false}, {"Size", true}, {"State", false}, {"Saved", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(IMAGE) | NEEDS(VOLUME) | NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(IMAGE) | NEEDS(VOLUME) | NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_volumes; i++)
-		if (is_disc(m->model->volumes[i]))
-			add_disc(t, m->model, m->model->volumes[i]);
+		if (is_iso(m->model->volumes[i]))
+			add_iso_row(t, m->model, m->model->volumes[i]);
 	for (size_t i = 0; i < m->model->n_images; i++)
-		add_saved(t, m->model->images[i]);
+		add_saved_image_row(t, m->model->images[i]);
 	rc = output_table_finish(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
@@ -158,18 +159,18 @@ int cmd_image_list(struct invocation *inv)
 
 /* ---- check ---- */
 
-static const Gantry__Volume *find_disc(const Gantry__ClusterModel *m, const char *place)
+static const Gantry__Volume *find_iso(const Gantry__ClusterModel *m, const char *place)
 {
 	for (size_t i = 0; i < m->n_volumes; i++) {
 		_cleanup_free_ char *own = str_printf("%s/%s", m->volumes[i]->pool, m->volumes[i]->name);
-		if (is_disc(m->volumes[i]) && strcmp(own, place) == 0)
+		if (is_iso(m->volumes[i]) && strcmp(own, place) == 0)
 			return m->volumes[i];
 	}
 	return NULL;
 }
 
 /* Copies the volume to a file, because only QEMU's tools can read some pools. */
-static int read_disc(struct invocation *inv, const Gantry__Volume *v, char *ret_sum)
+static int read_iso_volume(struct invocation *inv, const Gantry__Volume *v, char *ret_sum)
 {
 	Gantry__ImageFile file = GANTRY__IMAGE_FILE__INIT;
 	struct file_target t = {.fd = -1};
@@ -183,7 +184,7 @@ static int read_disc(struct invocation *inv, const Gantry__Volume *v, char *ret_
 	if (rc == 0 && (fd = open(t.file, O_RDONLY | O_CLOEXEC)) < 0)
 		rc = file_target_fail(inv, "read", t.file);
 	if (rc == 0)
-		rc = ova_sum(v->name, fd, v->sha256_bytes, ret_sum, &inv->err);
+		rc = ova_checksum(v->name, fd, v->sha256_bytes, ret_sum, &inv->err);
 	file_target_clear(&t);
 	return rc;
 }
@@ -194,11 +195,11 @@ int cmd_image_check(struct invocation *inv)
 	const Gantry__Volume *v;
 	Gantry__CtlModel *m = NULL;
 	char sum[65] = "";
-	int rc = cmd_model_lists(inv, NEEDS(VOLUME), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(VOLUME), &m);
 
 	if (rc < 0)
 		return rc;
-	v = find_disc(m->model, place);
+	v = find_iso(m->model, place);
 	if (!v)
 		rc = err_set_status(
 			&inv->err, ENOENT, STATUS(NO_SUCH),
@@ -210,7 +211,7 @@ int cmd_image_check(struct invocation *inv)
 				    "with that command",
 				    place);
 	else
-		rc = read_disc(inv, v, sum);
+		rc = read_iso_volume(inv, v, sum);
 	if (rc == 0 && strcmp(sum, v->sha256) != 0)
 		rc = err_set_status(&inv->err, EBADMSG, STATUS(BAD_DATA),
 				    "%s is corrupt: its SHA-256 is %s instead of %s; delete it and add it again", place,
@@ -230,13 +231,13 @@ int cmd_image_delete(struct invocation *inv)
 	Gantry__CmdImageRemove body = GANTRY__CMD_IMAGE_REMOVE__INIT;
 	_cleanup_free_ char *done = str_printf("%s is deleted", inv->args[0]);
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(VOLUME), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(VOLUME), &m);
 
 	if (rc < 0)
 		return rc;
-	bool disc = find_disc(m->model, inv->args[0]) != NULL;
+	bool iso = find_iso(m->model, inv->args[0]) != NULL;
 	gantry__ctl_model__free_unpacked(m, NULL);
-	if (disc)
+	if (iso)
 		return cmd_vol_delete(inv);
 	body.place = (char *)inv->args[0];
 	return task_run(inv, &body.base, done);

@@ -1,4 +1,4 @@
-/* import: imports machines of other platforms, from a file, a folder or an ESXi host. */
+/* import: imports machines of other platforms, from a file, a directory or an ESXi host. */
 #include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -18,7 +18,7 @@
 
 /* ---- arguments ---- */
 
-static int take_options(struct invocation *inv, const char **settings, struct import_options *w)
+static int parse_options(struct invocation *inv, const char **settings, struct import_options *w)
 {
 	const char *networks = invocation_option(inv, "network"), *disks = invocation_option(inv, "disk"),
 		   *first = invocation_option(inv, "set");
@@ -28,7 +28,7 @@ static int take_options(struct invocation *inv, const char **settings, struct im
 	if (!first && inv->n_args > 1)
 		return err_set_status(
 			&inv->err, EINVAL, STATUS(USAGE),
-			"unexpected argument '%.60s': import one file or folder at a time; settings follow --set",
+			"unexpected argument '%.60s': import one file or directory at a time; settings follow --set",
 			inv->args[1]);
 	if (networks)
 		cmd_split_list(networks, &w->networks, &w->n_networks);
@@ -43,9 +43,9 @@ static int take_options(struct invocation *inv, const char **settings, struct im
 }
 
 /* A dry run also works without the cluster. */
-static int ask_cluster(struct invocation *inv, bool dry, Gantry__CtlModel **ret)
+static int fetch_cluster_model(struct invocation *inv, bool dry, Gantry__CtlModel **ret)
 {
-	int rc = cmd_model_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL), ret);
+	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL), ret);
 
 	if (rc == 0 || !dry)
 		return rc;
@@ -56,7 +56,7 @@ static int ask_cluster(struct invocation *inv, bool dry, Gantry__CtlModel **ret)
 
 /* ---- one machine ---- */
 
-static int make(struct invocation *inv, const struct import_options *w, struct import_machine *m)
+static int create_imported_domain(struct invocation *inv, const struct import_options *w, struct import_machine *m)
 {
 	struct domain_file_way way = {.start = invocation_option(inv, "start") != NULL};
 	int rc = 0;
@@ -64,13 +64,13 @@ static int make(struct invocation *inv, const struct import_options *w, struct i
 	if (m->n_disks == 0)
 		rc = domain_file_check_host(inv, m->spec, &way);
 	if (rc == 0)
-		rc = import_machine_volumes(inv, w->pool, m);
+		rc = import_machine_create_volumes(inv, w->pool, m);
 	if (rc != 0)
 		return rc;
 	rc = domain_file_propose(inv, m->spec, &way);
 	/* A domain that is created but does not start is kept, with its disks. */
 	if (rc < 0 && !way.start)
-		import_machine_drop(inv, w->pool, m);
+		import_machine_delete_volumes(inv, w->pool, m);
 	return rc;
 }
 
@@ -83,7 +83,7 @@ static int import_file(struct invocation *inv, const char *path, struct import_o
 	int rc = import_machine_read(inv, path, w, &m);
 
 	*ret_name = m.spec ? str_dup(m.spec->name) : NULL;
-	*ret_here = rc == 0 && w->model && import_machine_is_here(w, &m);
+	*ret_here = rc == 0 && w->model && import_machine_exists(w, &m);
 	if (rc == 0 && !*ret_here)
 		rc = import_machine_check(inv, w, &m);
 	if (dry && (m.spec || w->many))
@@ -93,7 +93,7 @@ static int import_file(struct invocation *inv, const char *path, struct import_o
 				  : rc < 0    ? inv->err.text
 					      : NULL);
 	else if (rc == 0 && !*ret_here)
-		rc = make(inv, w, &m);
+		rc = create_imported_domain(inv, w, &m);
 	for (size_t i = 0; rc == 0 && i < m.spec->n_nics; i++)
 		pb_string_append(&w->macs, &w->n_macs, m.spec->nics[i]->mac);
 	import_machine_clear(&m);
@@ -113,10 +113,10 @@ static int import_single(struct invocation *inv, struct import_options *w)
 	return rc;
 }
 
-/* ---- a folder ---- */
+/* ---- a directory ---- */
 
 /* Matches files that describe a machine; xl.conf is Xen's own configuration. */
-static int is_machine(const struct dirent *entry)
+static int is_vm_config_file(const struct dirent *entry)
 {
 	static const char *const ends[] = {".cfg", ".xml", ".ova", ".ovf", ".conf"};
 	const char *dot = strrchr(entry->d_name, '.');
@@ -128,7 +128,7 @@ static int is_machine(const struct dirent *entry)
 }
 
 /* Imports each machine on its own; errors do not stop the others. Returns the status of the first one that failed. */
-static int import_each(struct invocation *inv, struct dirent *const *entries, int n, struct import_options *w)
+static int import_each_file(struct invocation *inv, struct dirent *const *entries, int n, struct import_options *w)
 {
 	static const struct output_column columns[] = {{"Machine", false}, {"File", false}, {"Result", false}};
 	bool dry = invocation_option(inv, "dry-run") != NULL, here, quiet = inv->quiet;
@@ -153,7 +153,7 @@ static int import_each(struct invocation *inv, struct dirent *const *entries, in
 					rc == 0);
 		output_table_row(t, cells, row);
 		if (first == 0 && rc != 0)
-			first = rc < 0 ? err_status(&inv->err, rc) : rc;
+			first = rc < 0 ? err_exit_status(&inv->err, rc) : rc;
 	}
 	inv->err = (struct err){0};
 	if (dry)
@@ -163,18 +163,19 @@ static int import_each(struct invocation *inv, struct dirent *const *entries, in
 	return first != 0 ? first : dry ? 0 : rc;
 }
 
-static int import_folder(struct invocation *inv, struct import_options *w)
+static int import_directory(struct invocation *inv, struct import_options *w)
 {
 	struct dirent **entries = NULL;
 	int n, rc;
 
 	if (w->name || w->n_disks > 0)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-				      "--name and --disk are for a single machine, but %s is a folder", inv->args[0]);
-	n = scandir(inv->args[0], &entries, is_machine, alphasort);
+				      "--name and --disk are for a single machine, but %s is a directory",
+				      inv->args[0]);
+	n = scandir(inv->args[0], &entries, is_vm_config_file, alphasort);
 	if (n < 0)
 		return err_set(&inv->err, errno, "cannot read %s: %s", inv->args[0], strerror(errno));
-	rc = n > 0 ? import_each(inv, entries, n, w)
+	rc = n > 0 ? import_each_file(inv, entries, n, w)
 		   : err_set_status(&inv->err, ENOENT, STATUS(BAD_DATA),
 				    "%s contains no machines: no file ends in .cfg, .conf, .xml, .ova or .ovf",
 				    inv->args[0]);
@@ -192,10 +193,10 @@ static int import_local(struct invocation *inv, struct import_options *w)
 
 	if (misplaced)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--%s is only for esxi://HOST", misplaced);
-	int rc = ask_cluster(inv, invocation_option(inv, "dry-run") != NULL, &model);
+	int rc = fetch_cluster_model(inv, invocation_option(inv, "dry-run") != NULL, &model);
 	w->model = model;
 	if (rc == 0)
-		rc = stat(inv->args[0], &st) == 0 && S_ISDIR(st.st_mode) ? import_folder(inv, w)
+		rc = stat(inv->args[0], &st) == 0 && S_ISDIR(st.st_mode) ? import_directory(inv, w)
 									 : import_single(inv, w);
 	if (model)
 		gantry__ctl_model__free_unpacked(model, NULL);
@@ -206,7 +207,7 @@ int cmd_import(struct invocation *inv)
 {
 	const char *settings[SETTINGS_MAX];
 	struct import_options options = {0};
-	int rc = take_options(inv, settings, &options);
+	int rc = parse_options(inv, settings, &options);
 
 	if (rc == 0)
 		rc = esxi_is_address(inv->args[0]) ? esxi_import(inv, &options) : import_local(inv, &options);

@@ -14,7 +14,7 @@
 #define WHY_MAX 10
 
 /* Returns xl's letters: running, blocked, paused, shutdown, crashed, dying. A nearly idle guest is blocked. */
-char *cmd_state_letters(const Gantry__CtlModel *m, const Gantry__Domain *d)
+char *cmd_xl_state_flags(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
 	const Gantry__DomainReport *report = view_domain_report(m, d);
 	char letters[] = "------";
@@ -48,12 +48,12 @@ char *cmd_state_letters(const Gantry__CtlModel *m, const Gantry__Domain *d)
 
 char *cmd_why_not_running(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
-	const Gantry__SavedImage *image = view_image_of_domain(m, d);
+	const Gantry__SavedImage *image = view_find_saved_image(m, d);
 
 	if (d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING ||
 	    d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_FAILED)
 		return str_dup(d->reason[0] != '\0' ? d->reason : "see 'clusterctl events'");
-	if (derived_stands_still(d))
+	if (derived_is_guest_stalled(d))
 		return str_dup(d->reason);
 	if (d->state != GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED || !image || !image->host_stops)
 		return NULL;
@@ -63,18 +63,18 @@ char *cmd_why_not_running(const Gantry__CtlModel *m, const Gantry__Domain *d)
 }
 
 /* Includes the configuration. */
-static json_t *long_json(const struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d)
+static json_t *domain_details_to_json(const struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
 	json_t *json = view_domain_json(m, d, inv->whole);
 
 	if (!inv->whole) {
-		json_object_set_new(json, "spec", domain_file_json(d->spec));
-		json_object_set_new(json, "pending", d->next_spec ? view_pending_json(d) : json_object());
+		json_object_set_new(json, "spec", domain_file_to_json(d->spec));
+		json_object_set_new(json, "pending", d->next_spec ? view_pending_changes_json(d) : json_object());
 	}
 	return json;
 }
 
-static char *addresses_text(const Gantry__DomainReport *report)
+static char *addresses_to_string(const Gantry__DomainReport *report)
 {
 	struct buf text = {0};
 
@@ -96,43 +96,43 @@ static void add_row(const struct invocation *inv, struct output_table *t, const 
 		str_printf("%u", d->id),
 		str_printf("%" PRIu64, d->spec->memory_bytes >> 20),
 		str_printf("%u", d->spec->vcpus),
-		cmd_state_letters(m, d),
+		cmd_xl_state_flags(m, d),
 		str_printf("%" PRIu64 ".%" PRIu64, cpu_ms / 1000, cpu_ms % 1000 / 100),
 		str_dup(d->host[0] ? d->host : "-"),
-		str_dup(view_state_word(m, d)),
+		str_dup(view_domain_state_name(m, d)),
 		verbose ? str_dup(d->spec->uuid) : NULL,
-		verbose ? addresses_text(report) : NULL,
+		verbose ? addresses_to_string(report) : NULL,
 		verbose ? why ? TAKE_PTR(why) : str_dup(d->reason) : NULL,
 	};
 
-	output_table_row(t, cells, all ? long_json(inv, m, d) : view_domain_json(m, d, inv->whole));
+	output_table_row(t, cells, all ? domain_details_to_json(inv, m, d) : view_domain_json(m, d, inv->whole));
 }
 
-static void warn_disarmed(const struct invocation *inv, const Gantry__ClusterModel *m)
+static void warn_if_ha_disarmed(const struct invocation *inv, const Gantry__ClusterModel *m)
 {
-	_cleanup_free_ char *disarmed = cmd_ha_disarmed(m);
+	_cleanup_free_ char *disarmed = cmd_ha_disarmed_notice(m);
 
 	if (inv->format == OUTPUT_TABLE && disarmed)
 		fprintf(stderr, "clusterctl: warning: %s\n", disarmed);
 }
 
 /* Reasons are printed below the table, because a column for them would nearly always be empty. */
-static void tell_why(const struct invocation *inv, const Gantry__CtlModel *m)
+static void print_state_reasons(const struct invocation *inv, const Gantry__CtlModel *m)
 {
 	size_t n = 0;
 
 	for (size_t i = 0; inv->format == OUTPUT_TABLE && i < m->model->n_domains; i++) {
 		const Gantry__Domain *d = m->model->domains[i];
 		_cleanup_free_ char *why = cmd_why_not_running(m, d);
-		bool asked = inv->n_args == 0;
+		bool requested = inv->n_args == 0;
 		for (size_t k = 0; k < inv->n_args; k++)
-			asked |= view_domain(m, inv->args[k]) == d;
-		if (!why || !asked || n++ >= WHY_MAX)
+			requested |= view_find_domain(m, inv->args[k]) == d;
+		if (!why || !requested || n++ >= WHY_MAX)
 			continue;
-		if (task_text_names(d->spec->name, why))
+		if (task_text_starts_with_name(d->spec->name, why))
 			fprintf(stderr, "%s\n", why);
 		else
-			fprintf(stderr, "%s is %s: %s\n", d->spec->name, view_state_word(m, d), why);
+			fprintf(stderr, "%s is %s: %s\n", d->spec->name, view_domain_state_name(m, d), why);
 	}
 	if (n > WHY_MAX)
 		fprintf(stderr, "and %zu more; 'clusterctl list -v' shows all reasons\n", n - WHY_MAX);
@@ -142,7 +142,7 @@ static void tell_why(const struct invocation *inv, const Gantry__CtlModel *m)
 static int add_rows(struct invocation *inv, const Gantry__CtlModel *m, struct output_table *t)
 {
 	for (size_t i = 0; i < inv->n_args; i++) {
-		const Gantry__Domain *d = view_domain(m, inv->args[i]);
+		const Gantry__Domain *d = view_find_domain(m, inv->args[i]);
 		if (!d)
 			return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
 					      "no domain '%.60s'; see 'clusterctl list'", inv->args[i]);
@@ -155,7 +155,7 @@ static int add_rows(struct invocation *inv, const Gantry__CtlModel *m, struct ou
 }
 
 /* Completion only needs the names. */
-static int ask_listed(struct invocation *inv, Gantry__CtlModel **ret)
+static int fetch_listed_domains(struct invocation *inv, Gantry__CtlModel **ret)
 {
 	struct model_needs needs = {
 		.kinds = NEEDS(HOST) | NEEDS(DOMAIN) | NEEDS(IMAGE), .domains = inv->args, .n_domains = inv->n_args};
@@ -164,7 +164,7 @@ static int ask_listed(struct invocation *inv, Gantry__CtlModel **ret)
 		needs.kinds = NEEDS(DOMAIN);
 		needs.brief = true;
 	}
-	return cmd_model_needed(inv, &needs, ret);
+	return cmd_fetch_partial_model(inv, &needs, ret);
 }
 
 int cmd_list(struct invocation *inv)
@@ -175,7 +175,7 @@ int cmd_list(struct invocation *inv)
 						       {"Addresses", false}, {"Reason", false}};
 	bool verbose = invocation_option(inv, "verbose") != NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = ask_listed(inv, &m);
+	int rc = fetch_listed_domains(inv, &m);
 
 	if (rc < 0)
 		return rc;
@@ -186,8 +186,8 @@ int cmd_list(struct invocation *inv)
 	if (rc == 0) {
 		rc = output_table_finish(t, &inv->err);
 		if (!invocation_option(inv, "verbose"))
-			tell_why(inv, m);
-		warn_disarmed(inv, m->model);
+			print_state_reasons(inv, m);
+		warn_if_ha_disarmed(inv, m->model);
 	} else {
 		output_table_free(t);
 	}
@@ -198,14 +198,14 @@ int cmd_list(struct invocation *inv)
 int cmd_show(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_of_domain(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;
 	const Gantry__Domain *d;
-	rc = cmd_domain_named(inv, m, &d);
+	rc = cmd_find_domain(inv, m, &d);
 	if (rc == 0)
-		rc = output_object(inv->format, long_json(inv, m, d), &inv->err);
+		rc = output_object(inv->format, domain_details_to_json(inv, m, d), &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

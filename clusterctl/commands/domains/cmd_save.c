@@ -17,7 +17,7 @@
 
 /* Returns the absolute path of a file name such as web1.save or ./web1.save, or NULL for an absolute path or POOL/NAME.
  * Owner: caller. */
-static char *file_path(const char *text)
+static char *absolute_file_path(const char *text)
 {
 	bool relative =
 		text[0] != '\0' && (!strchr(text, '/') || strncmp(text, "./", 2) == 0 || strncmp(text, "../", 3) == 0);
@@ -29,7 +29,8 @@ static char *file_path(const char *text)
 int cmd_save(struct invocation *inv)
 {
 	Gantry__CmdDomainSave body = GANTRY__CMD_DOMAIN_SAVE__INIT;
-	_cleanup_free_ char *pool = NULL, *name = NULL, *path = inv->n_args > 1 ? file_path(inv->args[1]) : NULL;
+	_cleanup_free_ char *pool = NULL, *name = NULL,
+			    *path = inv->n_args > 1 ? absolute_file_path(inv->args[1]) : NULL;
 	const char *place = path ? path : inv->n_args > 1 ? inv->args[1] : "";
 	int rc = 0;
 
@@ -39,7 +40,7 @@ int cmd_save(struct invocation *inv)
 	if (place[0] == '/') {
 		body.path = (char *)place;
 	} else if (place[0] != '\0') {
-		rc = cmd_split_volume(inv, place, &pool, &name);
+		rc = cmd_split_volume_name(inv, place, &pool, &name);
 		body.pool = rc == 0 ? pool : body.pool;
 		body.name = rc == 0 ? name : body.name;
 	}
@@ -50,7 +51,7 @@ int cmd_save(struct invocation *inv)
 
 /* ---- which image ---- */
 
-static const Gantry__SavedImage *image_at(const Gantry__CtlModel *m, const char *place)
+static const Gantry__SavedImage *find_saved_image(const Gantry__CtlModel *m, const char *place)
 {
 	for (size_t i = 0; i < m->model->n_images; i++)
 		if (strcmp(m->model->images[i]->place, place) == 0)
@@ -59,11 +60,11 @@ static const Gantry__SavedImage *image_at(const Gantry__CtlModel *m, const char 
 }
 
 /* A path is on the host that answers the command, or on the one where the domain was saved to it. */
-static char *place_of(const Gantry__CtlModel *m, const char *text)
+static char *resolve_image_location(const Gantry__CtlModel *m, const char *text)
 {
-	_cleanup_free_ char *path = text[0] == '/' ? str_dup(text) : file_path(text);
+	_cleanup_free_ char *path = text[0] == '/' ? str_dup(text) : absolute_file_path(text);
 	_cleanup_free_ char *here = path ? str_printf("%s:%s", m->host, path) : NULL;
-	const Gantry__SavedImage *only = here ? image_at(m, here) : NULL;
+	const Gantry__SavedImage *only = here ? find_saved_image(m, here) : NULL;
 
 	for (size_t i = 0; path && !only && i < m->model->n_images; i++)
 		if (strcmp(m->model->images[i]->path, path) == 0)
@@ -76,7 +77,7 @@ static char *place_of(const Gantry__CtlModel *m, const char *text)
 
 /* ---- contents of the image ---- */
 
-static void show_reading(const Gantry__ImageIs *is, uint64_t *shown)
+static void show_read_progress(const Gantry__ImageIs *is, uint64_t *shown)
 {
 	/* Reports the progress after each GiB. */
 	if (is->ended || is->memory_bytes >> 30 == *shown)
@@ -89,7 +90,7 @@ static void show_reading(const Gantry__ImageIs *is, uint64_t *shown)
 /* Repeats the query until the last answer. Owner of *ret: caller. */
 static int read_image(struct invocation *inv, const char *place, bool whole, Gantry__ImageIs **ret)
 {
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply;
 	Gantry__CtlImageRead body = GANTRY__CTL_IMAGE_READ__INIT;
 	struct ctl_client *c;
 	uint64_t id, shown = 0;
@@ -104,36 +105,36 @@ static int read_image(struct invocation *inv, const char *place, bool whole, Gan
 	if (rc == 0)
 		rc = ctl_send(c, &request, &id, &inv->err);
 	while (rc == 0) {
-		rc = ctl_receive(c, id, inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0, &answer,
+		rc = ctl_receive(c, id, inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0, &reply,
 				 &inv->err);
 		if (rc < 0)
 			break;
-		bool is = answer->body_case == GANTRY__CTL_MESSAGE__BODY_IMAGE_IS && answer->image_is->header &&
-			  answer->image_is->header->spec;
+		bool is = reply->body_case == GANTRY__CTL_MESSAGE__BODY_IMAGE_IS && reply->image_is->header &&
+			  reply->image_is->header->spec;
 		if (is)
-			show_reading(answer->image_is, &shown);
-		if (is && answer->image_is->ended) {
-			*ret = answer->image_is;
-			answer->image_is = NULL;
-			answer->body_case = GANTRY__CTL_MESSAGE__BODY__NOT_SET;
+			show_read_progress(reply->image_is, &shown);
+		if (is && reply->image_is->ended) {
+			*ret = reply->image_is;
+			reply->image_is = NULL;
+			reply->body_case = GANTRY__CTL_MESSAGE__BODY__NOT_SET;
 		}
-		gantry__ctl_message__free_unpacked(answer, NULL);
+		gantry__ctl_message__free_unpacked(reply, NULL);
 		if (*ret)
 			return 0;
 	}
 	return rc;
 }
 
-static int verify(struct invocation *inv, const char *place)
+static int verify_saved_image(struct invocation *inv, const char *place)
 {
 	Gantry__ImageIs *is = NULL;
 	int rc = read_image(inv, place, true, &is);
 
 	if (rc < 0)
 		return rc;
-	secrets_hide(is);
+	secrets_redact(is);
 	if (inv->format == OUTPUT_TABLE) {
-		_cleanup_free_ char *text = image_is_text(place, is, true);
+		_cleanup_free_ char *text = image_verify_result_text(place, is, true);
 		puts(text);
 	} else {
 		rc = output_object(inv->format, pbjson_from_message(&is->base, true), &inv->err);
@@ -145,7 +146,7 @@ static int verify(struct invocation *inv, const char *place)
 /* ---- restore ---- */
 
 /* Uses the answer's own text if the cluster does not know the image or domain. */
-static Gantry__SavedImage *found_image(const char *place, const Gantry__ImageHeader *h)
+static Gantry__SavedImage *saved_image_from_header(const char *place, const Gantry__ImageHeader *h)
 {
 	Gantry__SavedImage *image = PB_NEW(Gantry__SavedImage, gantry__saved_image__init);
 	const char *slash = strchr(place, '/');
@@ -172,7 +173,7 @@ static Gantry__SavedImage *found_image(const char *place, const Gantry__ImageHea
 	return image;
 }
 
-static int restore(struct invocation *inv, Gantry__CmdDomainRestore *body, bool known)
+static int restore_saved_image(struct invocation *inv, Gantry__CmdDomainRestore *body, bool known)
 {
 	Gantry__ImageIs *is = NULL;
 	int rc = known ? 0 : read_image(inv, body->image, false, &is);
@@ -180,7 +181,7 @@ static int restore(struct invocation *inv, Gantry__CmdDomainRestore *body, bool 
 	if (rc < 0)
 		return rc;
 	if (is) {
-		body->found = found_image(body->image, is->header);
+		body->found = saved_image_from_header(body->image, is->header);
 		body->spec = is->header->spec;
 	}
 	rc = task_run(inv, &body->base, NULL);
@@ -205,18 +206,19 @@ int cmd_restore(struct invocation *inv)
 				      "name either a saved domain, an image, or a backup with --backup DOMAIN@TIME");
 	if (backup)
 		return restore_backup_run(inv, backup);
-	rc = cmd_model_needed(inv, &(struct model_needs){.kinds = NEEDS(DOMAIN) | NEEDS(IMAGE), .brief = true}, &m);
+	rc = cmd_fetch_partial_model(inv, &(struct model_needs){.kinds = NEEDS(DOMAIN) | NEEDS(IMAGE), .brief = true},
+				     &m);
 
 	if (rc < 0)
 		return rc;
-	image = view_image_of_domain(m, view_domain(m, inv->args[0]));
-	_cleanup_free_ char *place = image ? str_dup(image->place) : place_of(m, inv->args[0]);
-	image = image_at(m, place);
+	image = view_find_saved_image(m, view_find_domain(m, inv->args[0]));
+	_cleanup_free_ char *place = image ? str_dup(image->place) : resolve_image_location(m, inv->args[0]);
+	image = find_saved_image(m, place);
 	/* A name without a slash is a domain; the cluster reports what is wrong with it. */
-	bool known = !strchr(place, '/') || (image && view_domain(m, image->domain_uuid));
+	bool known = !strchr(place, '/') || (image && view_find_domain(m, image->domain_uuid));
 	gantry__ctl_model__free_unpacked(m, NULL);
 	if (invocation_option(inv, "verify"))
-		return verify(inv, place);
+		return verify_saved_image(inv, place);
 	body.image = place;
 	if (host)
 		body.host = (char *)host;
@@ -224,7 +226,7 @@ int cmd_restore(struct invocation *inv)
 	body.keep = invocation_option(inv, "keep") != NULL;
 	body.force = invocation_option(inv, "force") != NULL;
 	body.break_reserve = invocation_option(inv, "break-reserve") != NULL;
-	return restore(inv, &body, known);
+	return restore_saved_image(inv, &body, known);
 }
 
 /* ---- migrate --cold ---- */
@@ -236,7 +238,7 @@ int migrate_cold_run(struct invocation *inv, const char *domain, const char *hos
 	_cleanup_free_ char *done =
 		host[0] != '\0'
 			? str_printf("%s is stopped and starts on %s next time; nothing had to be copied", domain, host)
-			: str_printf("%s is stopped and starts on any host with enough room", domain);
+			: str_printf("%s is stopped and starts on any host with enough capacity", domain);
 
 	body.domain = (char *)domain;
 	body.host = (char *)host;

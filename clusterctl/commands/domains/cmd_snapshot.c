@@ -39,7 +39,7 @@ int cmd_snapshot_delete(struct invocation *inv)
 }
 
 /* Omits the domain's configuration at that time, which is long and may contain a password. */
-static json_t *snapshot_json(const Gantry__Snapshot *s, const char *domain)
+static json_t *snapshot_to_json(const Gantry__Snapshot *s, const char *domain)
 {
 	json_t *json = pbjson_from_message(&s->base, true);
 
@@ -54,15 +54,15 @@ int cmd_snapshot_list(struct invocation *inv)
 		{"Snapshot", false}, {"Domain", false}, {"Of", false}, {"State", false}, {"Made", false}};
 	const Gantry__Domain *only = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_needed(inv,
-				  &(struct model_needs){.kinds = NEEDS(DOMAIN) | NEEDS(SNAPSHOT),
-							.domains = inv->args,
-							.n_domains = inv->n_args,
-							.brief = true},
-				  &m);
+	int rc = cmd_fetch_partial_model(inv,
+					 &(struct model_needs){.kinds = NEEDS(DOMAIN) | NEEDS(SNAPSHOT),
+							       .domains = inv->args,
+							       .n_domains = inv->n_args,
+							       .brief = true},
+					 &m);
 
 	if (rc == 0 && inv->n_args > 0)
-		rc = cmd_domain_named(inv, m, &only);
+		rc = cmd_find_domain(inv, m, &only);
 	if (rc < 0) {
 		gantry__ctl_model__free_unpacked(m, NULL);
 		return rc;
@@ -70,17 +70,17 @@ int cmd_snapshot_list(struct invocation *inv)
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_snapshots; i++) {
 		const Gantry__Snapshot *s = m->model->snapshots[i];
-		const Gantry__Domain *d = view_domain(m, s->domain_uuid);
+		const Gantry__Domain *d = view_find_domain(m, s->domain_uuid);
 		if (!d || (only && d != only))
 			continue;
 		char *const cells[] = {
 			str_dup(s->name),
 			str_dup(d->spec->name),
 			str_dup(s->image[0] != '\0' ? "disks, memory" : "disks"),
-			str_dup(pbjson_enum_word(&gantry__snapshot_state__descriptor, s->state)),
-			cmd_time(s->created_ms),
+			str_dup(pbjson_enum_to_string(&gantry__snapshot_state__descriptor, s->state)),
+			cmd_format_time(s->created_ms),
 		};
-		output_table_row(t, cells, snapshot_json(s, d->spec->name));
+		output_table_row(t, cells, snapshot_to_json(s, d->spec->name));
 	}
 	rc = output_table_finish(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);

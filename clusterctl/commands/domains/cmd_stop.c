@@ -20,7 +20,7 @@ struct stopping {
 	size_t n, n_ids, failed;
 };
 
-static Gantry__CmdDomainGoal stop_of(const char *name, const char *how)
+static Gantry__CmdDomainGoal build_stop_command(const char *name, const char *how)
 {
 	Gantry__CmdDomainGoal body = GANTRY__CMD_DOMAIN_GOAL__INIT;
 
@@ -30,23 +30,23 @@ static Gantry__CmdDomainGoal stop_of(const char *name, const char *how)
 	return body;
 }
 
-static int stop_one(struct invocation *inv, const char *how)
+static int stop_domain(struct invocation *inv, const char *how)
 {
-	Gantry__CmdDomainGoal body = stop_of(inv->args[0], how);
+	Gantry__CmdDomainGoal body = build_stop_command(inv->args[0], how);
 
 	return task_run(inv, &body.base, NULL);
 }
 
-static void complain(struct stopping *s, const char *text)
+static void print_stop_error(struct stopping *s, const char *text)
 {
 	fprintf(stderr, "clusterctl: %s\n", text);
 	s->failed++;
 }
 
 /* Reports a domain that cannot be stopped, and stops the others anyway. */
-static int begin(struct stopping *s, const char *name, const char *how)
+static int begin_domain_stop(struct stopping *s, const char *name, const char *how)
 {
-	Gantry__CmdDomainGoal body = stop_of(name, how);
+	Gantry__CmdDomainGoal body = build_stop_command(name, how);
 	Gantry__CommandResult *result = NULL;
 	struct err err = {0};
 	struct ctl_client *c;
@@ -56,7 +56,7 @@ static int begin(struct stopping *s, const char *name, const char *how)
 		return rc;
 	rc = ctl_propose(c, &body.base, &result, &err);
 	if (rc == -EREMOTEIO && err.status != STATUS(NO_QUORUM)) {
-		complain(s, err.text);
+		print_stop_error(s, err.text);
 		return 0;
 	}
 	if (rc < 0) {
@@ -70,7 +70,7 @@ static int begin(struct stopping *s, const char *name, const char *how)
 	return rc;
 }
 
-static void on_news(void *data, size_t which, const Gantry__CtlTask *news)
+static void on_task_update(void *data, size_t which, const Gantry__CtlTask *news)
 {
 	struct stopping *s = data;
 
@@ -82,18 +82,18 @@ static void on_news(void *data, size_t which, const Gantry__CtlTask *news)
 		return;
 	}
 	_cleanup_free_ char *text = str_printf("%s was not stopped: %s", news->task->domain_name, news->task->reason);
-	complain(s, text);
+	print_stop_error(s, text);
 }
 
-static int stop_all(struct stopping *s, const char *how)
+static int stop_domains(struct stopping *s, const char *how)
 {
 	int rc = 0;
 
 	s->ids = mem_alloc((s->n + 1) * sizeof(*s->ids));
 	for (size_t i = 0; rc == 0 && i < s->n; i++)
-		rc = begin(s, s->names[i], how);
+		rc = begin_domain_stop(s, s->names[i], how);
 	if (rc == 0 && s->n_ids > 0 && !s->inv->no_wait)
-		rc = task_watch(s->inv, s->ids, s->n_ids, on_news, s);
+		rc = task_watch(s->inv, s->ids, s->n_ids, on_task_update, s);
 	if (rc == -EINTR || rc == -ETIMEDOUT) {
 		fprintf(stderr, "clusterctl: this continues in the background; see 'clusterctl task list --running'\n");
 		return rc == -EINTR ? 130 : STATUS(TIMEOUT);
@@ -102,19 +102,19 @@ static int stop_all(struct stopping *s, const char *how)
 }
 
 /* Without HOST, or with ".", the host that answers is meant, as with xl. */
-static int find_all(struct stopping *s)
+static int find_domains_on_host(struct stopping *s)
 {
 	struct invocation *inv = s->inv;
 	Gantry__CtlModel *m = NULL;
 	int rc = inv->n_args > 1
 			 ? err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--all accepts only one host")
-			 : cmd_model_needed(
+			 : cmd_fetch_partial_model(
 				   inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN), .brief = true}, &m);
 
 	if (rc < 0)
 		return rc;
 	const char *host = inv->n_args == 0 || strcmp(inv->args[0], ".") == 0 ? m->host : inv->args[0];
-	if (!view_host(m, host))
+	if (!view_find_host(m, host))
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'",
 				    host);
 	for (size_t i = 0; rc == 0 && i < m->model->n_domains; i++)
@@ -126,7 +126,7 @@ static int find_all(struct stopping *s)
 	return rc;
 }
 
-static int stop(struct invocation *inv, const char *how, bool all)
+static int run_stop_command(struct invocation *inv, const char *how, bool all)
 {
 	struct stopping s = {.inv = inv};
 	int rc = 0;
@@ -136,13 +136,13 @@ static int stop(struct invocation *inv, const char *how, bool all)
 				      "%s: the domain is missing: clusterctl %s DOMAIN...", inv->command->name,
 				      inv->command->name);
 	if (!all && inv->n_args == 1)
-		return stop_one(inv, how);
+		return stop_domain(inv, how);
 	for (size_t i = 0; !all && i < inv->n_args; i++)
 		pb_string_append(&s.names, &s.n, inv->args[i]);
 	if (all)
-		rc = find_all(&s);
+		rc = find_domains_on_host(&s);
 	if (rc == 0)
-		rc = stop_all(&s, how);
+		rc = stop_domains(&s, how);
 	while (s.n > 0)
 		free(s.names[--s.n]);
 	free(s.names);
@@ -152,10 +152,10 @@ static int stop(struct invocation *inv, const char *how, bool all)
 
 int cmd_shutdown(struct invocation *inv)
 {
-	return stop(inv, "shutdown", invocation_option(inv, "all") != NULL);
+	return run_stop_command(inv, "shutdown", invocation_option(inv, "all") != NULL);
 }
 
 int cmd_destroy(struct invocation *inv)
 {
-	return stop(inv, "destroy", false);
+	return run_stop_command(inv, "destroy", false);
 }

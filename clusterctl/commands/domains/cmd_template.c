@@ -15,7 +15,7 @@
 
 /* ---- create ---- */
 
-static int propose(struct invocation *inv, Gantry__CmdTemplateCreate *body)
+static int propose_template(struct invocation *inv, Gantry__CmdTemplateCreate *body)
 {
 	_cleanup_free_ char *done = str_printf("%s is now a template", body->name);
 
@@ -34,13 +34,13 @@ static int import_image(struct invocation *inv, const char *pool, const char *na
 	volume.format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 	inv->quiet = true;
 	if (rc == 0)
-		rc = cmd_volume_of_file(inv, &volume, fd, invocation_option(inv, "format"));
+		rc = cmd_volume_from_file(inv, &volume, fd, invocation_option(inv, "format"));
 	inv->quiet = quiet;
 	return rc;
 }
 
 /* An image does not describe its machine, so it gets a standard one with the user's settings. */
-static int spec_of_image(struct invocation *inv, const char *name, const char *place, Gantry__DomainSpec **ret)
+static int default_spec_for_image(struct invocation *inv, const char *name, const char *place, Gantry__DomainSpec **ret)
 {
 	_cleanup_free_ char *text = str_printf("name = \"%s\"\ntype = \"hvm\"\nmemory = 1024\nvcpus = 1\nvif = [ '' ]\n"
 					       "disk = [ '%s,qcow2,xvda,rw' ]\n",
@@ -49,7 +49,7 @@ static int spec_of_image(struct invocation *inv, const char *name, const char *p
 	int rc = xlcfg_parse(name, text, strlen(text), inv->args + 1, inv->n_args - 1, ret, &warnings, &inv->err);
 
 	xlcfg_warnings_free(&warnings);
-	if (rc == 0 && (rc = domain_finish(*ret, NULL, &inv->err)) < 0)
+	if (rc == 0 && (rc = domain_finish_spec(*ret, NULL, &inv->err)) < 0)
 		gantry__domain_spec__free_unpacked(*ret, NULL);
 	return rc;
 }
@@ -57,9 +57,9 @@ static int spec_of_image(struct invocation *inv, const char *name, const char *p
 static int check_name(struct invocation *inv, const char *name)
 {
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_of_domain(inv, name, &m);
+	int rc = cmd_fetch_domain_model(inv, name, &m);
 
-	if (rc == 0 && view_domain(m, name))
+	if (rc == 0 && view_find_domain(m, name))
 		rc = err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "'%.60s' already exists: use another name",
 				    name);
 	if (m)
@@ -67,7 +67,7 @@ static int check_name(struct invocation *inv, const char *name)
 	return rc;
 }
 
-static int create_of_image(struct invocation *inv, const char *file)
+static int create_from_image(struct invocation *inv, const char *file)
 {
 	Gantry__CmdTemplateCreate body = GANTRY__CMD_TEMPLATE_CREATE__INIT;
 	const char *pool = invocation_option(inv, "pool"), *name = inv->args[0];
@@ -77,21 +77,21 @@ static int create_of_image(struct invocation *inv, const char *file)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--pool is missing: it selects the pool that %s is imported into", file);
 	_cleanup_free_ char *place = str_printf("%s/%s", pool, name);
-	rc = spec_of_image(inv, name, place, &body.spec);
+	rc = default_spec_for_image(inv, name, place, &body.spec);
 	if (rc < 0)
 		return rc;
 	rc = check_name(inv, name);
 	if (rc == 0)
 		rc = import_image(inv, pool, name, file);
 	body.name = (char *)name;
-	if (rc == 0 && (rc = propose(inv, &body)) < 0)
+	if (rc == 0 && (rc = propose_template(inv, &body)) < 0)
 		cmd_volume_drop(inv, pool, name);
 	gantry__domain_spec__free_unpacked(body.spec, NULL);
 	return rc;
 }
 
 /* An OVA or OVF says itself what machine it is. */
-static int create_of_package(struct invocation *inv, const char *file)
+static int create_from_ova(struct invocation *inv, const char *file)
 {
 	Gantry__CmdTemplateCreate body = GANTRY__CMD_TEMPLATE_CREATE__INIT;
 	struct import_options options = {.name = inv->args[0],
@@ -100,7 +100,7 @@ static int create_of_package(struct invocation *inv, const char *file)
 					 .n_settings = inv->n_args - 1};
 	Gantry__CtlModel *model = NULL;
 	struct import_machine m = {0};
-	int rc = cmd_model_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL), &model);
+	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL), &model);
 
 	if (rc < 0)
 		return rc;
@@ -109,11 +109,11 @@ static int create_of_package(struct invocation *inv, const char *file)
 	if (rc == 0)
 		rc = import_machine_check(inv, &options, &m);
 	if (rc == 0)
-		rc = import_machine_volumes(inv, options.pool, &m);
+		rc = import_machine_create_volumes(inv, options.pool, &m);
 	body.name = (char *)inv->args[0];
 	body.spec = m.spec;
-	if (rc == 0 && (rc = propose(inv, &body)) < 0)
-		import_machine_drop(inv, options.pool, &m);
+	if (rc == 0 && (rc = propose_template(inv, &body)) < 0)
+		import_machine_delete_volumes(inv, options.pool, &m);
 	import_machine_clear(&m);
 	gantry__ctl_model__free_unpacked(model, NULL);
 	return rc;
@@ -131,7 +131,7 @@ int cmd_template_create(struct invocation *inv)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--format is only for images, but %.60s is not one", from);
 	if (cmd_is_file(from))
-		return import_is_package(from) ? create_of_package(inv, from) : create_of_image(inv, from);
+		return import_is_package(from) ? create_from_ova(inv, from) : create_from_image(inv, from);
 	if (inv->n_args > 1 || invocation_option(inv, "pool"))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "'%.60s' is not a file on this host; --pool and --format do not apply to a "
@@ -139,7 +139,7 @@ int cmd_template_create(struct invocation *inv)
 				      from);
 	body.domain = (char *)from;
 	body.name = (char *)inv->args[0];
-	return propose(inv, &body);
+	return propose_template(inv, &body);
 }
 
 /* ---- the others ---- */
@@ -149,7 +149,7 @@ int cmd_template_list(struct invocation *inv)
 	static const struct output_column columns[] = {
 		{"Template", false}, {"Mem", true}, {"VCPUs", true}, {"Volumes", true}, {"Used by", true}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME), &m);
 
 	if (rc < 0)
 		return rc;
@@ -175,7 +175,7 @@ int cmd_template_list(struct invocation *inv)
 
 static int find_template(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain **ret)
 {
-	*ret = view_domain(m, inv->args[0]);
+	*ret = view_find_domain(m, inv->args[0]);
 	return *ret && (*ret)->is_template
 		       ? 0
 		       : err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
@@ -186,14 +186,14 @@ int cmd_template_show(struct invocation *inv)
 {
 	const Gantry__Domain *d;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME), &m);
 
 	if (rc < 0)
 		return rc;
 	rc = find_template(inv, m, &d);
 	if (rc == 0) {
 		json_t *json = view_template_json(m, d);
-		json_object_set_new(json, "spec", domain_file_json(d->spec));
+		json_object_set_new(json, "spec", domain_file_to_json(d->spec));
 		rc = output_object(inv->format, json, &inv->err);
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
@@ -204,7 +204,7 @@ int cmd_template_delete(struct invocation *inv)
 {
 	const Gantry__Domain *d;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_of_domain(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;

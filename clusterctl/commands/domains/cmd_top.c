@@ -21,22 +21,22 @@ struct row {
 	const Gantry__DomainReport *report; /* NULL if its host does not report it */
 };
 
-static uint32_t permille_of(const struct row *r)
+static uint32_t cpu_permille_of(const struct row *r)
 {
 	return r->report ? r->report->cpu_permille : 0;
 }
 
-static int by_need(const void *x, const void *y)
+static int compare_by_cpu_load(const void *x, const void *y)
 {
 	const struct row *a = x, *b = y;
 
-	if (permille_of(a) != permille_of(b))
-		return permille_of(a) > permille_of(b) ? -1 : 1;
+	if (cpu_permille_of(a) != cpu_permille_of(b))
+		return cpu_permille_of(a) > cpu_permille_of(b) ? -1 : 1;
 	return strcmp(a->domain->spec->name, b->domain->spec->name);
 }
 
 /* Returns the domains that a host runs. */
-static struct row *rows_of(const Gantry__CtlModel *m, size_t *ret_n)
+static struct row *collect_domain_rows(const Gantry__CtlModel *m, size_t *ret_n)
 {
 	struct row *rows = mem_alloc((m->model->n_domains + 1) * sizeof(*rows));
 	size_t n = 0;
@@ -44,12 +44,12 @@ static struct row *rows_of(const Gantry__CtlModel *m, size_t *ret_n)
 	for (size_t i = 0; i < m->model->n_domains; i++)
 		if (m->model->domains[i]->host[0] != '\0')
 			rows[n++] = (struct row){m->model->domains[i], view_domain_report(m, m->model->domains[i])};
-	qsort(rows, n, sizeof(*rows), by_need);
+	qsort(rows, n, sizeof(*rows), compare_by_cpu_load);
 	*ret_n = n;
 	return rows;
 }
 
-static char *percent(uint64_t permille)
+static char *format_percent(uint64_t permille)
 {
 	return str_printf("%" PRIu64 ".%" PRIu64, permille / 10, permille % 10);
 }
@@ -64,19 +64,19 @@ static struct output_table *hosts_table(enum output_format format, const Gantry_
 
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
-		const char *state = host_view_word(m, h);
+		const char *state = host_view_state_name(m, h);
 		uint64_t memory = 0, permille = 0, domains = 0;
 
 		for (size_t k = 0; k < n; k++) {
 			if (strcmp(rows[k].domain->host, h->name) != 0)
 				continue;
 			memory += rows[k].domain->spec->memory_bytes;
-			permille += permille_of(&rows[k]);
+			permille += cpu_permille_of(&rows[k]);
 			domains++;
 		}
 		char *const cells[] = {str_dup(h->name),
 				       str_dup(state),
-				       percent(permille),
+				       format_percent(permille),
 				       str_printf("%u", h->cpus),
 				       str_printf("%" PRIu64, MIB(memory)),
 				       str_printf("%" PRIu64, MIB(h->memory_bytes)),
@@ -102,16 +102,16 @@ static struct output_table *domains_table(enum output_format format, const Gantr
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__Domain *d = rows[i].domain;
 		uint64_t ms = rows[i].report ? rows[i].report->cpu_time_ns / 1000000 : 0;
-		char *letters = cmd_state_letters(m, d);
+		char *letters = cmd_xl_state_flags(m, d);
 		json_t *item =
 			json_pack("{s:s, s:i, s:s, s:f, s:f, s:i, s:I, s:s}", "name", d->spec->name, "id", (int)d->id,
-				  "state", letters, "cpu_percent", (double)permille_of(&rows[i]) / 10, "cpu_time_s",
+				  "state", letters, "cpu_percent", (double)cpu_permille_of(&rows[i]) / 10, "cpu_time_s",
 				  (double)ms / 1000, "vcpus", (int)d->spec->vcpus, "memory_bytes",
 				  (json_int_t)d->spec->memory_bytes, "host", d->host);
 		char *const cells[] = {str_dup(d->spec->name),
 				       str_printf("%u", d->id),
 				       letters,
-				       percent(permille_of(&rows[i])),
+				       format_percent(cpu_permille_of(&rows[i])),
 				       str_printf("%" PRIu64 ".%" PRIu64, ms / 1000, ms % 1000 / 100),
 				       str_printf("%u", d->spec->vcpus),
 				       str_printf("%" PRIu64, MIB(d->spec->memory_bytes)),
@@ -122,16 +122,16 @@ static struct output_table *domains_table(enum output_format format, const Gantr
 	return t;
 }
 
-static int print_once(struct invocation *inv, bool clear)
+static int print_top_frame(struct invocation *inv, bool clear)
 {
 	json_t *hosts = json_array(), *domains = json_array();
 	Gantry__CtlModel *m = NULL;
 	struct output_table *first, *second;
-	int rc = cmd_model_lists(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
 	size_t n = 0;
 
 	if (rc == 0) {
-		_cleanup_free_ struct row *rows = rows_of(m, &n);
+		_cleanup_free_ struct row *rows = collect_domain_rows(m, &n);
 		first = hosts_table(OUTPUT_TABLE, m, rows, n, hosts);
 		second = domains_table(inv->format == OUTPUT_NAME ? OUTPUT_NAME : OUTPUT_TABLE, m, rows, n, domains);
 		if (clear)
@@ -158,7 +158,7 @@ static int print_once(struct invocation *inv, bool clear)
 	return rc;
 }
 
-static int top_now(struct invocation *inv)
+static int run_live_top(struct invocation *inv)
 {
 	const char *count_text = invocation_option(inv, "count"), *delay_text = invocation_option(inv, "delay");
 	bool live = !invocation_option(inv, "batch") && inv->format == OUTPUT_TABLE && isatty(STDOUT_FILENO) == 1;
@@ -168,12 +168,12 @@ static int top_now(struct invocation *inv)
 	if (rc == 0 && delay_text)
 		rc = units_parse_number("--delay", delay_text, 1, 3600, &delay_s, &inv->err);
 	for (uint64_t i = 0; rc == 0; i++) {
-		rc = print_once(inv, live);
+		rc = print_top_frame(inv, live);
 		if (rc < 0 || (count != 0 && i + 1 >= count))
 			break;
 		if (!live && inv->format == OUTPUT_TABLE)
 			putchar('\n');
-		rc = ctl_pause(inv->client, (uint32_t)delay_s * 1000, &inv->err);
+		rc = ctl_sleep(inv->client, (uint32_t)delay_s * 1000, &inv->err);
 	}
 	return rc == -EINTR ? 0 : rc;
 }
@@ -182,5 +182,5 @@ int cmd_top(struct invocation *inv)
 {
 	bool past = invocation_option(inv, "since") || invocation_option(inv, "of-host") || inv->n_args > 0;
 
-	return past ? cmd_top_since(inv) : top_now(inv);
+	return past ? cmd_top_history(inv) : run_live_top(inv);
 }

@@ -12,11 +12,12 @@
 #include "lib/base/limits.h"
 
 /* Reads the model and finds the named domain (NULL if none was named). */
-static int get(struct invocation *inv, const char *name, Gantry__CtlModel **ret, const Gantry__Domain **ret_domain)
+static int fetch_domain(struct invocation *inv, const char *name, Gantry__CtlModel **ret,
+			const Gantry__Domain **ret_domain)
 {
-	int rc = cmd_model_of_domain(inv, name, ret);
+	int rc = cmd_fetch_domain_model(inv, name, ret);
 
-	*ret_domain = rc == 0 && name ? view_domain(*ret, name) : NULL;
+	*ret_domain = rc == 0 && name ? view_find_domain(*ret, name) : NULL;
 	if (rc == 0 && name && !*ret_domain) {
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no domain '%.60s'; see 'clusterctl list'",
 				    name);
@@ -27,7 +28,8 @@ static int get(struct invocation *inv, const char *name, Gantry__CtlModel **ret,
 
 /* ---- vcpu-list */
 
-static void add_vcpu(struct output_table *t, const Gantry__Domain *d, const Gantry__DomainReport *report, uint32_t i)
+static void add_vcpu_row(struct output_table *t, const Gantry__Domain *d, const Gantry__DomainReport *report,
+			 uint32_t i)
 {
 	const Gantry__VcpuReport *vcpu = report && i < report->n_vcpus ? report->vcpus[i] : NULL;
 	const char *hard = cpu_mask_of_vcpu(d->spec->cpus, d->spec->n_cpus, i);
@@ -64,7 +66,7 @@ int cmd_vcpu_list(struct invocation *inv)
 						       {"Affinity (Hard / Soft)", false}};
 	const Gantry__Domain *one;
 	Gantry__CtlModel *m = NULL;
-	int rc = get(inv, inv->n_args ? inv->args[0] : NULL, &m, &one);
+	int rc = fetch_domain(inv, inv->n_args ? inv->args[0] : NULL, &m, &one);
 
 	if (rc < 0)
 		return rc;
@@ -74,7 +76,7 @@ int cmd_vcpu_list(struct invocation *inv)
 		const Gantry__DomainReport *report = view_domain_report(m, d);
 		for (uint32_t k = 0;
 		     (!one || one == d) && k < (d->spec->max_vcpus ? d->spec->max_vcpus : d->spec->vcpus); k++)
-			add_vcpu(t, d, report, k);
+			add_vcpu_row(t, d, report, k);
 	}
 	rc = output_table_finish(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
@@ -107,7 +109,7 @@ int cmd_vcpu_pin(struct invocation *inv)
 
 /* ---- sched */
 
-static int list_shares(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *one)
+static int list_cpu_shares(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *one)
 {
 	static const struct output_column columns[] = {{"Name", false}, {"ID", true}, {"Weight", true}, {"Cap", true}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
@@ -125,7 +127,7 @@ static int list_shares(struct invocation *inv, const Gantry__CtlModel *m, const 
 	return output_table_finish(t, &inv->err);
 }
 
-static int set_share(struct invocation *inv, const Gantry__Domain *d, const char *weight, const char *cap)
+static int set_cpu_share(struct invocation *inv, const Gantry__Domain *d, const char *weight, const char *cap)
 {
 	Gantry__CmdDomainSched body = GANTRY__CMD_DOMAIN_SCHED__INIT;
 	uint64_t new_weight = 0, new_cap = 0;
@@ -156,10 +158,10 @@ int cmd_sched(struct invocation *inv)
 	if (!name && (weight || cap))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "the domain is missing: it gets this weight or cap");
-	rc = get(inv, name, &m, &d);
+	rc = fetch_domain(inv, name, &m, &d);
 	if (rc < 0)
 		return rc;
-	rc = weight || cap ? set_share(inv, d, weight, cap) : list_shares(inv, m, d);
+	rc = weight || cap ? set_cpu_share(inv, d, weight, cap) : list_cpu_shares(inv, m, d);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

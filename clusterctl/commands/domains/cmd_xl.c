@@ -1,15 +1,15 @@
 /* Small commands for scripts that were written for xl. */
 #include "clusterctl/cmd.h"
 
-static int print_of_domain(struct invocation *inv, void (*print)(const Gantry__Domain *d))
+static int print_domain_property(struct invocation *inv, void (*print)(const Gantry__Domain *d))
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Domain *d;
-	int rc = cmd_model_of_domain(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;
-	rc = cmd_domain_named(inv, m, &d);
+	rc = cmd_find_domain(inv, m, &d);
 	if (rc == 0)
 		print(d);
 	gantry__ctl_model__free_unpacked(m, NULL);
@@ -28,10 +28,10 @@ static void print_name(const Gantry__Domain *d)
 
 int cmd_domid(struct invocation *inv)
 {
-	return print_of_domain(inv, print_id);
+	return print_domain_property(inv, print_id);
 }
 
 int cmd_domname(struct invocation *inv)
 {
-	return print_of_domain(inv, print_name);
+	return print_domain_property(inv, print_name);
 }

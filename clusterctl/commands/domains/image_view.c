@@ -7,7 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 
-char *image_progress_text(const Gantry__CtlTask *now)
+char *image_progress_to_string(const Gantry__CtlTask *now)
 {
 	const Gantry__MigrationProgress *p = now->progress;
 
@@ -20,12 +20,12 @@ char *image_progress_text(const Gantry__CtlTask *now)
 	return str_printf("%s, %s at %s/s, %s", p->note, moved, speed, elapsed);
 }
 
-char *image_is_text(const char *place, const Gantry__ImageIs *is, bool whole)
+char *image_verify_result_text(const char *place, const Gantry__ImageIs *is, bool whole)
 {
 	const Gantry__ImageHeader *h = is->header;
 	_cleanup_free_ char *memory = units_format_bytes(h->spec->memory_bytes),
 			    *file = units_format_bytes(is->file_bytes);
-	_cleanup_free_ char *content = units_format_bytes(is->memory_bytes), *when = cmd_time(h->created_ms);
+	_cleanup_free_ char *content = units_format_bytes(is->memory_bytes), *when = cmd_format_time(h->created_ms);
 	struct buf out = {0};
 
 	buf_printf(&out, "%s %s\n", place, whole ? "is intact" : "is a saved image");

@@ -6,20 +6,21 @@
 #include "clusterctl/hosts/host_facts.h"
 
 /* token: NULL if the host creates a cluster */
-static int find_all(struct invocation *inv, const struct host_setup *s, const char *token, struct findings *found)
+static int run_host_checks(struct invocation *inv, const struct host_setup *s, const char *token,
+			   struct findings *found)
 {
-	struct host_peer answer = {0};
+	struct host_peer reply = {0};
 	struct host_facts facts;
 	int rc = 0;
 
 	host_facts_gather(s, token ? inv->args[0] : NULL, &facts);
 	if (token && !facts.peer_is_self) {
-		rc = host_peer_ask(inv, s, token, &answer);
-		facts.answer = &answer;
+		rc = host_peer_run_check(inv, s, token, &reply);
+		facts.reply = &reply;
 	}
 	if (rc == 0)
 		host_check(&facts, found);
-	host_peer_free(&answer);
+	host_peer_free(&reply);
 	return rc;
 }
 
@@ -27,7 +28,7 @@ int cmd_check_setup(struct invocation *inv, const struct host_setup *s, const ch
 {
 	struct findings found = {0};
 	size_t errors = 0;
-	int rc = find_all(inv, s, token, &found);
+	int rc = run_host_checks(inv, s, token, &found);
 
 	while (errors < found.n && found.list[errors].severity == GANTRY__EVENT_SEVERITY__EVENT_ERROR)
 		errors++;
@@ -53,14 +54,14 @@ int cmd_cluster_check_host(struct invocation *inv)
 			"to check whether this host can join, give both an address of the cluster and --token; "
 			"'clusterctl cluster token' prints a token there, and this check does not use it up");
 	if (rc == 0 && token)
-		rc = host_setup_check_user(&inv->err);
+		rc = host_setup_require_root(&inv->err);
 	if (rc == 0)
 		rc = host_setup_read(inv, peer, &s);
 	if (rc < 0)
 		return rc;
 	s.replace = invocation_option(inv, "replace") != NULL;
 	s.worker = invocation_option(inv, "worker") != NULL;
-	rc = find_all(inv, &s, token, &found);
+	rc = run_host_checks(inv, &s, token, &found);
 	if (rc == 0)
 		rc = cmd_print_findings(inv, &found);
 	if (rc == 0 && found.n)

@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "lib/cluster/object_words.h"
+#include "lib/cluster/object_strings.h"
 #include "lib/cluster/units.h"
 #include "clusterctl/cluster_file/settings_write.h"
 #include "clusterctl/cmd.h"
@@ -16,7 +16,7 @@
 #define WATCHDOG "watchdog" /* FENCE_WATCHDOG of fencing/fence_agent.h */
 #define STORAGE "storage:"  /* Expands storage:POOL to fence_pool pool=POOL. */
 
-static char *params_text(const Gantry__Host *h, const Gantry__FenceDevice *d)
+static char *params_to_string(const Gantry__Host *h, const Gantry__FenceDevice *d)
 {
 	struct buf text = {0};
 
@@ -36,7 +36,7 @@ int cmd_fence_list(struct invocation *inv)
 	static const struct output_column columns[] = {
 		{"Host", false}, {"Level", true}, {"Agent", false}, {"Parameters", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(HOST), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(HOST), &m);
 
 	if (rc < 0)
 		return rc;
@@ -47,7 +47,7 @@ int cmd_fence_list(struct invocation *inv)
 			const Gantry__FenceDevice *d = h->fence[j];
 			json_t *item = pbjson_from_message(&d->base, true);
 			char *const cells[] = {str_dup(h->name), str_printf("%u", d->level), str_dup(d->agent),
-					       params_text(h, d)};
+					       params_to_string(h, d)};
 			json_object_set_new(item, "host", json_string(h->name));
 			output_table_row(t, cells, item);
 		}
@@ -77,26 +77,26 @@ static int add_param(struct invocation *inv, Gantry__FenceDevice *d, const char 
 	return 0;
 }
 
-static bool is_storage(const char *word)
+static bool is_storage_fence_agent(const char *arg)
 {
-	return strncmp(word, STORAGE, strlen(STORAGE)) == 0;
+	return strncmp(arg, STORAGE, strlen(STORAGE)) == 0;
 }
 
-static int begin_device(struct invocation *inv, const char *word, uint32_t level, Gantry__CmdFenceSet *body)
+static int new_fence_device(struct invocation *inv, const char *arg, uint32_t level, Gantry__CmdFenceSet *body)
 {
-	if (!is_storage(word) &&
-	    (strchr(word, '=') || (strncmp(word, "fence_", 6) != 0 && strcmp(word, WATCHDOG) != 0)))
+	if (!is_storage_fence_agent(arg) &&
+	    (strchr(arg, '=') || (strncmp(arg, "fence_", 6) != 0 && strcmp(arg, WATCHDOG) != 0)))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "invalid fence agent '%.60s': use the name of an agent such as fence_ipmilan, "
 				      "'watchdog', or storage:POOL",
-				      word);
+				      arg);
 	Gantry__FenceDevice *d = PB_NEW(Gantry__FenceDevice, gantry__fence_device__init);
-	pb_set_string(&d->agent, is_storage(word) ? "fence_pool" : word);
+	pb_set_string(&d->agent, is_storage_fence_agent(arg) ? "fence_pool" : arg);
 	d->level = level + (uint32_t)body->n_devices;
 	PB_APPEND(body, devices, d);
-	if (!is_storage(word))
+	if (!is_storage_fence_agent(arg))
 		return 0;
-	_cleanup_free_ char *pool = str_printf("pool=%s", word + strlen(STORAGE));
+	_cleanup_free_ char *pool = str_printf("pool=%s", arg + strlen(STORAGE));
 	return add_param(inv, d, pool);
 }
 
@@ -110,7 +110,7 @@ static int read_devices(struct invocation *inv, uint32_t level, Gantry__CmdFence
 		if (strcmp(inv->args[i], "+") == 0 && !begin) {
 			begin = true;
 		} else if (begin) {
-			rc = begin_device(inv, inv->args[i], level, body);
+			rc = new_fence_device(inv, inv->args[i], level, body);
 			begin = false;
 		} else {
 			Gantry__FenceDevice *d = body->devices[body->n_devices - 1];
@@ -147,13 +147,13 @@ static int keep_other_levels(struct invocation *inv, const Gantry__Host *h, uint
 	return 0;
 }
 
-static char *devices_text(const struct invocation *inv, const Gantry__CmdFenceSet *body)
+static char *devices_to_string(const struct invocation *inv, const Gantry__CmdFenceSet *body)
 {
 	return str_printf("host %s has %zu fence device%s", inv->args[0], body->n_devices,
 			  body->n_devices == 1 ? "" : "s");
 }
 
-static int set_level(struct invocation *inv, uint32_t level, Gantry__CmdFenceSet *body)
+static int set_fence_level(struct invocation *inv, uint32_t level, Gantry__CmdFenceSet *body)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Host *h;
@@ -163,14 +163,14 @@ static int set_level(struct invocation *inv, uint32_t level, Gantry__CmdFenceSet
 		return err_set_status(
 			&inv->err, EINVAL, STATUS(USAGE),
 			"--level sets a single device; devices separated by '+' get the levels 1, 2, ...");
-	rc = cmd_model_needed(inv, &(struct model_needs){.kinds = NEEDS(HOST), .fence_secrets = true}, &m);
+	rc = cmd_fetch_partial_model(inv, &(struct model_needs){.kinds = NEEDS(HOST), .fence_secrets = true}, &m);
 	if (rc < 0)
 		return rc;
-	rc = cmd_host_named(inv, m, &h);
+	rc = cmd_find_host(inv, m, &h);
 	if (rc == 0)
 		rc = keep_other_levels(inv, h, level, body);
 	if (rc == 0) {
-		_cleanup_free_ char *done = devices_text(inv, body);
+		_cleanup_free_ char *done = devices_to_string(inv, body);
 		pb_set_string(&body->host, inv->args[0]);
 		rc = settings_propose(inv, m, body, done);
 	}
@@ -178,9 +178,9 @@ static int set_level(struct invocation *inv, uint32_t level, Gantry__CmdFenceSet
 	return rc;
 }
 
-static int propose_set(struct invocation *inv, Gantry__CmdFenceSet *body)
+static int propose_fence_devices(struct invocation *inv, Gantry__CmdFenceSet *body)
 {
-	_cleanup_free_ char *done = devices_text(inv, body);
+	_cleanup_free_ char *done = devices_to_string(inv, body);
 
 	pb_set_string(&body->host, inv->args[0]);
 	return task_run(inv, &body->base, done);
@@ -196,7 +196,7 @@ static int fence_set(struct invocation *inv)
 	if (rc == 0)
 		rc = read_devices(inv, (uint32_t)level, body);
 	if (rc == 0)
-		rc = level_text ? set_level(inv, (uint32_t)level, body) : propose_set(inv, body);
+		rc = level_text ? set_fence_level(inv, (uint32_t)level, body) : propose_fence_devices(inv, body);
 	gantry__cmd_fence_set__free_unpacked(body, NULL);
 	return rc;
 }
@@ -209,7 +209,7 @@ int cmd_fence_set(struct invocation *inv)
 int cmd_fence_delete(struct invocation *inv)
 {
 	Gantry__CmdFenceSet *body = PB_NEW(Gantry__CmdFenceSet, gantry__cmd_fence_set__init);
-	int rc = propose_set(inv, body);
+	int rc = propose_fence_devices(inv, body);
 
 	gantry__cmd_fence_set__free_unpacked(body, NULL);
 	return rc;

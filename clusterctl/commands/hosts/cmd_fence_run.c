@@ -95,7 +95,7 @@ struct death {
 
 /* Waits until the host is dead, removed, or no longer being fenced because its devices failed: a manual request is
  * carried out only once. */
-static bool on_death_event(void *data, const Gantry__Event *e)
+static bool on_fence_event(void *data, const Gantry__Event *e)
 {
 	struct death *d = data;
 
@@ -110,12 +110,12 @@ static bool on_death_event(void *data, const Gantry__Event *e)
 	return true;
 }
 
-static int wait_for_death(struct invocation *inv, uint64_t after_id)
+static int wait_until_fenced(struct invocation *inv, uint64_t after_id)
 {
 	_cleanup_free_ char *subject = str_printf("host %s", inv->args[0]);
 	struct death d = {.subject = subject};
 	int rc = cmd_watch_events(inv, true, inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0,
-				  &after_id, on_death_event, &d);
+				  &after_id, on_fence_event, &d);
 	_cleanup_free_ char *text = d.text;
 
 	if (rc == -EINTR || rc == -ETIMEDOUT) {
@@ -141,15 +141,15 @@ static int wait_for_death(struct invocation *inv, uint64_t after_id)
 }
 
 /* *ret_after_id: the newest event before the command */
-static int check_run(struct invocation *inv, uint64_t *ret_after_id)
+static int check_can_fence(struct invocation *inv, uint64_t *ret_after_id)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Host *h;
-	int rc = cmd_model_lists(inv, NEEDS(HOST) | NEEDS(EVENT), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(EVENT), &m);
 
 	if (rc < 0)
 		return rc;
-	rc = cmd_host_named(inv, m, &h);
+	rc = cmd_find_host(inv, m, &h);
 	if (rc == 0 && strcmp(m->host, h->name) == 0 && !inv->no_wait)
 		rc = err_set_status(&inv->err, EINVAL, STATUS(CONSTRAINT),
 				    "host '%s' answers this command and cannot confirm its own death: ask another host "
@@ -175,7 +175,7 @@ int cmd_fence_run(struct invocation *inv)
 				    "confirm with --yes",
 				    inv->args[0]);
 	if (rc == 0)
-		rc = check_run(inv, &after_id);
+		rc = check_can_fence(inv, &after_id);
 	if (rc == 0)
 		rc = invocation_client(inv, &c);
 	if (rc < 0)
@@ -188,7 +188,7 @@ int cmd_fence_run(struct invocation *inv)
 		return task_run(inv, &body.base, done);
 	}
 	rc = ctl_propose(c, &body.base, NULL, &inv->err);
-	return rc < 0 ? rc : wait_for_death(inv, after_id);
+	return rc < 0 ? rc : wait_until_fenced(inv, after_id);
 }
 
 /* ---- wait */
@@ -215,18 +215,18 @@ static const Gantry__Host *awaited_host(const struct awaited *a, const Gantry__C
 	return NULL;
 }
 
-static bool is_dead(const struct awaited *a, const Gantry__Host *h)
+static bool is_host_dead(const struct awaited *a, const Gantry__Host *h)
 {
 	/* The host may have returned before anybody looked; then its last boot has left no trace. */
 	return !h || h->state == GANTRY__HOST_STATE__HOST_STATE_DEAD || strcmp(h->boot, a->boot) != 0;
 }
 
-static bool is_back(const struct awaited *a)
+static bool has_host_returned(const struct awaited *a)
 {
 	return !a->may_stay && a->back_ms != 0 && clock_monotonic_ms() - a->back_ms >= BACK_FOR_MS;
 }
 
-static char *dying(const void *data, const Gantry__CtlModel *m)
+static char *fence_wait_progress(const void *data, const Gantry__CtlModel *m)
 {
 	struct awaited *a = *(struct awaited *const *)data;
 	const Gantry__Host *h = awaited_host(a, m);
@@ -237,13 +237,13 @@ static char *dying(const void *data, const Gantry__CtlModel *m)
 		a->back_ms = 0;
 	else if (a->back_ms == 0)
 		a->back_ms = clock_monotonic_ms();
-	if (is_dead(a, h) || is_back(a))
+	if (is_host_dead(a, h) || has_host_returned(a))
 		return NULL;
 	return str_printf("host %s is not confirmed off yet: %s", h->name,
-			  pbjson_enum_word(&gantry__host_state__descriptor, h->state));
+			  pbjson_enum_to_string(&gantry__host_state__descriptor, h->state));
 }
 
-static int died(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
+static int on_fence_wait_done(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
 {
 	struct awaited *a = *(struct awaited *const *)data;
 	const Gantry__Host *h = awaited_host(a, m);
@@ -252,7 +252,7 @@ static int died(const void *data, struct invocation *inv, const Gantry__CtlModel
 		printf("host %s is not a member of the cluster\n", a->who);
 	else if (h->state == GANTRY__HOST_STATE__HOST_STATE_DEAD)
 		printf("host %s is dead: %s\n", h->name, h->confirmation);
-	else if (is_dead(a, h))
+	else if (is_host_dead(a, h))
 		printf("host %s has booted again\n", h->name);
 	else
 		a->lives = str_dup(h->name);
@@ -260,7 +260,7 @@ static int died(const void *data, struct invocation *inv, const Gantry__CtlModel
 }
 
 /* The host has lost its locks without knowing it. */
-static int fence_returned(struct invocation *inv, char *host)
+static int fence_returned_host(struct invocation *inv, char *host)
 {
 	Gantry__CmdFenceRun body = GANTRY__CMD_FENCE_RUN__INIT;
 
@@ -272,13 +272,16 @@ static int fence_returned(struct invocation *inv, char *host)
 int cmd_fence_wait(struct invocation *inv)
 {
 	struct awaited a = {.who = inv->args[0], .may_stay = !invocation_option(inv, "reset")}, *at = &a;
-	const struct model_watch watch = {
-		.data = &at, .kinds = NEEDS(HOST), .progress = dying, .over = died, .left = "the wait was interrupted"};
+	const struct model_watch watch = {.data = &at,
+					  .kinds = NEEDS(HOST),
+					  .progress = fence_wait_progress,
+					  .over = on_fence_wait_done,
+					  .left = "the wait was interrupted"};
 	int rc = model_watch(inv, &watch);
 
 	if (rc == 0 && a.lives) {
 		a.may_stay = true;
-		rc = fence_returned(inv, a.lives);
+		rc = fence_returned_host(inv, a.lives);
 		if (rc == 0)
 			rc = model_watch(inv, &watch);
 	}
@@ -303,7 +306,7 @@ static bool on_history_event(void *data, const Gantry__Event *e)
 int cmd_fence_history(struct invocation *inv)
 {
 	uint64_t after_id = 0;
-	int rc = cmd_watch_events(inv, false, clock_monotonic_ms() + CTL_ANSWER_TIMEOUT_MS, &after_id, on_history_event,
+	int rc = cmd_watch_events(inv, false, clock_monotonic_ms() + CTL_REPLY_TIMEOUT_MS, &after_id, on_history_event,
 				  inv);
 
 	return rc == -EINTR ? 130 : rc;

@@ -14,9 +14,10 @@
 #include "lib/pb/pbjson.h"
 
 /* Counts the domains. */
-static int hosts_and_domains(struct invocation *inv, Gantry__CtlModel **ret)
+static int fetch_hosts_and_domains(struct invocation *inv, Gantry__CtlModel **ret)
 {
-	return cmd_model_needed(inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN), .brief = true}, ret);
+	return cmd_fetch_partial_model(inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN), .brief = true},
+				       ret);
 }
 
 int cmd_host_list(struct invocation *inv)
@@ -26,26 +27,26 @@ int cmd_host_list(struct invocation *inv)
 						       {"CPUs", true},	   {"Domains", true}, {"Accel", false},
 						       {"Role", false},	   {"Reason", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = hosts_and_domains(inv, &m);
+	int rc = fetch_hosts_and_domains(inv, &m);
 
 	if (rc < 0)
 		return rc;
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
-		const Gantry__HostSoft *soft = view_host_soft(m, h->node_id);
+		const Gantry__HostSoft *soft = view_find_host_report(m, h->node_id);
 		char *const cells[] = {
 			str_dup(h->name),
 			str_printf("%u", h->node_id),
-			host_view_state(m, h),
+			host_view_state_with_progress(m, h),
 			str_dup(h->address),
 			units_format_bytes(h->memory_bytes),
 			soft ? units_format_bytes(soft->memory_free_bytes) : str_dup("-"),
 			str_printf("%u", h->cpus),
-			str_printf("%zu", view_domains_on(m, h->name)),
+			str_printf("%zu", view_count_host_domains(m, h->name)),
 			str_dup(h->accel[0] ? h->accel : "-"),
 			str_dup(host_view_role(m, h)),
-			host_view_why(m, h),
+			host_view_detailed_reason(m, h),
 		};
 		output_table_row(t, cells, view_host_json(m, h, inv->whole));
 	}
@@ -57,14 +58,14 @@ int cmd_host_list(struct invocation *inv)
 int cmd_host_show(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
-	int rc = hosts_and_domains(inv, &m);
+	int rc = fetch_hosts_and_domains(inv, &m);
 
 	if (rc < 0)
 		return rc;
 	const Gantry__Host *h;
 	if (inv->n_args == 0)
 		inv->args[0] = m->host;
-	rc = cmd_host_named(inv, m, &h);
+	rc = cmd_find_host(inv, m, &h);
 	if (rc == 0)
 		rc = output_object(inv->format, view_host_json(m, h, inv->whole), &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
@@ -76,12 +77,12 @@ int cmd_host_delete(struct invocation *inv)
 	Gantry__CmdHostRemove body = GANTRY__CMD_HOST_REMOVE__INIT;
 	_cleanup_free_ char *done = str_printf("host %s is removed from the cluster", inv->args[0]);
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(HOST), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(HOST), &m);
 
 	if (rc < 0)
 		return rc;
 	const Gantry__Host *h;
-	rc = cmd_host_named(inv, m, &h);
+	rc = cmd_find_host(inv, m, &h);
 	if (rc == 0)
 		body.node_id = h->node_id;
 	gantry__ctl_model__free_unpacked(m, NULL);
@@ -114,7 +115,7 @@ static void print_settings(const Gantry__ClusterModel *m)
 	size_t n = 0;
 
 	for (Gantry__SettingKey key = 1; settings_name(key); key++) {
-		_cleanup_free_ char *value = settings_text(m, key), *usual = settings_text(&unset, key);
+		_cleanup_free_ char *value = settings_to_string(m, key), *usual = settings_to_string(&unset, key);
 
 		if (strcmp(value, usual) != 0)
 			printf("%s%s=%s", n++ ? " " : "Settings     ", settings_name(key), value);
@@ -123,14 +124,14 @@ static void print_settings(const Gantry__ClusterModel *m)
 		putchar('\n');
 }
 
-static void print_model(struct invocation *inv, const Gantry__CtlStatus *s)
+static void print_cluster_summary(struct invocation *inv, const Gantry__CtlStatus *s)
 {
 	_cleanup_free_ char *disarmed = NULL;
 	Gantry__CtlModel *m = NULL;
 
-	if (!s->cluster_name[0] || cmd_model_lists(inv, NEEDS(TASK), &m) < 0)
+	if (!s->cluster_name[0] || cmd_fetch_lists(inv, NEEDS(TASK), &m) < 0)
 		return;
-	disarmed = cmd_ha_disarmed(m->model);
+	disarmed = cmd_ha_disarmed_notice(m->model);
 	if (disarmed)
 		printf("%s\n", disarmed);
 	print_migrations(m->model);
@@ -163,11 +164,11 @@ static void print_status(struct invocation *inv, const Gantry__CtlStatus *s)
 	if (s->held_back[0])
 		printf("Release      %s: %s; newer features are off until all hosts support them\n", s->release,
 		       s->held_back);
-	print_model(inv, s);
+	print_cluster_summary(inv, s);
 	putchar('\n');
 }
 
-static void add_member(struct output_table *t, const Gantry__MemberInfo *m)
+static void add_member_row(struct output_table *t, const Gantry__MemberInfo *m)
 {
 	char *const cells[] = {
 		str_dup(m->name),
@@ -192,14 +193,14 @@ int cmd_cluster_status(struct invocation *inv)
 	int rc = invocation_client(inv, &c);
 
 	if (rc == 0)
-		rc = cmd_ask_status(c, &s, &inv->err);
+		rc = cmd_query_status(c, &s, &inv->err);
 	if (rc < 0)
 		return rc;
 	if (inv->format == OUTPUT_TABLE) {
 		struct output_table *t = output_table_new(OUTPUT_TABLE, columns, ARRAY_SIZE(columns));
 		print_status(inv, s);
 		for (size_t i = 0; i < s->n_members; i++)
-			add_member(t, s->members[i]);
+			add_member_row(t, s->members[i]);
 		rc = output_table_finish(t, &inv->err);
 	} else if (inv->format == OUTPUT_NAME) {
 		puts(s->cluster_name);

@@ -22,7 +22,7 @@
 
 /* ---- prediction */
 
-static void say_stop(const char *domain, const char *host, bool save, const char *why)
+static void print_predicted_stop(const char *domain, const char *host, bool save, const char *why)
 {
 	fprintf(stderr, "%s%s%s will be %s%s%s\n", domain, host[0] != '\0' ? " on " : "", host,
 		save ? "saved" : "shut down", why[0] != '\0' ? ", because " : "", why);
@@ -32,17 +32,17 @@ static void say_stop(const char *domain, const char *host, bool save, const char
  * checking each like a migration would delay the drain of a large host by minutes. */
 static int plan_drain(struct invocation *inv, const char *host, Gantry__HostDrain *how, Gantry__CtlPlanned **ret)
 {
-	Gantry__CtlPlanAsk query = GANTRY__CTL_PLAN_ASK__INIT;
+	Gantry__CtlPlanRequest query = GANTRY__CTL_PLAN_REQUEST__INIT;
 
-	query.question = how ? GANTRY__PLAN_QUESTION__PLAN_QUESTION_MODE : GANTRY__PLAN_QUESTION__PLAN_QUESTION_DRAIN;
+	query.query = how ? GANTRY__PLAN_QUERY__PLAN_QUERY_MODE : GANTRY__PLAN_QUERY__PLAN_QUERY_DRAIN;
 	query.name = (char *)host;
 	query.mode = MODE(DRAINING);
 	query.drain = how;
-	return cmd_ask_planner(inv, &query, ret);
+	return cmd_query_planner(inv, &query, ret);
 }
 
 /* Returns the number of domains that stop. */
-static size_t print_stops(const Gantry__CtlPlanned *plan, bool name_host)
+static size_t print_predicted_stops(const Gantry__CtlPlanned *plan, bool name_host)
 {
 	size_t n = 0;
 
@@ -55,7 +55,8 @@ static size_t print_stops(const Gantry__CtlPlanned *plan, bool name_host)
 			fprintf(stderr, "%s will be shut down on %s and started on %s, because %s\n", s->domain,
 				s->from, s->to, s->reason);
 		else
-			say_stop(s->domain, name_host ? s->from : "", strcmp(s->action, "save") == 0, s->reason);
+			print_predicted_stop(s->domain, name_host ? s->from : "", strcmp(s->action, "save") == 0,
+					     s->reason);
 		n++;
 	}
 	return n;
@@ -67,16 +68,16 @@ int host_drain_predict_stops(struct invocation *inv, const char *host, size_t *r
 	int rc = plan_drain(inv, host, NULL, &plan);
 
 	if (rc == 0)
-		*ret_n += print_stops(plan, true);
+		*ret_n += print_predicted_stops(plan, true);
 	gantry__ctl_planned__free_unpacked(plan, NULL);
 	return rc;
 }
 
-static void say_replicas(const Gantry__CtlModel *m, const char *host)
+static void warn_of_reduced_redundancy(const Gantry__CtlModel *m, const char *host)
 {
 	struct buf lines = {0};
 
-	async_replica_view_without(m, host, (uint64_t)time(NULL) * 1000, &lines);
+	async_replica_view_host_loss(m, host, (uint64_t)time(NULL) * 1000, &lines);
 	fputs(buf_str(&lines), stderr);
 	buf_free(&lines);
 }
@@ -121,23 +122,25 @@ static bool is_stalled(const struct drain *d, const Gantry__Host *h)
 	return *d->stalled;
 }
 
-static char *progress(const void *data, const Gantry__CtlModel *m)
+static char *drain_progress(const void *data, const Gantry__CtlModel *m)
 {
 	const struct drain *d = data;
-	const Gantry__Host *h = view_host(m, d->host);
-	_cleanup_free_ char *state = h && h->mode == MODE(DRAINING) && !is_stalled(d, h) ? host_view_state(m, h) : NULL;
+	const Gantry__Host *h = view_find_host(m, d->host);
+	_cleanup_free_ char *state =
+		h && h->mode == MODE(DRAINING) && !is_stalled(d, h) ? host_view_state_with_progress(m, h) : NULL;
 
 	return state ? str_printf("%s: %s", h->name, state) : NULL;
 }
 
-static json_t *result_json(const struct drain *d, const Gantry__CtlModel *m)
+static json_t *result_to_json(const struct drain *d, const Gantry__CtlModel *m)
 {
 	const Gantry__CtlPlanned *plan = *d->stalled;
 	json_t *moved = json_array(), *stay = json_array();
 
 	for (size_t i = 0; i < d->before->model->n_domains; i++) {
 		const Gantry__Domain *was = d->before->model->domains[i];
-		const Gantry__Domain *now = strcmp(was->host, d->host) == 0 ? view_domain(m, was->spec->uuid) : NULL;
+		const Gantry__Domain *now =
+			strcmp(was->host, d->host) == 0 ? view_find_domain(m, was->spec->uuid) : NULL;
 
 		if (now && *now->host && strcmp(now->host, d->host) != 0)
 			json_array_append_new(
@@ -149,31 +152,32 @@ static json_t *result_json(const struct drain *d, const Gantry__CtlModel *m)
 	return json_pack("{s:s, s:o, s:o}", "host", d->host, "moved", moved, "stay", stay);
 }
 
-static int over(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
+static int on_drain_done(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
 {
 	const struct drain *d = data;
-	const Gantry__Host *h = view_host(m, d->host);
+	const Gantry__Host *h = view_find_host(m, d->host);
 	int rc = 0;
 
 	if (!*d->stalled && (!h || h->mode != MODE(MAINTENANCE)))
 		return err_set_status(&inv->err, ECANCELED, STATUS(FAILED),
 				      "another user has cancelled the drain of %s; see 'clusterctl events'", d->host);
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		rc = output_object(inv->format, result_json(d, m), &inv->err);
+		rc = output_object(inv->format, result_to_json(d, m), &inv->err);
 	else if (inv->format == OUTPUT_TABLE && !inv->quiet)
 		printf("%s is %s; it accepts new domains after 'clusterctl host return %s'\n", d->host,
 		       *d->stalled ? "still draining" : "drained", d->host);
 	return *d->stalled ? fail_blocked(inv, d->host, *d->stalled) : rc;
 }
 
-static int watch(struct invocation *inv, const char *host, const Gantry__CtlModel *before)
+static int watch_drain(struct invocation *inv, const char *host, const Gantry__CtlModel *before)
 {
 	_cleanup_free_ char *left = str_printf("the drain of %s continues in the background; 'clusterctl host list' "
 					       "shows the progress, 'clusterctl host return %s' cancels it",
 					       host, host);
 	Gantry__CtlPlanned *stalled = NULL;
 	const struct drain d = {.inv = inv, .host = host, .before = before, .stalled = &stalled};
-	int rc = model_watch(inv, &(struct model_watch){.data = &d, .progress = progress, .over = over, .left = left});
+	int rc = model_watch(inv, &(struct model_watch){
+					  .data = &d, .progress = drain_progress, .over = on_drain_done, .left = left});
 
 	gantry__ctl_planned__free_unpacked(stalled, NULL);
 	return rc;
@@ -181,7 +185,7 @@ static int watch(struct invocation *inv, const char *host, const Gantry__CtlMode
 
 /* ---- the commands */
 
-static int read_time(struct invocation *inv, const char *option, uint32_t *ret_s)
+static int read_duration(struct invocation *inv, const char *option, uint32_t *ret_s)
 {
 	const char *text = invocation_option(inv, option);
 	_cleanup_free_ char *what = str_printf("--%s", option);
@@ -204,7 +208,7 @@ static int read_options(struct invocation *inv, Gantry__HostDrain *how)
 				      "--migrate-only and --to stop no domain: leave out --no-migrate and --no-save");
 	if (invocation_option(inv, "force") && !*how->destination)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--force needs a destination: add --to HOST");
-	int rc = read_time(inv, "time", &how->shutdown_s) ?: read_time(inv, "save-time", &how->save_s);
+	int rc = read_duration(inv, "time", &how->shutdown_s) ?: read_duration(inv, "save-time", &how->save_s);
 	return rc ?: migrate_options_read_common(inv, how->migration, &inv->err);
 }
 
@@ -216,11 +220,11 @@ static int run_drain(struct invocation *inv, const Gantry__CtlModel *m, Gantry__
 
 	if (rc < 0)
 		return rc;
-	say_replicas(m, body->host);
-	print_stops(plan, false);
+	warn_of_reduced_redundancy(m, body->host);
+	print_predicted_stops(plan, false);
 	rc = dry_run ? print_dry_run(inv, body, plan) : ctl_propose(inv->client, &body->base, NULL, &inv->err);
 	gantry__ctl_planned__free_unpacked(plan, NULL);
-	return rc < 0 || dry_run || inv->no_wait ? rc : watch(inv, body->host, m);
+	return rc < 0 || dry_run || inv->no_wait ? rc : watch_drain(inv, body->host, m);
 }
 
 int cmd_host_drain(struct invocation *inv)
@@ -233,11 +237,11 @@ int cmd_host_drain(struct invocation *inv)
 	int rc;
 
 	how.migration = &migration;
-	rc = read_options(inv, &how) ?: cmd_model(inv, &m);
+	rc = read_options(inv, &how) ?: cmd_fetch_model(inv, &m);
 	if (rc < 0)
 		return rc;
 	if (strcmp(inv->args[0], ".") != 0)
-		rc = cmd_host_named(inv, m, &h);
+		rc = cmd_find_host(inv, m, &h);
 	body.host = h ? h->name : m->host;
 	body.mode = MODE(DRAINING);
 	body.drain = &how;
@@ -254,11 +258,11 @@ int cmd_host_return(struct invocation *inv)
 	Gantry__CmdHostMode body = GANTRY__CMD_HOST_MODE__INIT;
 	bool stay = invocation_option(inv, "stay") != NULL, asleep;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(HOST), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(HOST), &m);
 
 	if (rc < 0)
 		return rc;
-	const Gantry__Host *h = view_host(m, inv->args[0]);
+	const Gantry__Host *h = view_find_host(m, inv->args[0]);
 	asleep = h && h->mode == MODE(ASLEEP);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	_cleanup_free_ char *done =

@@ -13,63 +13,64 @@
 #define ONLINE GANTRY__HOST_STATE__HOST_STATE_ONLINE
 
 /* Returns why the host says that it cannot take its new role, or NULL. */
-static const char *trouble_of(const Gantry__HostSoft *soft)
+static const char *role_change_error(const Gantry__HostSoft *soft)
 {
-	for (size_t i = 0; soft && i < soft->n_troubles; i++)
-		if (strcmp(soft->troubles[i]->kind, "role") == 0)
-			return soft->troubles[i]->text;
+	for (size_t i = 0; soft && i < soft->n_problems; i++)
+		if (strcmp(soft->problems[i]->kind, "role") == 0)
+			return soft->problems[i]->text;
 	return NULL;
 }
 
 /* Returns what is being waited for, or NULL if the change is complete or was overtaken. */
-static const char *awaited(const Gantry__CmdHostRole *wish, const Gantry__CtlModel *m, const Gantry__Host *h)
+static const char *pending_role_step(const Gantry__CmdHostRole *request, const Gantry__CtlModel *m,
+				     const Gantry__Host *h)
 {
-	const Gantry__HostSoft *soft = view_host_soft(m, h->node_id);
+	const Gantry__HostSoft *soft = view_find_host_report(m, h->node_id);
 
-	if (wish->worker != (h->worker || h->demoting))
+	if (request->worker != (h->worker || h->demoting))
 		return NULL;
-	if (h->demoting && (host_view_votes(m, h) || h->state == ONLINE))
+	if (h->demoting && (host_view_is_voter(m, h) || h->state == ONLINE))
 		return "waiting until the other members can do without its vote";
 	if (h->state != ONLINE)
 		return NULL;
-	if (!wish->worker && (!host_view_votes(m, h) || !m->quorate))
+	if (!request->worker && (!host_view_is_voter(m, h) || !m->quorate))
 		return host_view_in_group(m, h) ? "copying the log" : "starting corosync";
-	if (wish->worker && (host_view_in_group(m, h) || !m->quorate || (soft && !soft->follows)))
+	if (request->worker && (host_view_in_group(m, h) || !m->quorate || (soft && !soft->follows)))
 		return "leaving corosync's ring";
 	return NULL;
 }
 
-static char *progress(const void *data, const Gantry__CtlModel *m)
+static char *role_change_progress(const void *data, const Gantry__CtlModel *m)
 {
-	const Gantry__CmdHostRole *wish = data;
-	const Gantry__Host *h = view_host(m, wish->name);
-	const char *step, *trouble;
+	const Gantry__CmdHostRole *request = data;
+	const Gantry__Host *h = view_find_host(m, request->name);
+	const char *step, *error;
 
 	/* A host that answers for itself begins its new role without the cluster's state. */
 	if (!h)
 		return m->quorate ? NULL : str_printf("%s: receiving the cluster's state", m->host);
-	step = awaited(wish, m, h);
-	trouble = trouble_of(view_host_soft(m, h->node_id));
-	return step ? str_printf("%s: %s", h->name, trouble ? trouble : step) : NULL;
+	step = pending_role_step(request, m, h);
+	error = role_change_error(view_find_host_report(m, h->node_id));
+	return step ? str_printf("%s: %s", h->name, error ? error : step) : NULL;
 }
 
-static int over(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
+static int on_role_change_done(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
 {
-	const Gantry__CmdHostRole *wish = data;
-	const Gantry__Host *h = view_host(m, wish->name);
+	const Gantry__CmdHostRole *request = data;
+	const Gantry__Host *h = view_find_host(m, request->name);
 
-	if (!h || wish->worker != (h->worker || h->demoting))
+	if (!h || request->worker != (h->worker || h->demoting))
 		return err_set_status(&inv->err, ECANCELED, STATUS(FAILED), "somebody has %s host %s in the meantime",
-				      !h	     ? "removed"
-				      : wish->worker ? "promoted"
-						     : "demoted",
-				      wish->name);
-	if (!wish->worker && !host_view_votes(m, h))
+				      !h		? "removed"
+				      : request->worker ? "promoted"
+							: "demoted",
+				      request->name);
+	if (!request->worker && !host_view_is_voter(m, h))
 		return err_set_status(
 			&inv->err, EHOSTDOWN, STATUS(FAILED),
 			"host %s is %s: it becomes a member when it is online, unless you run 'clusterctl "
 			"host demote %s'",
-			h->name, host_view_word(m, h), h->name);
+			h->name, host_view_state_name(m, h), h->name);
 	if (inv->format != OUTPUT_TABLE && inv->format != OUTPUT_NAME)
 		return output_object(inv->format, view_host_json(m, h, inv->whole), &inv->err);
 	if (inv->format == OUTPUT_NAME)
@@ -83,22 +84,22 @@ static int over(const void *data, struct invocation *inv, const Gantry__CtlModel
 
 static int set_role(struct invocation *inv, bool worker)
 {
-	Gantry__CmdHostRole wish = GANTRY__CMD_HOST_ROLE__INIT;
-	const struct model_watch watch = {.data = &wish,
+	Gantry__CmdHostRole request = GANTRY__CMD_HOST_ROLE__INIT;
+	const struct model_watch watch = {.data = &request,
 					  .kinds = NEEDS(HOST),
-					  .progress = progress,
-					  .over = over,
+					  .progress = role_change_progress,
+					  .over = on_role_change_done,
 					  .left = "the change of the role continues; see 'clusterctl host list'"};
 	_cleanup_free_ char *begun = str_printf("%s is to become a %s", inv->args[0], worker ? "worker" : "member");
 	struct ctl_client *c;
 	int rc = invocation_client(inv, &c);
 
-	wish.name = (char *)inv->args[0];
-	wish.worker = worker;
+	request.name = (char *)inv->args[0];
+	request.worker = worker;
 	if (rc == 0 && inv->no_wait)
-		return task_run(inv, &wish.base, begun);
+		return task_run(inv, &request.base, begun);
 	if (rc == 0)
-		rc = ctl_propose(c, &wish.base, NULL, &inv->err);
+		rc = ctl_propose(c, &request.base, NULL, &inv->err);
 	return rc < 0 ? rc : model_watch(inv, &watch);
 }
 

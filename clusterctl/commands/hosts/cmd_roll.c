@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "lib/cluster/derived.h"
-#include "lib/cluster/object_words.h"
+#include "lib/cluster/object_strings.h"
 #include "lib/cluster/units.h"
 #include "lib/view/host_view.h"
 #include "clusterctl/cmd.h"
@@ -24,19 +24,19 @@
 /* ---- progress */
 
 /* "hostA, hostB". Owner: caller. */
-static char *roll_hosts(const Gantry__Roll *roll)
+static char *join_roll_host_names(const Gantry__Roll *roll)
 {
-	return words_joined(roll->hosts + roll->at, derived_in_hand(roll));
+	return strings_join(roll->hosts + roll->at, derived_roll_batch_size(roll));
 }
 
 /* Owner: caller. */
-static char *drain_text(const Gantry__CtlModel *m, const Gantry__Roll *roll)
+static char *drain_to_string(const Gantry__CtlModel *m, const Gantry__Roll *roll)
 {
 	struct buf out = {0};
 
-	for (size_t i = 0; i < derived_in_hand(roll); i++) {
-		const Gantry__Host *h = view_host(m, roll->hosts[roll->at + i]);
-		_cleanup_free_ char *state = h ? host_view_state(m, h) : str_dup("removed");
+	for (size_t i = 0; i < derived_roll_batch_size(roll); i++) {
+		const Gantry__Host *h = view_find_host(m, roll->hosts[roll->at + i]);
+		_cleanup_free_ char *state = h ? host_view_state_with_progress(m, h) : str_dup("removed");
 
 		buf_printf(&out, "%s%s", i ? ", " : "", state);
 	}
@@ -46,13 +46,13 @@ static char *drain_text(const Gantry__CtlModel *m, const Gantry__Roll *roll)
 }
 
 /* Owner: caller. */
-static char *step_text(const Gantry__CtlModel *m, const Gantry__Roll *roll)
+static char *step_to_string(const Gantry__CtlModel *m, const Gantry__Roll *roll)
 {
-	bool one = derived_in_hand(roll) == 1;
+	bool one = derived_roll_batch_size(roll) == 1;
 
 	switch (roll->step) {
 	case STEP(DRAIN):
-		return drain_text(m, roll);
+		return drain_to_string(m, roll);
 	case STEP(WORK):
 		return str_dup(one ? "running its maintenance steps" : "running their maintenance steps");
 	case STEP(REBOOT):
@@ -67,28 +67,28 @@ static char *step_text(const Gantry__CtlModel *m, const Gantry__Roll *roll)
 }
 
 /* Owner: caller. */
-static char *roll_text(const Gantry__CtlModel *m, const Gantry__Roll *roll)
+static char *roll_to_string(const Gantry__CtlModel *m, const Gantry__Roll *roll)
 {
-	_cleanup_free_ char *step = step_text(m, roll), *hosts = roll_hosts(roll), *at = NULL;
+	_cleanup_free_ char *step = step_to_string(m, roll), *hosts = join_roll_host_names(roll), *at = NULL;
 
 	if (roll->step == STEP(DONE))
 		return str_printf("finished: %zu host%s", roll->n_hosts, roll->n_hosts == 1 ? "" : "s");
 	if (roll->step == STEP(ABORTED))
 		return str_printf("aborted at %s", hosts);
-	at = derived_in_hand(roll) == 1 ? str_printf("%s (%u of %zu)", hosts, roll->at + 1, roll->n_hosts)
-					: str_printf("%s (%u to %zu of %zu)", hosts, roll->at + 1,
-						     roll->at + derived_in_hand(roll), roll->n_hosts);
+	at = derived_roll_batch_size(roll) == 1 ? str_printf("%s (%u of %zu)", hosts, roll->at + 1, roll->n_hosts)
+						: str_printf("%s (%u to %zu of %zu)", hosts, roll->at + 1,
+							     roll->at + derived_roll_batch_size(roll), roll->n_hosts);
 	if (roll->paused)
 		return str_printf("%s: paused: %s", at, roll->why_paused);
 	return str_printf("%s: %s", at, step);
 }
 
-static json_t *roll_json(const struct invocation *inv, const Gantry__Roll *roll)
+static json_t *roll_to_json(const struct invocation *inv, const Gantry__Roll *roll)
 {
 	json_t *json = pbjson_from_message(&roll->base, true);
 
 	static const char *const inner[] = {"at", "step_index", "failed", "boots", "in_hand", "worked"};
-	_cleanup_free_ char *hosts = roll_hosts(roll);
+	_cleanup_free_ char *hosts = join_roll_host_names(roll);
 
 	json_object_set_new(json, "host", json_string(hosts));
 	for (size_t i = 0; i < ARRAY_SIZE(inner) && !inv->whole; i++)
@@ -96,10 +96,10 @@ static json_t *roll_json(const struct invocation *inv, const Gantry__Roll *roll)
 	return json;
 }
 
-static int status(struct invocation *inv)
+static int show_roll_status(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model(inv, &m);
+	int rc = cmd_fetch_model(inv, &m);
 
 	if (rc < 0)
 		return rc;
@@ -107,9 +107,9 @@ static int status(struct invocation *inv)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
 				    "no maintenance has been run yet; start one with 'clusterctl cluster roll'");
 	} else if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
-		rc = output_object(inv->format, roll_json(inv, m->model->roll), &inv->err);
+		rc = output_object(inv->format, roll_to_json(inv, m->model->roll), &inv->err);
 	} else {
-		_cleanup_free_ char *text = roll_text(m, m->model->roll);
+		_cleanup_free_ char *text = roll_to_string(m, m->model->roll);
 		puts(text);
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
@@ -118,15 +118,15 @@ static int status(struct invocation *inv)
 
 /* ---- watching */
 
-static char *progress(const void *data, const Gantry__CtlModel *m)
+static char *roll_progress(const void *data, const Gantry__CtlModel *m)
 {
 	const Gantry__Roll *roll = m->model->roll;
 	bool goes_on = roll && !roll->paused && roll->step != STEP(DONE) && roll->step != STEP(ABORTED);
 
-	return goes_on ? roll_text(m, roll) : NULL;
+	return goes_on ? roll_to_string(m, roll) : NULL;
 }
 
-static int over(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
+static int on_roll_done(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
 {
 	const Gantry__Roll *roll = m->model->roll;
 
@@ -136,7 +136,7 @@ static int over(const void *data, struct invocation *inv, const Gantry__CtlModel
 		return 0;
 	}
 	if (roll && roll->paused) {
-		_cleanup_free_ char *hosts = roll_hosts(roll);
+		_cleanup_free_ char *hosts = join_roll_host_names(roll);
 
 		return err_set_status(&inv->err, ECANCELED, STATUS(FAILED),
 				      "the maintenance is paused at %s: %s; continue with 'clusterctl cluster roll "
@@ -147,11 +147,11 @@ static int over(const void *data, struct invocation *inv, const Gantry__CtlModel
 			      "the maintenance was aborted; see 'clusterctl events'");
 }
 
-static int watch(struct invocation *inv)
+static int watch_roll(struct invocation *inv)
 {
 	const struct model_watch w = {
-		.progress = progress,
-		.over = over,
+		.progress = roll_progress,
+		.over = on_roll_done,
 		.left = "the maintenance continues in the background; 'clusterctl cluster roll status' shows the "
 			"progress, 'clusterctl cluster roll pause' and 'abort' stop it",
 	};
@@ -174,11 +174,11 @@ static int predict_stops(struct invocation *inv, const Gantry__CmdRollStart *rol
 	return rc;
 }
 
-static int predict(struct invocation *inv, const Gantry__CmdRollStart *roll)
+static int fetch_and_predict_stops(struct invocation *inv, const Gantry__CmdRollStart *roll)
 {
 	Gantry__CtlModel *m = NULL;
 	size_t stops = 0;
-	int rc = roll->may_stop ? cmd_model(inv, &m) : 0;
+	int rc = roll->may_stop ? cmd_fetch_model(inv, &m) : 0;
 
 	if (rc == 0 && m)
 		rc = predict_stops(inv, roll, m, &stops);
@@ -191,7 +191,7 @@ static int predict(struct invocation *inv, const Gantry__CmdRollStart *roll)
 
 /* ---- the commands */
 
-static int begin(struct invocation *inv)
+static int start_rolling_maintenance(struct invocation *inv)
 {
 	Gantry__CmdRollStart *body = PB_NEW(Gantry__CmdRollStart, gantry__cmd_roll_start__init);
 	const char *hosts = invocation_option(inv, "hosts"), *at_once = invocation_option(inv, "at-once");
@@ -215,14 +215,14 @@ static int begin(struct invocation *inv)
 		rc = ctl_propose(c, &body->base, NULL, &inv->err);
 	body->dry_run = dry_run;
 	if (rc == 0)
-		rc = predict(inv, body);
+		rc = fetch_and_predict_stops(inv, body);
 	if (rc == 0 && !dry_run)
 		rc = ctl_propose(c, &body->base, NULL, &inv->err);
 	gantry__cmd_roll_start__free_unpacked(body, NULL);
-	return rc < 0 || dry_run || inv->no_wait ? rc : watch(inv);
+	return rc < 0 || dry_run || inv->no_wait ? rc : watch_roll(inv);
 }
 
-static int control(struct invocation *inv, Gantry__RollVerb verb)
+static int control_rolling_maintenance(struct invocation *inv, Gantry__RollVerb verb)
 {
 	Gantry__CmdRollControl body = GANTRY__CMD_ROLL_CONTROL__INIT;
 	const char *reason = invocation_option(inv, "reason");
@@ -235,25 +235,25 @@ static int control(struct invocation *inv, Gantry__RollVerb verb)
 	if (rc == 0)
 		rc = ctl_propose(c, &body.base, NULL, &inv->err);
 	if (rc < 0 || verb != VERB(RESUME))
-		return rc < 0 ? rc : status(inv);
-	return inv->no_wait ? 0 : watch(inv);
+		return rc < 0 ? rc : show_roll_status(inv);
+	return inv->no_wait ? 0 : watch_roll(inv);
 }
 
 int cmd_cluster_roll(struct invocation *inv)
 {
-	const char *word = inv->n_args != 0 ? inv->args[0] : NULL;
+	const char *verb = inv->n_args != 0 ? inv->args[0] : NULL;
 
-	if (!word)
-		return begin(inv);
-	if (strcmp(word, "status") == 0)
-		return status(inv);
-	if (strcmp(word, "pause") == 0)
-		return control(inv, VERB(PAUSE));
-	if (strcmp(word, "resume") == 0)
-		return control(inv, VERB(RESUME));
-	if (strcmp(word, "abort") == 0)
-		return control(inv, VERB(ABORT));
+	if (!verb)
+		return start_rolling_maintenance(inv);
+	if (strcmp(verb, "status") == 0)
+		return show_roll_status(inv);
+	if (strcmp(verb, "pause") == 0)
+		return control_rolling_maintenance(inv, VERB(PAUSE));
+	if (strcmp(verb, "resume") == 0)
+		return control_rolling_maintenance(inv, VERB(RESUME));
+	if (strcmp(verb, "abort") == 0)
+		return control_rolling_maintenance(inv, VERB(ABORT));
 	return err_set_status(
 		&inv->err, EINVAL, STATUS(USAGE),
-		"invalid action '%s': use status, pause, resume or abort; to select hosts use --hosts A,B", word);
+		"invalid action '%s': use status, pause, resume or abort; to select hosts use --hosts A,B", verb);
 }

@@ -14,7 +14,7 @@
 #include "lib/pb/pb.h"
 
 /* Accepts xl's options, so that old scripts work; options with a different meaning are an error. */
-static int take_xl_options(struct invocation *inv)
+static int parse_xl_options(struct invocation *inv)
 {
 	if (invocation_option(inv, "config"))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
@@ -27,7 +27,8 @@ static int take_xl_options(struct invocation *inv)
 	return 0;
 }
 
-static int run_live(struct invocation *inv, const char *domain, const char *host, Gantry__MigrationOptions *options)
+static int run_live_migration(struct invocation *inv, const char *domain, const char *host,
+			      Gantry__MigrationOptions *options)
 {
 	Gantry__CmdMigrateStart body = GANTRY__CMD_MIGRATE_START__INIT;
 
@@ -37,23 +38,23 @@ static int run_live(struct invocation *inv, const char *domain, const char *host
 	return task_run(inv, &body.base, NULL);
 }
 
-static int run_with_disks(struct invocation *inv, const char *domain, const char *host,
-			  Gantry__MigrationOptions *options, const char *storage)
+static int migrate_with_disks(struct invocation *inv, const char *domain, const char *host,
+			      Gantry__MigrationOptions *options, const char *storage)
 {
 	enum disks_move way = DISKS_ALONG;
-	int rc = migrate_disks_way(inv, storage, &way);
+	int rc = migrate_choose_disk_method(inv, storage, &way);
 
 	if (way == DISKS_ALONG)
 		options->storage = (char *)storage;
 	if (rc == 0 && way == DISKS_BEFORE)
 		rc = migrate_move_disks(inv, storage);
 	if (rc == 0)
-		rc = run_live(inv, domain, host, options);
+		rc = run_live_migration(inv, domain, host, options);
 	return rc == 0 && way == DISKS_AFTER ? migrate_move_disks(inv, storage) : rc;
 }
 
 /* The other cluster knows its hosts, pools and networks. */
-static int run_to_cluster(struct invocation *inv, const Gantry__MigrationOptions *read)
+static int migrate_to_peer_cluster(struct invocation *inv, const Gantry__MigrationOptions *read)
 {
 	const char *host = inv->n_args > 1 ? inv->args[1] : "";
 	Gantry__MigrationOptions *o;
@@ -72,13 +73,13 @@ static int run_to_cluster(struct invocation *inv, const Gantry__MigrationOptions
 	if (invocation_option(inv, "iso"))
 		cmd_split_list(invocation_option(inv, "iso"), &o->isos, &o->n_isos);
 	rc = invocation_option(inv, "dry-run") ? migrate_check_run(inv, inv->args[0], host, o)
-					       : run_live(inv, inv->args[0], host, o);
+					       : run_live_migration(inv, inv->args[0], host, o);
 	gantry__migration_options__free_unpacked(o, NULL);
 	return rc;
 }
 
 /* xl's users name hosts as ssh does, by address or with a domain. Owner of *ret: caller. */
-static int host_name(struct invocation *inv, const char *text, char **ret)
+static int resolve_host_name(struct invocation *inv, const char *text, char **ret)
 {
 	size_t first = strcspn(text, ".");
 	Gantry__CtlModel *m = NULL;
@@ -87,10 +88,10 @@ static int host_name(struct invocation *inv, const char *text, char **ret)
 	*ret = str_dup(text);
 	if (!strpbrk(text, ".:"))
 		return 0;
-	int rc = cmd_model_lists(inv, NEEDS(HOST), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(HOST), &m);
 	if (rc < 0)
 		return rc;
-	for (size_t i = 0; !view_host(m, text) && i < m->model->n_hosts; i++) {
+	for (size_t i = 0; !view_find_host(m, text) && i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
 		if (strcmp(h->address, text) == 0 ||
 		    (strlen(h->name) == first && strncasecmp(h->name, text, first) == 0))
@@ -112,15 +113,15 @@ int cmd_migrate(struct invocation *inv)
 	int rc = migrate_options_read(inv, &options, &inv->err);
 
 	if (rc == 0)
-		rc = take_xl_options(inv);
+		rc = parse_xl_options(inv);
 	if (rc == 0 && invocation_option(inv, "to-cluster"))
-		return run_to_cluster(inv, &options);
+		return migrate_to_peer_cluster(inv, &options);
 	if (rc == 0 && (invocation_option(inv, "network") || invocation_option(inv, "iso") ||
 			invocation_option(inv, "without-firewall")))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--network, --iso and --without-firewall are only for --to-cluster");
 	if (rc == 0)
-		rc = host_name(inv, inv->n_args > 1 ? inv->args[1] : "", &host);
+		rc = resolve_host_name(inv, inv->n_args > 1 ? inv->args[1] : "", &host);
 	if (rc < 0)
 		return rc;
 	if (storage && (invocation_option(inv, "dry-run") || invocation_option(inv, "cold")))
@@ -130,5 +131,6 @@ int cmd_migrate(struct invocation *inv)
 		return migrate_check_run(inv, domain, host, &options);
 	if (invocation_option(inv, "cold"))
 		return migrate_cold_run(inv, domain, host, &options);
-	return storage ? run_with_disks(inv, domain, host, &options, storage) : run_live(inv, domain, host, &options);
+	return storage ? migrate_with_disks(inv, domain, host, &options, storage)
+		       : run_live_migration(inv, domain, host, &options);
 }

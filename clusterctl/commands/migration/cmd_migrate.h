@@ -8,7 +8,7 @@
 enum disks_move { DISKS_BEFORE, DISKS_ALONG, DISKS_AFTER };
 /* Finds when the disks move to the pool `to`. -ENOENT: there is no such domain or pool; -EINVAL: the other arguments do
  * not allow it. Also fails like ctl_call(). */
-int migrate_disks_way(struct invocation *inv, const char *to, enum disks_move *ret);
+int migrate_choose_disk_method(struct invocation *inv, const char *to, enum disks_move *ret);
 /* Moves the domain's volumes to the pool `to`, one by one. -ENOENT: there is no such domain; -EINVAL: an option is
  * invalid. Also fails like task_run(). */
 int migrate_move_disks(struct invocation *inv, const char *to);

@@ -9,16 +9,16 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 
-static const char *const result_words[] = {"ok", "warning", "FAILED"};
+static const char *const result_names[] = {"ok", "warning", "FAILED"};
 
-static const char *result_word(Gantry__CheckResult result)
+static const char *result_to_string(Gantry__CheckResult result)
 {
-	return (size_t)result < ARRAY_SIZE(result_words) ? result_words[result] : "?";
+	return (size_t)result < ARRAY_SIZE(result_names) ? result_names[result] : "?";
 }
 
 /* ---- as JSON */
 
-static json_t *prediction_json(const Gantry__MigrationPrediction *p)
+static json_t *prediction_to_json(const Gantry__MigrationPrediction *p)
 {
 	if (!p)
 		return json_null();
@@ -30,7 +30,7 @@ static json_t *prediction_json(const Gantry__MigrationPrediction *p)
 			 p->text);
 }
 
-static json_t *checked_json(const Gantry__CtlMigrateChecked *c)
+static json_t *check_results_to_json(const Gantry__CtlMigrateChecked *c)
 {
 	json_t *findings = json_array();
 
@@ -38,11 +38,11 @@ static json_t *checked_json(const Gantry__CtlMigrateChecked *c)
 		json_array_append_new(findings, json_pack("{s:s, s:s, s:s}", "check", c->findings[i]->check, "result",
 							  c->findings[i]->result == GANTRY__CHECK_RESULT__CHECK_FAILED
 								  ? "failed"
-								  : result_word(c->findings[i]->result),
+								  : result_to_string(c->findings[i]->result),
 							  "text", c->findings[i]->text));
 	return json_pack("{s:s, s:s, s:s, s:b, s:o, s:o}", "domain", c->domain, "source", c->source, "destination",
 			 c->destination, "failed", c->failed, "findings", findings, "prediction",
-			 prediction_json(c->prediction));
+			 prediction_to_json(c->prediction));
 }
 
 /* ---- as text */
@@ -61,17 +61,18 @@ static void print_prediction(const Gantry__MigrationPrediction *p)
 	printf("Measured: %s/s bandwidth to the other host; the guest dirties %s/s\n", way, writes);
 }
 
-static int print_checked(struct invocation *inv, const Gantry__CtlMigrateChecked *c)
+static int print_check_results(struct invocation *inv, const Gantry__CtlMigrateChecked *c)
 {
 	static const struct output_column columns[] = {{"Check", false}, {"Result", false}, {"Result", false}};
 	struct output_table *t;
 	int rc;
 
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		return output_object(inv->format, checked_json(c), &inv->err);
+		return output_object(inv->format, check_results_to_json(c), &inv->err);
 	t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < c->n_findings; i++) {
-		char *const cells[] = {str_dup(c->findings[i]->check), str_dup(result_word(c->findings[i]->result)),
+		char *const cells[] = {str_dup(c->findings[i]->check),
+				       str_dup(result_to_string(c->findings[i]->result)),
 				       str_dup(c->findings[i]->text)};
 		output_table_row(t, cells, json_null());
 	}
@@ -81,8 +82,8 @@ static int print_checked(struct invocation *inv, const Gantry__CtlMigrateChecked
 	return rc;
 }
 
-int migrate_check_ask(struct invocation *inv, const char *domain, const char *host,
-		      const Gantry__MigrationOptions *options, bool predict, Gantry__CtlMessage **ret)
+int migrate_check_query(struct invocation *inv, const char *domain, const char *host,
+			const Gantry__MigrationOptions *options, bool predict, Gantry__CtlMessage **ret)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlMigrateCheck body = GANTRY__CTL_MIGRATE_CHECK__INIT;
@@ -101,21 +102,21 @@ int migrate_check_ask(struct invocation *inv, const char *domain, const char *ho
 int migrate_check_run(struct invocation *inv, const char *domain, const char *host,
 		      const Gantry__MigrationOptions *options)
 {
-	Gantry__CtlMessage *answer = NULL;
-	int rc = migrate_check_ask(inv, domain, host, options, true, &answer);
+	Gantry__CtlMessage *reply = NULL;
+	int rc = migrate_check_query(inv, domain, host, options, true, &reply);
 
 	if (rc < 0)
 		return rc;
-	rc = print_checked(inv, answer->migrate_checked);
-	if (rc == 0 && answer->migrate_checked->failed)
+	rc = print_check_results(inv, reply->migrate_checked);
+	if (rc == 0 && reply->migrate_checked->failed)
 		rc = STATUS(CONSTRAINT);
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }
 
 /* ---- cpu-baseline */
 
-static json_t *baseline_json(const Gantry__CpuBaseline *b)
+static json_t *baseline_to_json(const Gantry__CpuBaseline *b)
 {
 	json_t *hosts = json_array();
 
@@ -125,7 +126,7 @@ static json_t *baseline_json(const Gantry__CpuBaseline *b)
 	return json_pack("{s:s, s:s, s:s, s:o}", "accel", b->accel, "model", b->model, "best", b->best, "hosts", hosts);
 }
 
-static void add_baseline(struct output_table *t, const Gantry__CpuBaseline *b)
+static void add_cpu_baseline_row(struct output_table *t, const Gantry__CpuBaseline *b)
 {
 	for (size_t i = 0; i < b->n_hosts; i++) {
 		const Gantry__CpuBaselineHost *h = b->hosts[i];
@@ -150,19 +151,19 @@ static int print_baselines(struct invocation *inv, const Gantry__CtlCpuBaselineI
 
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
 		for (size_t i = 0; i < is->n_baselines; i++)
-			json_array_append_new(all, baseline_json(is->baselines[i]));
+			json_array_append_new(all, baseline_to_json(is->baselines[i]));
 		return output_object(inv->format, json_pack("{s:o}", "baselines", all), &inv->err);
 	}
 	json_decref(all);
 	t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < is->n_baselines; i++)
-		add_baseline(t, is->baselines[i]);
+		add_cpu_baseline_row(t, is->baselines[i]);
 	return output_table_finish(t, &inv->err);
 }
 
 int cmd_cpu_baseline(struct invocation *inv)
 {
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlCpuBaseline body = GANTRY__CTL_CPU_BASELINE__INIT;
 	struct ctl_client *c;
 	int rc = invocation_client(inv, &c);
@@ -170,10 +171,10 @@ int cmd_cpu_baseline(struct invocation *inv)
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_CPU_BASELINE;
 	request.cpu_baseline = &body;
 	if (rc == 0)
-		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_CPU_BASELINE_IS, &answer, &inv->err);
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_CPU_BASELINE_IS, &reply, &inv->err);
 	if (rc < 0)
 		return rc;
-	rc = print_baselines(inv, answer->cpu_baseline_is);
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	rc = print_baselines(inv, reply->cpu_baseline_is);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }

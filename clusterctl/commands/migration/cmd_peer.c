@@ -13,7 +13,7 @@
 
 static int cmd_peer_allow(struct invocation *inv)
 {
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlPeerAllow *allow = PB_NEW(Gantry__CtlPeerAllow, gantry__ctl_peer_allow__init);
 	struct ctl_client *c;
 	int rc = invocation_client(inv, &c);
@@ -29,18 +29,18 @@ static int cmd_peer_allow(struct invocation *inv)
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_PEER_ALLOW_TOKEN;
 	request.peer_allow_token = allow;
 	if (rc == 0)
-		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_TOKEN_MADE, &answer, &inv->err);
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_TOKEN_MADE, &reply, &inv->err);
 	gantry__ctl_peer_allow__free_unpacked(allow, NULL);
 	if (rc < 0)
 		return rc;
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
-		rc = output_object(inv->format, pbjson_from_message(&answer->token_made->base, true), &inv->err);
+		rc = output_object(inv->format, pbjson_from_message(&reply->token_made->base, true), &inv->err);
 	} else {
 		fprintf(stderr, "This token is shown only once. Pass it to 'clusterctl peer create' in cluster %s.\n",
 			inv->args[0]);
-		puts(answer->token_made->token);
+		puts(reply->token_made->token);
 	}
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }
 
@@ -72,7 +72,7 @@ static int cmd_peer_create(struct invocation *inv)
 	return rc;
 }
 
-static char *list_text(char *const *items, size_t n)
+static char *list_to_string(char *const *items, size_t n)
 {
 	struct buf text = {0};
 
@@ -87,7 +87,7 @@ static int cmd_peer_list(struct invocation *inv)
 	static const struct output_column columns[] = {{"Name", false},	 {"Addresses", false}, {"May send here", false},
 						       {"Pools", false}, {"Networks", false},  {"Labels", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, 0, &m);
+	int rc = cmd_fetch_lists(inv, 0, &m);
 
 	if (rc < 0)
 		return rc;
@@ -95,11 +95,11 @@ static int cmd_peer_list(struct invocation *inv)
 	for (size_t i = 0; i < m->model->n_peers; i++) {
 		const Gantry__Peer *p = m->model->peers[i];
 		char *const cells[] = {str_dup(p->name),
-				       list_text(p->addresses, p->n_addresses),
+				       list_to_string(p->addresses, p->n_addresses),
 				       str_dup(p->allowed ? "yes" : "no"),
-				       list_text(p->pools, p->n_pools),
-				       list_text(p->networks, p->n_networks),
-				       list_text(p->labels, p->n_labels)};
+				       list_to_string(p->pools, p->n_pools),
+				       list_to_string(p->networks, p->n_networks),
+				       list_to_string(p->labels, p->n_labels)};
 
 		output_table_row(table, cells, pbjson_from_message(&p->base, true));
 	}

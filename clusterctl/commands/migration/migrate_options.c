@@ -5,13 +5,13 @@
 #include <string.h>
 
 #include "lib/cluster/migration_defaults.h"
-#include "lib/cluster/object_words.h"
+#include "lib/cluster/object_strings.h"
 #include "lib/cluster/units.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 
-static int read_times(const struct invocation *inv, Gantry__MigrationOptions *o, struct err *err)
+static int read_time_limits(const struct invocation *inv, Gantry__MigrationOptions *o, struct err *err)
 {
 	const char *downtime = invocation_option(inv, "max-downtime"), *deadline = invocation_option(inv, "deadline");
 	const char *pause = invocation_option(inv, "max-pause");
@@ -31,7 +31,7 @@ static int read_times(const struct invocation *inv, Gantry__MigrationOptions *o,
 	return rc;
 }
 
-static int read_way(const struct invocation *inv, Gantry__MigrationOptions *o, struct err *err)
+static int read_transport_options(const struct invocation *inv, Gantry__MigrationOptions *o, struct err *err)
 {
 	const char *bandwidth = invocation_option(inv, "bandwidth"), *plane = invocation_option(inv, "plane");
 	const char *compression = invocation_option(inv, "compression"), *channels = invocation_option(inv, "channels");
@@ -56,8 +56,8 @@ static int read_way(const struct invocation *inv, Gantry__MigrationOptions *o, s
 }
 
 /* Returns the first option in the list that is used together with `with`. */
-static int check_pair(const struct invocation *inv, const char *with, const char *const *options, const char *why,
-		      struct err *err)
+static int check_option_conflict(const struct invocation *inv, const char *with, const char *const *options,
+				 const char *why, struct err *err)
 {
 	for (size_t i = 0; invocation_option(inv, with) && options[i]; i++)
 		if (invocation_option(inv, options[i]))
@@ -66,22 +66,22 @@ static int check_pair(const struct invocation *inv, const char *with, const char
 	return 0;
 }
 
-static int check_kind(const struct invocation *inv, struct err *err)
+static int check_migration_mode(const struct invocation *inv, struct err *err)
 {
 	static const char *const live[] = {"live", NULL};
 	static const char *const running[] = {"offline",  "max-downtime", "max-pause", "no-post-copy",
 					      "live",	  "paused",	  "plane",     "compression",
 					      "channels", "bandwidth",	  "deadline",  NULL};
 
-	return check_pair(inv, "offline", live, "the guest is paused during the whole copy", err)
-		       ?: check_pair(inv, "cold", running, "a stopped domain has no memory to migrate", err);
+	return check_option_conflict(inv, "offline", live, "the guest is paused during the whole copy", err)
+		       ?: check_option_conflict(inv, "cold", running, "a stopped domain has no memory to migrate", err);
 }
 
-static int check_pairs(const struct invocation *inv, const Gantry__MigrationOptions *o, struct err *err)
+static int check_option_conflicts(const struct invocation *inv, const Gantry__MigrationOptions *o, struct err *err)
 {
 	static const char *const live[] = {"max-downtime", "max-pause", "no-post-copy", NULL};
 	uint64_t downtime = o->max_downtime_ms ? o->max_downtime_ms : MIGRATION_DOWNTIME_MS_DEFAULT;
-	int rc = check_pair(inv, "offline", live, "the guest is paused during the whole copy", err);
+	int rc = check_option_conflict(inv, "offline", live, "the guest is paused during the whole copy", err);
 
 	if (rc == 0 && o->max_pause_ms != 0 && o->max_pause_ms <= downtime)
 		rc = err_set_status(
@@ -95,12 +95,12 @@ static int check_pairs(const struct invocation *inv, const Gantry__MigrationOpti
 int migrate_options_read_common(const struct invocation *inv, Gantry__MigrationOptions *ret, struct err *err)
 {
 	Gantry__MigrationOptions o = GANTRY__MIGRATION_OPTIONS__INIT;
-	int rc = read_times(inv, &o, err);
+	int rc = read_time_limits(inv, &o, err);
 
 	if (rc == 0)
-		rc = read_way(inv, &o, err);
+		rc = read_transport_options(inv, &o, err);
 	if (rc == 0)
-		rc = check_pairs(inv, &o, err);
+		rc = check_option_conflicts(inv, &o, err);
 	if (rc < 0)
 		return rc;
 	if (invocation_option(inv, "no-post-copy"))
@@ -114,5 +114,5 @@ int migrate_options_read_common(const struct invocation *inv, Gantry__MigrationO
 
 int migrate_options_read(const struct invocation *inv, Gantry__MigrationOptions *ret, struct err *err)
 {
-	return migrate_options_read_common(inv, ret, err) ?: check_kind(inv, err);
+	return migrate_options_read_common(inv, ret, err) ?: check_migration_mode(inv, err);
 }

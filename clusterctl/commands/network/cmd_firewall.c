@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "lib/cluster/firewall.h"
-#include "lib/cluster/object_words.h"
+#include "lib/cluster/object_strings.h"
 #include "lib/cluster/units.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
@@ -18,26 +18,26 @@
 #define COMMAND(x) GANTRY__COMMAND__BODY_##x
 
 /* body: of the kind `asked`, borrowed. Owner of *ret: caller. */
-static int ask(struct invocation *inv, Gantry__CtlMessage__BodyCase asked, void *body,
-	       Gantry__CtlMessage__BodyCase answer, Gantry__CtlMessage **ret)
+static int call_clusterd(struct invocation *inv, Gantry__CtlMessage__BodyCase request_type, void *body,
+			 Gantry__CtlMessage__BodyCase reply, Gantry__CtlMessage **ret)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
 	struct ctl_client *c;
 	int rc = invocation_client(inv, &c);
 
-	request.body_case = asked;
+	request.body_case = request_type;
 	request.firewall_status = body; /* a union: each body has this place */
-	return rc ?: ctl_call(c, &request, answer, ret, &inv->err);
+	return rc ?: ctl_call(c, &request, reply, ret, &inv->err);
 }
 
-static bool is_for_programs(const struct invocation *inv)
+static bool is_structured_output(const struct invocation *inv)
 {
 	return inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML;
 }
 
-static int print_whole(struct invocation *inv, const void *answer)
+static int print_message_object(struct invocation *inv, const void *reply)
 {
-	return output_object(inv->format, pbjson_from_message(answer, true), &inv->err);
+	return output_object(inv->format, pbjson_from_message(reply, true), &inv->err);
 }
 
 static void print_notes(char *const *notes, size_t n)
@@ -49,7 +49,7 @@ static void print_notes(char *const *notes, size_t n)
 
 /* ---- flows --------------------------------------------------------------------- */
 
-static char *peer_text(const Gantry__FirewallDomainFlow *f)
+static char *peer_to_string(const Gantry__FirewallDomainFlow *f)
 {
 	const char *address = *f->peer_ip ? f->peer_ip : f->peer_mac;
 
@@ -67,11 +67,11 @@ static int print_flows(struct invocation *inv, const Gantry__CtlFirewallFlows *f
 		const Gantry__FirewallDomainFlow *f = flows->flows[i];
 		char *const cells[] = {
 			str_dup(f->domain),
-			str_dup(firewall_direction_word(f->direction)),
+			str_dup(firewall_direction_to_string(f->direction)),
 			str_dup(f->service),
-			peer_text(f),
+			peer_to_string(f),
 			str_printf("%" PRIu64, f->count),
-			cmd_time(f->last_ms),
+			cmd_format_time(f->last_ms),
 			str_printf("%s%s%s", dry ? "would be " : "", f->refused ? "refused" : "allowed",
 				   f->spoofed ? ": it posed as this peer" : ""),
 		};
@@ -80,9 +80,9 @@ static int print_flows(struct invocation *inv, const Gantry__CtlFirewallFlows *f
 	return output_table_finish(t, &inv->err);
 }
 
-static void print_dry_summary(const Gantry__CtlFirewallFlows *flows)
+static void print_dry_run_summary(const Gantry__CtlFirewallFlows *flows)
 {
-	_cleanup_free_ char *since = cmd_time(flows->since_ms);
+	_cleanup_free_ char *since = cmd_format_time(flows->since_ms);
 	size_t refused = 0;
 
 	for (size_t i = 0; i < flows->n_flows; i++)
@@ -95,25 +95,25 @@ static void print_dry_summary(const Gantry__CtlFirewallFlows *flows)
 	puts("nothing was changed");
 }
 
-static int ask_flows(struct invocation *inv, Gantry__CtlMessage__BodyCase asked, void *body)
+static int query_flows(struct invocation *inv, Gantry__CtlMessage__BodyCase request_type, void *body)
 {
-	bool dry = asked == BODY(FIREWALL_TRY);
-	Gantry__CtlMessage *answer = NULL;
-	int rc = ask(inv, asked, body, BODY(FIREWALL_FLOWS), &answer);
+	bool dry = request_type == BODY(FIREWALL_TRY);
+	Gantry__CtlMessage *reply = NULL;
+	int rc = call_clusterd(inv, request_type, body, BODY(FIREWALL_FLOWS), &reply);
 
 	if (rc < 0)
 		return rc;
-	const Gantry__CtlFirewallFlows *flows = answer->firewall_flows;
-	if (is_for_programs(inv)) {
-		rc = print_whole(inv, flows);
+	const Gantry__CtlFirewallFlows *flows = reply->firewall_flows;
+	if (is_structured_output(inv)) {
+		rc = print_message_object(inv, flows);
 	} else {
 		if (flows->n_flows || !dry)
 			rc = print_flows(inv, flows, dry);
 		if (dry && inv->format == OUTPUT_TABLE)
-			print_dry_summary(flows);
+			print_dry_run_summary(flows);
 		print_notes(flows->notes, flows->n_notes);
 	}
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }
 
@@ -123,13 +123,13 @@ static int cmd_fw_log(struct invocation *inv)
 
 	if (inv->n_args)
 		body.domain = (char *)inv->args[0];
-	return ask_flows(inv, BODY(FIREWALL_LOG), &body);
+	return query_flows(inv, BODY(FIREWALL_LOG), &body);
 }
 
 /* ---- changes ------------------------------------------------------------------- */
 
 /* Proposes the command, or with --dry-run tries it on the flows. done: NULL for the cluster's own words. */
-static int change(struct invocation *inv, Gantry__Command__BodyCase which, void *body, const char *done)
+static int apply_firewall_change(struct invocation *inv, Gantry__Command__BodyCase which, void *body, const char *done)
 {
 	Gantry__CtlFirewallTry try = GANTRY__CTL_FIREWALL_TRY__INIT;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
@@ -139,7 +139,7 @@ static int change(struct invocation *inv, Gantry__Command__BodyCase which, void 
 	command.body_case = which;
 	command.firewall_add = body; /* a union: each body has this place */
 	try.command = &command;
-	return ask_flows(inv, BODY(FIREWALL_TRY), &try);
+	return query_flows(inv, BODY(FIREWALL_TRY), &try);
 }
 
 /* Reads the rule behind the name of the set. */
@@ -161,40 +161,40 @@ static int cmd_fw_add(struct invocation *inv)
 		return rc;
 	body.set = (char *)inv->args[0];
 	pb_set_string(&body.rule->comment, invocation_option(inv, "comment"));
-	rc = change(inv, COMMAND(FIREWALL_ADD), &body, NULL);
+	rc = apply_firewall_change(inv, COMMAND(FIREWALL_ADD), &body, NULL);
 	gantry__firewall_rule__free_unpacked(body.rule, NULL);
 	return rc;
 }
 
-static int ask_status(struct invocation *inv, const char *set, bool counters, Gantry__CtlMessage **ret)
+static int query_status(struct invocation *inv, const char *set, bool counters, Gantry__CtlMessage **ret)
 {
 	Gantry__CtlFirewallStatus body = GANTRY__CTL_FIREWALL_STATUS__INIT;
 
 	body.set = (char *)set;
 	body.counters = counters;
-	return ask(inv, BODY(FIREWALL_STATUS), &body, BODY(FIREWALL_SETS), ret);
+	return call_clusterd(inv, BODY(FIREWALL_STATUS), &body, BODY(FIREWALL_SETS), ret);
 }
 
 /* Finds the id of the rule that the arguments spell out. */
 static int find_rule(struct invocation *inv, uint64_t *ret)
 {
-	Gantry__CtlMessage *answer = NULL;
+	Gantry__CtlMessage *reply = NULL;
 	Gantry__FirewallRule *rule;
 	int rc = read_rule(inv, &rule);
 
 	if (rc < 0)
 		return rc;
-	_cleanup_free_ char *text = firewall_rule_text(rule);
+	_cleanup_free_ char *text = firewall_rule_to_string(rule);
 	gantry__firewall_rule__free_unpacked(rule, NULL);
-	rc = ask_status(inv, inv->args[0], false, &answer);
+	rc = query_status(inv, inv->args[0], false, &reply);
 	if (rc < 0)
 		return rc;
-	const Gantry__FirewallSetStatus *set = *inv->args[0] ? answer->firewall_sets->sets[0] : NULL;
+	const Gantry__FirewallSetStatus *set = *inv->args[0] ? reply->firewall_sets->sets[0] : NULL;
 	*ret = 0;
 	for (size_t i = 0; set && i < set->n_rules; i++)
 		if (strcmp(set->rules[i]->text, text) == 0)
 			*ret = set->rules[i]->id;
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return *ret ? 0
 		    : err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
 				     "rule set '%s' has no rule '%s'; see 'clusterctl fw show'", inv->args[0], text);
@@ -211,10 +211,10 @@ static int cmd_fw_remove(struct invocation *inv)
 		return rc;
 	body.set = (char *)inv->args[0];
 	body.rule_id = (uint32_t)id;
-	return change(inv, COMMAND(FIREWALL_REMOVE), &body, NULL);
+	return apply_firewall_change(inv, COMMAND(FIREWALL_REMOVE), &body, NULL);
 }
 
-static int use(struct invocation *inv, bool stop)
+static int set_rule_set_members(struct invocation *inv, bool stop)
 {
 	const char *who = invocation_option(inv, "for");
 	Gantry__CmdFirewallUse *body;
@@ -227,19 +227,19 @@ static int use(struct invocation *inv, bool stop)
 	pb_set_string(&body->set, inv->args[0]);
 	cmd_split_list(who, &body->who, &body->n_who);
 	body->stop = stop;
-	rc = change(inv, COMMAND(FIREWALL_USE), body, NULL);
+	rc = apply_firewall_change(inv, COMMAND(FIREWALL_USE), body, NULL);
 	gantry__cmd_firewall_use__free_unpacked(body, NULL);
 	return rc;
 }
 
 static int cmd_fw_use(struct invocation *inv)
 {
-	return use(inv, false);
+	return set_rule_set_members(inv, false);
 }
 
 static int cmd_fw_unuse(struct invocation *inv)
 {
-	return use(inv, true);
+	return set_rule_set_members(inv, true);
 }
 
 static int cmd_fw_delete(struct invocation *inv)
@@ -249,7 +249,7 @@ static int cmd_fw_delete(struct invocation *inv)
 
 	body.set = (char *)inv->args[0];
 	body.force = invocation_option(inv, "force") != NULL;
-	return change(inv, COMMAND(FIREWALL_DELETE), &body, done);
+	return apply_firewall_change(inv, COMMAND(FIREWALL_DELETE), &body, done);
 }
 
 /* ---- the sets ------------------------------------------------------------------ */
@@ -258,17 +258,17 @@ static int cmd_fw_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {
 		{"Set", false}, {"Rules", true}, {"Used for", false}, {"Domains", true}};
-	Gantry__CtlMessage *answer = NULL;
-	int rc = ask_status(inv, "", false, &answer);
+	Gantry__CtlMessage *reply = NULL;
+	int rc = query_status(inv, "", false, &reply);
 
 	if (rc < 0)
 		return rc;
-	const Gantry__CtlFirewallSets *all = answer->firewall_sets;
+	const Gantry__CtlFirewallSets *all = reply->firewall_sets;
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < all->n_sets; i++) {
 		const Gantry__FirewallSetStatus *set = all->sets[i];
 		char *const cells[] = {str_dup(set->name), str_printf("%zu", set->n_rules),
-				       set->n_who ? words_joined(set->who, set->n_who) : str_dup("-"),
+				       set->n_who ? strings_join(set->who, set->n_who) : str_dup("-"),
 				       str_printf("%u", set->domain_count)};
 
 		output_table_row(t, cells, pbjson_from_message(&set->base, true));
@@ -277,16 +277,16 @@ static int cmd_fw_list(struct invocation *inv)
 	if (inv->format == OUTPUT_TABLE && all->unprotected)
 		printf("%u domain%s no set, and accept%s all connections\n", all->unprotected,
 		       all->unprotected == 1 ? " uses" : "s use", all->unprotected == 1 ? "s" : "");
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }
 
-static int print_set(struct invocation *inv, const Gantry__FirewallSetStatus *set)
+static int print_rule_set(struct invocation *inv, const Gantry__FirewallSetStatus *set)
 {
 	static const struct output_column columns[] = {
 		{"ID", true}, {"Allows", false}, {"Connections", true}, {"Comment", false}};
-	_cleanup_free_ char *who = words_joined(set->who, set->n_who),
-			    *domains = words_joined(set->domains, set->n_domains);
+	_cleanup_free_ char *who = strings_join(set->who, set->n_who),
+			    *domains = strings_join(set->domains, set->n_domains);
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
 	if (inv->format == OUTPUT_TABLE) {
@@ -306,23 +306,23 @@ static int print_set(struct invocation *inv, const Gantry__FirewallSetStatus *se
 
 static int cmd_fw_show(struct invocation *inv)
 {
-	Gantry__CtlMessage *answer = NULL;
-	int rc = ask_status(inv, inv->n_args ? inv->args[0] : "", true, &answer);
+	Gantry__CtlMessage *reply = NULL;
+	int rc = query_status(inv, inv->n_args ? inv->args[0] : "", true, &reply);
 
 	if (rc < 0)
 		return rc;
-	const Gantry__CtlFirewallSets *all = answer->firewall_sets;
-	if (is_for_programs(inv)) {
-		rc = print_whole(inv, all);
+	const Gantry__CtlFirewallSets *all = reply->firewall_sets;
+	if (is_structured_output(inv)) {
+		rc = print_message_object(inv, all);
 	} else {
 		for (size_t i = 0; rc == 0 && i < all->n_sets; i++) {
 			if (i && inv->format == OUTPUT_TABLE)
 				putchar('\n');
-			rc = print_set(inv, all->sets[i]);
+			rc = print_rule_set(inv, all->sets[i]);
 		}
 		print_notes(all->notes, all->n_notes);
 	}
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }
 
@@ -332,7 +332,7 @@ static int cmd_fw_test(struct invocation *inv)
 {
 	Gantry__CtlFirewallTest body = GANTRY__CTL_FIREWALL_TEST__INIT;
 	const char *target = inv->args[1], *colon = strrchr(target, ':');
-	Gantry__CtlMessage *answer = NULL;
+	Gantry__CtlMessage *reply = NULL;
 	int rc;
 
 	if (!colon)
@@ -343,22 +343,22 @@ static int cmd_fw_test(struct invocation *inv)
 	body.from = (char *)inv->args[0];
 	body.to = to;
 	body.service = (char *)colon + 1;
-	rc = ask(inv, BODY(FIREWALL_TEST), &body, BODY(FIREWALL_TESTED), &answer);
+	rc = call_clusterd(inv, BODY(FIREWALL_TEST), &body, BODY(FIREWALL_TESTED), &reply);
 	if (rc < 0)
 		return rc;
-	const Gantry__CtlFirewallTested *tested = answer->firewall_tested;
-	if (is_for_programs(inv)) {
-		rc = print_whole(inv, tested);
+	const Gantry__CtlFirewallTested *tested = reply->firewall_tested;
+	if (is_structured_output(inv)) {
+		rc = print_message_object(inv, tested);
 	} else {
 		puts(tested->allowed ? "allowed" : "refused");
 		for (size_t i = 0; i < tested->n_verdicts; i++)
 			printf("  %s, %s: %s\n", tested->verdicts[i]->domain,
-			       firewall_direction_word(tested->verdicts[i]->direction), tested->verdicts[i]->why);
+			       firewall_direction_to_string(tested->verdicts[i]->direction), tested->verdicts[i]->why);
 		print_notes(tested->notes, tested->n_notes);
 	}
 	if (rc == 0 && !tested->allowed)
 		rc = STATUS(FAILED);
-	gantry__ctl_message__free_unpacked(answer, NULL);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }
 

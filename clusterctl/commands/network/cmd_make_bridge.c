@@ -1,4 +1,4 @@
-/* cluster make-bridge: moves the host's only network card, with its address, to a bridge. A background process reverts
+/* cluster make-bridge: moves the host's only NIC, with its address, to a bridge. A background process reverts
  * this after a while unless somebody who can still reach the host runs it with --keep. Until then
  * /etc/network/interfaces does not change, so that a reboot reverts it, too. */
 #include <errno.h>
@@ -27,32 +27,32 @@
 #define TAKEN_BACK PATH_RUN "/interfaces.taken-back"
 #define LOG PATH_LOG "/make-bridge.log"
 
-static bool run(const char *const *argv)
+static bool run_program(const char *const *argv)
 {
 	return spawn_run(&(struct spawn_options){.argv = argv, SPAWN_INHERIT_STDIO}, NULL) == 0;
 }
 
-static bool set_up(const char *file, const char *interface)
+static bool bring_interface_up(const char *file, const char *interface)
 {
-	return run((const char *const[]){"ifup", "-i", file, interface, NULL});
+	return run_program((const char *const[]){"ifup", "-i", file, interface, NULL});
 }
 
 /* --force: also replace what somebody else has configured */
-static void take_down(const char *file, const char *interface)
+static void bring_interface_down(const char *file, const char *interface)
 {
-	run((const char *const[]){"ifdown", "--force", "-i", file, interface, NULL});
+	run_program((const char *const[]){"ifdown", "--force", "-i", file, interface, NULL});
 }
 
 /* ---- the background process ---- */
 
-static void go_back(const char *bridge, const char *card)
+static void roll_back_network(const char *bridge, const char *nic)
 {
 	if (rename(WAITING, TAKEN_BACK) < 0)
 		return;
-	take_down(TAKEN_BACK, bridge);
+	bring_interface_down(TAKEN_BACK, bridge);
 	/* Removes what may be only half set up. */
-	run((const char *const[]){"ip", "link", "delete", bridge, NULL});
-	set_up(INTERFACES, card);
+	run_program((const char *const[]){"ip", "link", "delete", bridge, NULL});
+	bring_interface_up(INTERFACES, nic);
 	unlink(TAKEN_BACK);
 }
 
@@ -61,7 +61,7 @@ struct change {
 	int result_fd; /* receives one byte, whether the bridge is up */
 };
 
-static int change_and_wait(void *data)
+static int apply_and_await_confirm(void *data)
 {
 	const struct change *c = data;
 	int log = open(LOG, O_WRONLY | O_CREAT | O_TRUNC, 0640), null = open("/dev/null", O_RDONLY);
@@ -74,30 +74,30 @@ static int change_and_wait(void *data)
 	dup2(null, STDIN_FILENO);
 	dup2(log, STDOUT_FILENO);
 	dup2(log, STDERR_FILENO);
-	take_down(INTERFACES, c->nic);
-	up = set_up(WAITING, c->bridge);
+	bring_interface_down(INTERFACES, c->nic);
+	up = bring_interface_up(WAITING, c->bridge);
 	if (!up)
-		go_back(c->bridge, c->nic);
+		roll_back_network(c->bridge, c->nic);
 	/* The caller may have ended. */
 	if (write(c->result_fd, &up, 1) < 0)
 		fprintf(stderr, "the caller has ended\n");
 	if (!up)
 		return 1;
 	sleep(WITHIN_S);
-	go_back(c->bridge, c->nic);
+	roll_back_network(c->bridge, c->nic);
 	return 0;
 }
 
 /* ---- the command ---- */
 
-static int check(struct invocation *inv, const char *bridge, const char *card)
+static int check_bridge_and_nic(struct invocation *inv, const char *bridge, const char *nic)
 {
-	int rc = host_setup_check_user(&inv->err);
+	int rc = host_setup_require_root(&inv->err);
 
 	if (rc < 0)
 		return rc;
-	if (!if_nametoindex(card))
-		return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no interface %s; see 'ip link'", card);
+	if (!if_nametoindex(nic))
+		return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no interface %s; see 'ip link'", nic);
 	if (if_nametoindex(bridge))
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "interface %s already exists", bridge);
 	if (strlen(bridge) >= IFNAMSIZ || strpbrk(bridge, " \t/:#"))
@@ -107,13 +107,13 @@ static int check(struct invocation *inv, const char *bridge, const char *card)
 	return 0;
 }
 
-static int write_waiting(struct invocation *inv, const char *bridge, const char *card)
+static int write_pending_interfaces(struct invocation *inv, const char *bridge, const char *nic)
 {
 	struct buf before = {0}, after = {0};
 	int rc = atomic_file_read(INTERFACES, INTERFACES_MAX, &before, &inv->err);
 
 	if (rc == 0)
-		rc = interfaces_file_bridge(buf_str(&before), card, bridge, &after, &inv->err);
+		rc = interfaces_file_add_bridge(buf_str(&before), nic, bridge, &after, &inv->err);
 	if (rc == 0)
 		rc = path_make_dirs(PATH_RUN, 0755, &inv->err);
 	if (rc == 0)
@@ -125,16 +125,17 @@ static int write_waiting(struct invocation *inv, const char *bridge, const char 
 	return rc;
 }
 
-static int make(struct invocation *inv, const char *bridge, const char *card)
+static int make_bridge(struct invocation *inv, const char *bridge, const char *nic)
 {
-	int ends[2], rc = check(inv, bridge, card);
+	int ends[2], rc = check_bridge_and_nic(inv, bridge, nic);
 	char up = 0;
 
 	if (rc == 0)
-		rc = write_waiting(inv, bridge, card);
+		rc = write_pending_interfaces(inv, bridge, nic);
 	if (rc < 0)
 		return rc;
-	if (pipe2(ends, O_CLOEXEC) < 0 || spawn_function(change_and_wait, &(struct change){bridge, card, ends[1]}) < 0)
+	if (pipe2(ends, O_CLOEXEC) < 0 ||
+	    spawn_function(apply_and_await_confirm, &(struct change){bridge, nic, ends[1]}) < 0)
 		return err_set(&inv->err, errno, "cannot start a process: %s", strerror(errno));
 	close(ends[1]);
 	if (read(ends[0], &up, 1) != 1)
@@ -145,14 +146,14 @@ static int make(struct invocation *inv, const char *bridge, const char *card)
 			       bridge);
 	printf("%s now has %s and its addresses. If you can still reach this host, confirm within %d s, or the change "
 	       "is reverted:\n  clusterctl cluster make-bridge --keep\n",
-	       bridge, card, WITHIN_S);
+	       bridge, nic, WITHIN_S);
 	return 0;
 }
 
-static int keep(struct invocation *inv)
+static int confirm_bridge(struct invocation *inv)
 {
 	struct buf before = {0}, after = {0};
-	int rc = host_setup_check_user(&inv->err);
+	int rc = host_setup_require_root(&inv->err);
 
 	if (rc < 0)
 		return rc;
@@ -182,6 +183,6 @@ int cmd_cluster_make_bridge(struct invocation *inv)
 
 	if (kept != (inv->n_args == 0) || inv->n_args == 1)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-				      "specify either a bridge and its network card, or --keep");
-	return kept ? keep(inv) : make(inv, inv->args[0], inv->args[1]);
+				      "specify either a bridge and its NIC, or --keep");
+	return kept ? confirm_bridge(inv) : make_bridge(inv, inv->args[0], inv->args[1]);
 }

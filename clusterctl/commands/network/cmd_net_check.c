@@ -12,16 +12,16 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
-#define ANSWER_MS 15000
+#define REPLY_MS 15000
 
 /* Each host gets its own connection, because a connection returns answers in order and the hosts answer in any order.
  */
-struct asked {
+struct host_query {
 	struct ctl_client *client;
 	uint64_t id;
 	bool sent;
 	struct err err;
-	Gantry__CtlMessage *answer;
+	Gantry__CtlMessage *reply;
 };
 
 /* Returns the hosts that can answer. Owner of *ret: caller. */
@@ -34,7 +34,7 @@ static void list_addresses(const Gantry__ClusterModel *s, const Gantry__Network 
 			_cleanup_free_ char *list = str_dup(spec->nics[k]->ip);
 			char *rest = NULL;
 
-			if (!network_has_card(network, spec->nics[k]))
+			if (!network_has_nic(network, spec->nics[k]))
 				continue;
 			for (char *ip = strtok_r(list, " ", &rest); ip; ip = strtok_r(NULL, " ", &rest))
 				if (ipv4_parse(ip) != 0)
@@ -43,7 +43,7 @@ static void list_addresses(const Gantry__ClusterModel *s, const Gantry__Network 
 	}
 }
 
-static void ask(const struct invocation *inv, const Gantry__NetworkCheck *check, struct asked *ret)
+static void send_network_check(const struct invocation *inv, const Gantry__NetworkCheck *check, struct host_query *ret)
 {
 	const struct ctl_options options = {
 		.socket = inv->socket, .host = inv->host, .timeout_ms = inv->timeout_s * 1000};
@@ -59,23 +59,23 @@ static void ask(const struct invocation *inv, const Gantry__NetworkCheck *check,
 	ret->sent = rc == 0;
 }
 
-static void hear(uint64_t deadline_ms, struct asked *asked, struct network_said *said)
+static void receive_network_check(uint64_t deadline_ms, struct host_query *query, struct network_reply *result)
 {
-	int rc = asked->sent ? ctl_receive(asked->client, asked->id, deadline_ms, &asked->answer, &asked->err) : -EIO;
+	int rc = query->sent ? ctl_receive(query->client, query->id, deadline_ms, &query->reply, &query->err) : -EIO;
 
-	if (rc == 0 && asked->answer->body_case == GANTRY__CTL_MESSAGE__BODY_NETWORK_FACTS)
-		said->facts = asked->answer->network_facts;
+	if (rc == 0 && query->reply->body_case == GANTRY__CTL_MESSAGE__BODY_NETWORK_FACTS)
+		result->facts = query->reply->network_facts;
 	else
-		said->no_answer = asked->err.text;
+		result->no_reply = query->err.text;
 }
 
 /* network: NULL for the hosts' own bridges */
-static int check(struct invocation *inv, const Gantry__ClusterModel *s, const Gantry__Network *network,
-		 struct findings *found)
+static int check_network(struct invocation *inv, const Gantry__ClusterModel *s, const Gantry__Network *network,
+			 struct findings *found)
 {
 	Gantry__NetworkCheck *body = PB_NEW(Gantry__NetworkCheck, gantry__network_check__init);
-	struct network_said *said = mem_alloc(s->n_hosts * sizeof(*said));
-	struct asked *asked = mem_alloc(s->n_hosts * sizeof(*asked));
+	struct network_reply *result = mem_alloc(s->n_hosts * sizeof(*result));
+	struct host_query *query = mem_alloc(s->n_hosts * sizeof(*query));
 	uint8_t run[8];
 	size_t n = 0;
 	int rc = getrandom(run, sizeof(run), 0) == sizeof(run)
@@ -88,21 +88,21 @@ static int check(struct invocation *inv, const Gantry__ClusterModel *s, const Ga
 	for (size_t i = 0; rc == 0 && i < s->n_hosts; i++) {
 		if (s->hosts[i]->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE)
 			continue;
-		said[n].host = s->hosts[i];
+		result[n].host = s->hosts[i];
 		pb_set_string(&body->host, s->hosts[i]->name);
 		body->node_id = s->hosts[i]->node_id;
-		ask(inv, body, &asked[n++]);
+		send_network_check(inv, body, &query[n++]);
 	}
 	for (size_t i = 0; i < n; i++)
-		hear(clock_monotonic_ms() + ANSWER_MS, &asked[i], &said[i]);
-	network_compare(s, network, said, n, found);
+		receive_network_check(clock_monotonic_ms() + REPLY_MS, &query[i], &result[i]);
+	network_compare(s, network, result, n, found);
 	for (size_t i = 0; i < n; i++) {
-		if (asked[i].answer)
-			gantry__ctl_message__free_unpacked(asked[i].answer, NULL);
-		ctl_client_free(asked[i].client);
+		if (query[i].reply)
+			gantry__ctl_message__free_unpacked(query[i].reply, NULL);
+		ctl_client_free(query[i].client);
 	}
-	free(said);
-	free(asked);
+	free(result);
+	free(query);
 	gantry__network_check__free_unpacked(body, NULL);
 	return rc;
 }
@@ -113,17 +113,17 @@ int cmd_net_check(struct invocation *inv)
 	struct findings found = {0};
 	Gantry__CtlModel *m = NULL;
 	bool known = !name;
-	int rc = cmd_model_lists(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
 	if (!name)
-		rc = check(inv, m->model, NULL, &found);
+		rc = check_network(inv, m->model, NULL, &found);
 	for (size_t i = 0; rc == 0 && i < m->model->n_networks; i++) {
 		if (name && strcmp(m->model->networks[i]->name, name) != 0)
 			continue;
 		known = true;
-		rc = check(inv, m->model, m->model->networks[i], &found);
+		rc = check_network(inv, m->model, m->model->networks[i], &found);
 	}
 	if (!known)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no network '%.60s'; see 'clusterctl net list'",

@@ -36,7 +36,7 @@ int cmd_net_delete(struct invocation *inv)
 }
 
 /* Returns the network's state on the hosts. Owner: caller. */
-static char *condition(const Gantry__CtlModel *m, const Gantry__Network *n)
+static char *network_status_to_string(const Gantry__CtlModel *m, const Gantry__Network *n)
 {
 	struct buf problems = {0};
 	size_t ok = 0;
@@ -44,13 +44,13 @@ static char *condition(const Gantry__CtlModel *m, const Gantry__Network *n)
 
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
-		const Gantry__NetworkReport *said = view_network_report(view_host_soft(m, h->node_id), n);
+		const Gantry__NetworkReport *report = view_network_report(view_find_host_report(m, h->node_id), n);
 
-		if (!said)
+		if (!report)
 			continue;
-		ok += said->ok;
-		if (!said->ok)
-			buf_printf(&problems, "%s%s: %s", problems.len ? "; " : "", h->name, said->reason);
+		ok += report->ok;
+		if (!report->ok)
+			buf_printf(&problems, "%s%s: %s", problems.len ? "; " : "", h->name, report->reason);
 	}
 	text = problems.len ? str_dup(buf_str(&problems))
 	       : ok	    ? str_printf("ok on %zu host%s", ok, ok == 1 ? "" : "s")
@@ -64,7 +64,7 @@ int cmd_net_list(struct invocation *inv)
 	static const struct output_column columns[] = {
 		{"Network", false}, {"Kind", false}, {"Gateway", false}, {"Domains", true}, {"Condition", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
@@ -74,10 +74,10 @@ int cmd_net_list(struct invocation *inv)
 		json_t *json = view_network_json(m, n, inv->whole);
 		char *const cells[] = {
 			str_dup(n->name),
-			network_kind_text(n),
+			network_kind_to_string(n),
 			str_dup(n->gateway[0] != '\0' ? n->gateway : "-"),
 			str_printf("%zu", json_array_size(json_object_get(json, "members"))),
-			condition(m, n),
+			network_status_to_string(m, n),
 		};
 		output_table_row(t, cells, json);
 	}
@@ -86,9 +86,9 @@ int cmd_net_list(struct invocation *inv)
 	return rc;
 }
 
-static const Gantry__Network *find(struct invocation *inv, const Gantry__CtlModel *m)
+static const Gantry__Network *find_network(struct invocation *inv, const Gantry__CtlModel *m)
 {
-	const Gantry__Network *n = view_network(m, inv->args[0]);
+	const Gantry__Network *n = view_find_network(m, inv->args[0]);
 
 	if (!n)
 		err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no network '%.60s'; see 'clusterctl net list'",
@@ -100,11 +100,11 @@ int cmd_net_show(struct invocation *inv)
 {
 	const Gantry__Network *n;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
-	n = find(inv, m);
+	n = find_network(inv, m);
 	rc = -ENOENT;
 	if (n)
 		rc = output_object(inv->format, view_network_json(m, n, inv->whole), &inv->err);

@@ -10,7 +10,7 @@
 #define NAMED_MOST 8
 
 /* Returns "volumes a, b and 3 more, 1 saved image", or "" for nothing. */
-static void lost_with(const Gantry__ClusterModel *s, const char *pool, struct buf *ret)
+static void describe_pool_contents(const Gantry__ClusterModel *s, const char *pool, struct buf *ret)
 {
 	size_t volumes = 0, images = 0;
 
@@ -28,19 +28,19 @@ static void lost_with(const Gantry__ClusterModel *s, const char *pool, struct bu
 		buf_printf(ret, "%s%zu saved image%s", volumes ? ", " : "", images, images == 1 ? "" : "s");
 }
 
-static int ask_first(struct invocation *inv, const char *pool)
+static int require_confirmation(struct invocation *inv, const char *pool)
 {
 	Gantry__CtlModel *m = NULL;
 	struct buf lost = {0};
-	int rc = cmd_model_lists(inv, NEEDS(POOL) | NEEDS(VOLUME) | NEEDS(IMAGE), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(POOL) | NEEDS(VOLUME) | NEEDS(IMAGE), &m);
 
 	if (rc < 0)
 		return rc;
-	if (!view_pool(m, pool))
+	if (!view_find_pool(m, pool))
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'",
 				    pool);
 	else {
-		lost_with(m->model, pool, &lost);
+		describe_pool_contents(m->model, pool, &lost);
 		rc = err_set_status(&inv->err, EPERM, STATUS(NEEDS_FORCE),
 				    "this removes pool '%s' with %s from the cluster; if the storage is lost for good, "
 				    "confirm with --yes",
@@ -57,7 +57,7 @@ int cmd_pool_forget(struct invocation *inv)
 	_cleanup_free_ char *done = str_printf("pool %s is removed, with everything in it", inv->args[0]);
 
 	if (!invocation_option(inv, "yes"))
-		return ask_first(inv, inv->args[0]);
+		return require_confirmation(inv, inv->args[0]);
 	body.name = (char *)inv->args[0];
 	body.forget = true;
 	return task_run(inv, &body.base, done);
@@ -67,7 +67,7 @@ int cmd_vol_forget(struct invocation *inv)
 {
 	Gantry__CmdVolumeDelete body = GANTRY__CMD_VOLUME_DELETE__INIT;
 	_cleanup_free_ char *pool = NULL, *name = NULL, *done = str_printf("%s is removed", inv->args[0]);
-	int rc = cmd_split_volume(inv, inv->args[0], &pool, &name);
+	int rc = cmd_split_volume_name(inv, inv->args[0], &pool, &name);
 
 	if (rc == 0 && !invocation_option(inv, "yes"))
 		rc = err_set_status(&inv->err, EPERM, STATUS(NEEDS_FORCE),

@@ -8,13 +8,13 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 
-struct answer {
+struct reply {
 	Gantry__CtlMessage *message;
 	struct err err;
 };
 
-static void ask(struct ctl_client *c, const Gantry__Pool *pool, const char *host, struct answer *ret,
-		struct pool_said *said)
+static void query_pool_on_host(struct ctl_client *c, const Gantry__Pool *pool, const char *host, struct reply *ret,
+			       struct pool_reply *result)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__PoolCheck body = GANTRY__POOL_CHECK__INIT;
@@ -26,14 +26,14 @@ static void ask(struct ctl_client *c, const Gantry__Pool *pool, const char *host
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_POOL_CHECK;
 	request.pool_check = &body;
 	rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_POOL_CHECKED, &ret->message, &ret->err);
-	*said = (struct pool_said){
-		.host = host, .report = rc == 0 ? ret->message->pool_checked : NULL, .no_answer = ret->err.text};
+	*result = (struct pool_reply){
+		.host = host, .report = rc == 0 ? ret->message->pool_checked : NULL, .no_reply = ret->err.text};
 }
 
-static int check(struct invocation *inv, const Gantry__ClusterModel *s, const Gantry__Pool *pool)
+static int check_pool(struct invocation *inv, const Gantry__ClusterModel *s, const Gantry__Pool *pool)
 {
-	struct answer *answers = mem_alloc((s->n_hosts + 1) * sizeof(*answers));
-	struct pool_said *said = mem_alloc((s->n_hosts + 1) * sizeof(*said));
+	struct reply *replies = mem_alloc((s->n_hosts + 1) * sizeof(*replies));
+	struct pool_reply *result = mem_alloc((s->n_hosts + 1) * sizeof(*result));
 	struct findings found = {0};
 	struct ctl_client *c;
 	int rc = invocation_client(inv, &c);
@@ -42,21 +42,21 @@ static int check(struct invocation *inv, const Gantry__ClusterModel *s, const Ga
 	for (size_t i = 0; rc == 0 && i < s->n_hosts; i++) {
 		if (s->hosts[i]->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE)
 			continue;
-		ask(c, pool, s->hosts[i]->name, &answers[n], &said[n]);
+		query_pool_on_host(c, pool, s->hosts[i]->name, &replies[n], &result[n]);
 		n++;
 	}
 	if (rc == 0) {
-		pool_compare(s, pool, said, n, &found);
+		pool_compare_hosts(s, pool, result, n, &found);
 		rc = cmd_print_findings(inv, &found);
 	}
 	if (rc == 0 && found.n > 0)
 		rc = STATUS(FAILED);
 	findings_free(&found);
 	for (size_t i = 0; i < n; i++)
-		if (answers[i].message)
-			gantry__ctl_message__free_unpacked(answers[i].message, NULL);
-	free(answers);
-	free(said);
+		if (replies[i].message)
+			gantry__ctl_message__free_unpacked(replies[i].message, NULL);
+	free(replies);
+	free(result);
 	return rc;
 }
 
@@ -68,11 +68,11 @@ int cmd_pool_check(struct invocation *inv)
 	int rc = cmd_pool_client(inv, &c);
 
 	if (rc == 0)
-		rc = cmd_model_lists(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(VOLUME), &m);
+		rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(VOLUME), &m);
 	if (rc < 0)
 		return rc;
-	pool = view_pool(m, inv->args[0]);
-	rc = pool ? check(inv, m->model, pool)
+	pool = view_find_pool(m, inv->args[0]);
+	rc = pool ? check_pool(inv, m->model, pool)
 		  : err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'",
 				   inv->args[0]);
 	gantry__ctl_model__free_unpacked(m, NULL);

@@ -12,7 +12,7 @@
 
 #define EVERY_S 900
 
-static char *state_of(const Gantry__Domain *d, uint64_t now_ms)
+static char *replica_state_to_string(const Gantry__Domain *d, uint64_t now_ms)
 {
 	_cleanup_free_ char *text = async_replica_view_text(d, now_ms);
 
@@ -28,13 +28,13 @@ static void add_row(struct output_table *t, const Gantry__Domain *d, uint64_t no
 			       units_format_seconds(c->every_s),
 			       c->rpo_s ? units_format_seconds(c->rpo_s) : str_dup("-"),
 			       c->time_ms ? units_format_bytes(c->sent_bytes) : str_dup("-"),
-			       state_of(d, now_ms)};
+			       replica_state_to_string(d, now_ms)};
 
 	output_table_row(t, cells, async_replica_view_json(d, now_ms));
 }
 
 /* only: NULL for all. */
-static int list(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *only)
+static int list_replicas(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *only)
 {
 	static const struct output_column columns[] = {{"Domain", false}, {"From", false}, {"To", false},
 						       {"Every", true},	  {"RPO", true},   {"Last sent", true},
@@ -47,7 +47,7 @@ static int list(struct invocation *inv, const Gantry__CtlModel *m, const Gantry_
 	return output_table_finish(t, &inv->err);
 }
 
-static int read_time(struct invocation *inv, const char *option, uint64_t min, uint32_t *ret_s)
+static int read_duration(struct invocation *inv, const char *option, uint64_t min, uint32_t *ret_s)
 {
 	const char *text = invocation_option(inv, option);
 	_cleanup_free_ char *what = str_printf("--%s", option);
@@ -59,7 +59,7 @@ static int read_time(struct invocation *inv, const char *option, uint64_t min, u
 }
 
 /* What the options do not name stays as it is. */
-static int set(struct invocation *inv, const Gantry__Domain *d)
+static int set_replication(struct invocation *inv, const Gantry__Domain *d)
 {
 	Gantry__CmdReplicationSet body = GANTRY__CMD_REPLICATION_SET__INIT;
 	const char *to = invocation_option(inv, "to");
@@ -74,7 +74,8 @@ static int set(struct invocation *inv, const Gantry__Domain *d)
 	body.host = to ? (char *)to : d->replica->host;
 	body.every_s = d->replica ? d->replica->every_s : EVERY_S;
 	body.rpo_s = d->replica ? d->replica->rpo_s : 0;
-	rc = read_time(inv, "every", ASYNC_REPLICA_EVERY_S_MIN, &body.every_s) ?: read_time(inv, "rpo", 0, &body.rpo_s);
+	rc = read_duration(inv, "every", ASYNC_REPLICA_EVERY_S_MIN, &body.every_s)
+		     ?: read_duration(inv, "rpo", 0, &body.rpo_s);
 	if (rc < 0)
 		return rc;
 	_cleanup_free_ char *every = units_format_seconds(body.every_s);
@@ -96,10 +97,10 @@ static int delete_replica(struct invocation *inv, const Gantry__Domain *d)
 	return task_run(inv, &body.base, done);
 }
 
-static int promote(struct invocation *inv, const Gantry__Domain *d)
+static int promote_replica(struct invocation *inv, const Gantry__Domain *d)
 {
 	Gantry__CmdReplicationPromote body = GANTRY__CMD_REPLICATION_PROMOTE__INIT;
-	_cleanup_free_ char *lost = units_format_ms(d->replica ? async_replica_lacks_ms(d, 0) : 0);
+	_cleanup_free_ char *lost = units_format_ms(d->replica ? async_replica_lag_ms(d, 0) : 0);
 	_cleanup_free_ char *done =
 		str_printf("the replica on %s is promoted: %s has lost the last %s; %s",
 			   d->replica ? d->replica->host : "", d->spec->name, lost,
@@ -111,15 +112,15 @@ static int promote(struct invocation *inv, const Gantry__Domain *d)
 }
 
 /* Runs an action on the domain that the first argument names. */
-static int with_domain(struct invocation *inv, int (*action)(struct invocation *inv, const Gantry__Domain *d))
+static int run_on_domain(struct invocation *inv, int (*action)(struct invocation *inv, const Gantry__Domain *d))
 {
 	const Gantry__Domain *d = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
-	rc = cmd_domain_named(inv, m, &d) ?: action(inv, d);
+	rc = cmd_find_domain(inv, m, &d) ?: action(inv, d);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -128,29 +129,29 @@ int cmd_replication_list(struct invocation *inv)
 {
 	const Gantry__Domain *only = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
 	if (inv->n_args)
-		rc = cmd_domain_named(inv, m, &only);
+		rc = cmd_find_domain(inv, m, &only);
 	if (rc == 0)
-		rc = list(inv, m, only);
+		rc = list_replicas(inv, m, only);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
 
 int cmd_replication_set(struct invocation *inv)
 {
-	return with_domain(inv, set);
+	return run_on_domain(inv, set_replication);
 }
 
 int cmd_replication_delete(struct invocation *inv)
 {
-	return with_domain(inv, delete_replica);
+	return run_on_domain(inv, delete_replica);
 }
 
 int cmd_replication_promote(struct invocation *inv)
 {
-	return with_domain(inv, promote);
+	return run_on_domain(inv, promote_replica);
 }

@@ -7,7 +7,7 @@
 #include "lib/cluster/pool_kind.h"
 #include "lib/cluster/units.h"
 #include "lib/view/replica_view.h"
-#include "lib/view/pool_room.h"
+#include "lib/view/pool_capacity.h"
 #include "lib/cluster/volume_name.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
@@ -24,16 +24,16 @@
 /* Splits POOL/NAME for a new volume. */
 static int split_new_volume(struct invocation *inv, const char *text, char **ret_pool, char **ret_name)
 {
-	int rc = cmd_split_volume(inv, text, ret_pool, ret_name);
+	int rc = cmd_split_volume_name(inv, text, ret_pool, ret_name);
 
-	if (rc == 0 && !volume_name_ok(*ret_name))
+	if (rc == 0 && !volume_name_is_valid(*ret_name))
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				    "invalid volume name '%.60s': use " VOLUME_NAME_RULE ", at most %d characters",
 				    *ret_name, LIMIT_NAME_CHARS);
 	return rc;
 }
 
-int cmd_volume_size(struct invocation *inv, const char *text, uint64_t *ret)
+int cmd_parse_volume_size(struct invocation *inv, const char *text, uint64_t *ret)
 {
 	int rc = units_parse_bytes("the size", text, 0, ret, &inv->err);
 
@@ -47,7 +47,8 @@ int cmd_volume_size(struct invocation *inv, const char *text, uint64_t *ret)
 	return rc;
 }
 
-int cmd_volume_new(struct invocation *inv, const char *format, char **ret_pool, char **ret_name, Gantry__Volume *ret)
+int cmd_parse_new_volume(struct invocation *inv, const char *format, char **ret_pool, char **ret_name,
+			 Gantry__Volume *ret)
 {
 	int rc = split_new_volume(inv, inv->args[0], ret_pool, ret_name);
 
@@ -68,10 +69,10 @@ int cmd_vol_create(struct invocation *inv)
 	Gantry__CmdVolumeCreate body = GANTRY__CMD_VOLUME_CREATE__INIT;
 	Gantry__Volume volume = GANTRY__VOLUME__INIT;
 	_cleanup_free_ char *pool = NULL, *name = NULL, *done = str_printf("%s is created", inv->args[0]);
-	int rc = cmd_volume_new(inv, invocation_option(inv, "format"), &pool, &name, &volume);
+	int rc = cmd_parse_new_volume(inv, invocation_option(inv, "format"), &pool, &name, &volume);
 
 	if (rc == 0)
-		rc = cmd_volume_size(inv, inv->args[1], &volume.size_bytes);
+		rc = cmd_parse_volume_size(inv, inv->args[1], &volume.size_bytes);
 	if (rc < 0)
 		return rc;
 	body.volume = &volume;
@@ -83,7 +84,7 @@ int cmd_vol_clone(struct invocation *inv)
 	Gantry__CmdVolumeCreate body = GANTRY__CMD_VOLUME_CREATE__INIT;
 	Gantry__Volume volume = GANTRY__VOLUME__INIT;
 	_cleanup_free_ char *from = NULL, *source = NULL, *pool = NULL, *name = NULL, *done = NULL;
-	int rc = cmd_split_volume(inv, inv->args[0], &from, &source);
+	int rc = cmd_split_volume_name(inv, inv->args[0], &from, &source);
 
 	if (rc == 0)
 		rc = split_new_volume(inv, inv->args[1], &pool, &name);
@@ -139,7 +140,7 @@ int cmd_vol_delete(struct invocation *inv)
 {
 	Gantry__CmdVolumeDelete body = GANTRY__CMD_VOLUME_DELETE__INIT;
 	_cleanup_free_ char *pool = NULL, *name = NULL, *done = str_printf("%s is deleted", inv->args[0]);
-	int rc = cmd_split_volume(inv, inv->args[0], &pool, &name);
+	int rc = cmd_split_volume_name(inv, inv->args[0], &pool, &name);
 
 	if (rc < 0)
 		return rc;
@@ -149,7 +150,7 @@ int cmd_vol_delete(struct invocation *inv)
 }
 
 /* Returns "a, b", or "-" for none. Owner: caller. */
-static char *names_joined(const json_t *names)
+static char *join_names(const json_t *names)
 {
 	struct buf text = {0};
 	json_t *name;
@@ -166,10 +167,10 @@ int cmd_vol_show(struct invocation *inv)
 {
 	_cleanup_free_ char *pool = NULL, *name = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_split_volume(inv, inv->args[0], &pool, &name);
+	int rc = cmd_split_volume_name(inv, inv->args[0], &pool, &name);
 
 	if (rc == 0)
-		rc = cmd_model_lists(inv, NEEDS(VOLUME) | NEEDS(DOMAIN), &m);
+		rc = cmd_fetch_lists(inv, NEEDS(VOLUME) | NEEDS(DOMAIN), &m);
 	if (rc < 0)
 		return rc;
 	rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no volume '%s'; see 'clusterctl vol list'",
@@ -189,7 +190,7 @@ int cmd_vol_list(struct invocation *inv)
 						       {"State", false},  {"Host", false},   {"Used by", false}};
 	const char *pool = inv->n_args ? inv->args[0] : NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(VOLUME) | (inv->format == OUTPUT_NAME ? 0 : NEEDS(DOMAIN) | NEEDS(POOL)),
+	int rc = cmd_fetch_lists(inv, NEEDS(VOLUME) | (inv->format == OUTPUT_NAME ? 0 : NEEDS(DOMAIN) | NEEDS(POOL)),
 				 &m);
 
 	if (rc < 0)
@@ -202,11 +203,11 @@ int cmd_vol_list(struct invocation *inv)
 		json_t *json = view_volume_json(m, v, inv->whole);
 		char *const cells[] = {
 			str_printf("%s/%s", v->pool, v->name),
-			str_dup(pbjson_enum_word(&gantry__disk_format__descriptor, v->format)),
+			str_dup(pbjson_enum_to_string(&gantry__disk_format__descriptor, v->format)),
 			units_format_bytes(v->size_bytes),
-			str_dup(pbjson_enum_word(&gantry__volume_state__descriptor, v->state)),
+			str_dup(pbjson_enum_to_string(&gantry__volume_state__descriptor, v->state)),
 			replica_view_hosts(m, v),
-			names_joined(json_object_get(json, "used_by")),
+			join_names(json_object_get(json, "used_by")),
 		};
 		output_table_row(t, cells, json);
 	}
@@ -224,33 +225,33 @@ int cmd_pool_client(struct invocation *inv, struct ctl_client **ret)
 	return rc;
 }
 
-int cmd_try_pool(struct invocation *inv, Gantry__PoolCheck *check)
+int cmd_probe_pool(struct invocation *inv, Gantry__PoolCheck *check)
 {
-	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	struct ctl_client *c;
 	int rc = cmd_pool_client(inv, &c);
 
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_POOL_CHECK;
 	request.pool_check = check;
 	if (rc == 0)
-		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_POOL_CHECKED, &answer, &inv->err);
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_POOL_CHECKED, &reply, &inv->err);
 	if (rc < 0)
 		return rc;
-	pb_set_string(&check->pool->wwid, answer->pool_checked->wwid);
-	pb_set_string(&check->pool->mark, answer->pool_checked->mark);
-	if (!answer->pool_checked->ok && answer->pool_checked->facts)
-		rc = err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "%s", answer->pool_checked->reason);
-	else if (!answer->pool_checked->ok)
+	pb_set_string(&check->pool->wwid, reply->pool_checked->wwid);
+	pb_set_string(&check->pool->mark, reply->pool_checked->mark);
+	if (!reply->pool_checked->ok && reply->pool_checked->facts)
+		rc = err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "%s", reply->pool_checked->reason);
+	else if (!reply->pool_checked->ok)
 		rc = err_set_status(
 			&inv->err, EHOSTUNREACH, STATUS(CONSTRAINT),
 			"%.300s; the pool is not added. If the storage is only temporarily unavailable, use --force",
-			answer->pool_checked->reason);
-	gantry__ctl_message__free_unpacked(answer, NULL);
+			reply->pool_checked->reason);
+	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }
 
 /* Reads the secrets of both sides from a file with one line each, or asks for them. */
-static int read_accounts(struct invocation *inv, Gantry__Pool *pool)
+static int read_chap_credentials(struct invocation *inv, Gantry__Pool *pool)
 {
 	const char *user = invocation_option(inv, "chap-user"), *mutual = invocation_option(inv, "chap-mutual-user");
 	const char *path = invocation_option(inv, "chap-secret-file");
@@ -273,8 +274,8 @@ static int read_accounts(struct invocation *inv, Gantry__Pool *pool)
 	pb_set_string(&pool->chap_mutual_user, mutual);
 	if (mutual)
 		pb_set_string(&pool->chap_mutual_secret, second ? second : rest);
-	if (iscsi_account_ok(pool->chap_user, pool->chap_secret) &&
-	    iscsi_account_ok(pool->chap_mutual_user, pool->chap_mutual_secret))
+	if (iscsi_account_is_valid(pool->chap_user, pool->chap_secret) &&
+	    iscsi_account_is_valid(pool->chap_mutual_user, pool->chap_mutual_secret))
 		return 0;
 	return err_set_status(
 		&inv->err, EINVAL, STATUS(USAGE),
@@ -297,7 +298,7 @@ static int read_ceph_key(struct invocation *inv, Gantry__Pool *pool)
 	line = key ? str_printf("%.*s", (int)strcspn(key, "\n"), key) : NULL;
 	pb_set_string(&pool->ceph_user, user);
 	pb_set_string(&pool->ceph_key, line);
-	if (pool_kind_account_ok(pool) && (user || !path))
+	if (pool_kind_account_is_valid(pool) && (user || !path))
 		return 0;
 	return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 			      user ? "a Ceph user has letters, digits, '.', '_' and '-', and its key is that of 'ceph "
@@ -307,15 +308,15 @@ static int read_ceph_key(struct invocation *inv, Gantry__Pool *pool)
 
 /* Refuses a name that is in use before it creates a volume group. But volume groups on the hosts' own disks are created
  * one by one: ret_more is set if the pool exists and this host adds its group. */
-static int find_same(struct invocation *inv, const Gantry__PoolCheck *check, bool *ret_more)
+static int find_existing_pool(struct invocation *inv, const Gantry__PoolCheck *check, bool *ret_more)
 {
 	const Gantry__Pool *p, *wanted = check->pool;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(POOL), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(POOL), &m);
 
 	if (rc < 0)
 		return rc;
-	p = view_pool(m, wanted->name);
+	p = view_find_pool(m, wanted->name);
 	*ret_more = p && check->create && pool_kind(wanted->type)->sharing == POOL_OF_ONE_HOST &&
 		    p->type == wanted->type && strcmp(p->target, wanted->target) == 0;
 	if (p && !*ret_more)
@@ -356,14 +357,14 @@ int cmd_pool_create(struct invocation *inv)
 	if (rc == 0 && replicas)
 		rc = pool_kind_parse_replicas(replicas, pool, &inv->err);
 	if (rc == 0)
-		rc = read_accounts(inv, pool);
+		rc = read_chap_credentials(inv, pool);
 	if (rc == 0)
 		rc = read_ceph_key(inv, pool);
 	check.pool = body.pool = pool;
 	if (rc == 0)
-		rc = find_same(inv, &check, &more);
+		rc = find_existing_pool(inv, &check, &more);
 	if (rc == 0 && (check.create || !invocation_option(inv, "force")))
-		rc = cmd_try_pool(inv, &check);
+		rc = cmd_probe_pool(inv, &check);
 	if (rc == 0 && !more)
 		rc = task_run(inv, &body.base, done);
 	else if (rc == 0 && inv->format == OUTPUT_TABLE)
@@ -382,7 +383,7 @@ int cmd_pool_delete(struct invocation *inv)
 }
 
 /* Returns the pool's state on the hosts in one line. Owner of all: caller. */
-static char *pool_condition(const Gantry__CtlModel *m, const Gantry__Pool *p, char **ret_size, char **ret_free)
+static char *pool_status_to_string(const Gantry__CtlModel *m, const Gantry__Pool *p, char **ret_size, char **ret_free)
 {
 	struct buf text = {0};
 	uint64_t size_bytes = 0, free_bytes = 0;
@@ -416,7 +417,7 @@ int cmd_pool_list(struct invocation *inv)
 						       {"Size", true},	  {"Free", true},      {"Provisioned", true},
 						       {"Target", false}, {"Condition", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(VOLUME), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(VOLUME), &m);
 
 	if (rc < 0)
 		return rc;
@@ -424,10 +425,10 @@ int cmd_pool_list(struct invocation *inv)
 	for (size_t i = 0; i < m->model->n_pools; i++) {
 		const Gantry__Pool *p = m->model->pools[i];
 		uint64_t provisioned = pool_provisioned_bytes(m->model, p->name);
-		char *size, *free_text, *condition = pool_condition(m, p, &size, &free_text);
+		char *size, *free_text, *condition = pool_status_to_string(m, p, &size, &free_text);
 		char *const cells[] = {
 			str_dup(p->name),
-			str_dup(pbjson_enum_word(&gantry__pool_type__descriptor, p->type)),
+			str_dup(pbjson_enum_to_string(&gantry__pool_type__descriptor, p->type)),
 			str_dup(p->shared ? "yes" : "no"),
 			size,
 			free_text,

@@ -27,29 +27,30 @@ static int move_volume(struct invocation *inv, const char *pool, const char *nam
 int cmd_vol_move(struct invocation *inv)
 {
 	_cleanup_free_ char *pool = NULL, *name = NULL;
-	int rc = cmd_split_volume(inv, inv->args[0], &pool, &name);
+	int rc = cmd_split_volume_name(inv, inv->args[0], &pool, &name);
 
 	return rc < 0 ? rc : move_volume(inv, pool, name, inv->args[1]);
 }
 
 /* ---- together with its domain ---- */
 
-static bool moves(const Gantry__Disk *disk, const char *to)
+static bool disk_needs_move(const Gantry__Disk *disk, const char *to)
 {
 	return disk->volume[0] != '\0' && !disk->cdrom && strcmp(disk->pool, to) != 0;
 }
 
-static int find_way(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__DomainSpec *spec, const char *to,
-		    enum disks_move *ret)
+static int choose_disk_move_method(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__DomainSpec *spec,
+				   const char *to, enum disks_move *ret)
 {
-	const Gantry__Pool *pool = view_pool(m, to);
+	const Gantry__Pool *pool = view_find_pool(m, to);
 
 	if (!pool)
 		return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'",
 				      to);
 	*ret = pool->shared ? DISKS_BEFORE : DISKS_AFTER;
 	for (size_t i = 0; !pool->shared && i < spec->n_disks; i++) {
-		const Gantry__Pool *own = spec->disks[i]->volume[0] != '\0' ? view_pool(m, spec->disks[i]->pool) : NULL;
+		const Gantry__Pool *own =
+			spec->disks[i]->volume[0] != '\0' ? view_find_pool(m, spec->disks[i]->pool) : NULL;
 
 		if (own && !own->shared)
 			*ret = DISKS_ALONG;
@@ -63,17 +64,17 @@ static int find_way(struct invocation *inv, const Gantry__CtlModel *m, const Gan
 	return 0;
 }
 
-int migrate_disks_way(struct invocation *inv, const char *to, enum disks_move *ret)
+int migrate_choose_disk_method(struct invocation *inv, const char *to, enum disks_move *ret)
 {
 	const Gantry__Domain *d = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(DOMAIN) | NEEDS(POOL), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN) | NEEDS(POOL), &m);
 
 	if (rc < 0)
 		return rc;
-	rc = cmd_domain_named(inv, m, &d);
+	rc = cmd_find_domain(inv, m, &d);
 	if (rc == 0)
-		rc = find_way(inv, m, d->spec, to, ret);
+		rc = choose_disk_move_method(inv, m, d->spec, to, ret);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -82,13 +83,13 @@ int migrate_move_disks(struct invocation *inv, const char *to)
 {
 	const Gantry__Domain *d = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_model_lists(inv, NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
-	rc = cmd_domain_named(inv, m, &d);
+	rc = cmd_find_domain(inv, m, &d);
 	for (size_t i = 0; rc == 0 && i < d->spec->n_disks; i++)
-		if (moves(d->spec->disks[i], to))
+		if (disk_needs_move(d->spec->disks[i], to))
 			rc = move_volume(inv, d->spec->disks[i]->pool, d->spec->disks[i]->volume, to);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;

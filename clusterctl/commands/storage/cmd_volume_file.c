@@ -15,9 +15,9 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 
-static int check_call(struct invocation *inv, const char *format)
+static int check_arguments(struct invocation *inv, const char *format)
 {
-	if (format && !image_file_format_ok(format))
+	if (format && !image_file_format_is_valid(format))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "invalid format '%.40s': use " IMAGE_FILE_FORMATS, format);
 	if (inv->host)
@@ -43,7 +43,7 @@ static int open_stdin(struct invocation *inv, int *ret)
 	if (isatty(STDIN_FILENO) == 1)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "stdin is a terminal: redirect an image with '<' or '|'");
-	rc = file_target_spool(inv, &fd);
+	rc = file_target_open_temporary(inv, &fd);
 	if (rc < 0)
 		return rc;
 	rc = file_target_copy(inv, STDIN_FILENO, fd, true);
@@ -69,13 +69,13 @@ int cmd_open_image(struct invocation *inv, const char *path, int *ret)
 	return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "%s is neither a file nor a block device", path);
 }
 
-int cmd_volume_of_file(struct invocation *inv, Gantry__Volume *volume, int fd, const char *format)
+int cmd_volume_from_file(struct invocation *inv, Gantry__Volume *volume, int fd, const char *format)
 {
 	Gantry__CmdVolumeCreate body = GANTRY__CMD_VOLUME_CREATE__INIT;
 	Gantry__ImageFile file = GANTRY__IMAGE_FILE__INIT;
 	_cleanup_free_ char *path = str_printf("/proc/%d/fd/%d", (int)getpid(), fd),
 			    *done = str_printf("%s/%s is imported", volume->pool, volume->name);
-	int rc = check_call(inv, format);
+	int rc = check_arguments(inv, format);
 
 	if (rc < 0)
 		return rc;
@@ -92,13 +92,13 @@ int cmd_vol_import(struct invocation *inv)
 	_cleanup_free_ char *pool = NULL, *name = NULL;
 	const char *format = invocation_option(inv, "format");
 	_cleanup_close_ int fd = -1;
-	int rc = check_call(inv, format);
+	int rc = check_arguments(inv, format);
 
 	if (rc == 0)
-		rc = cmd_volume_new(inv, invocation_option(inv, "to"), &pool, &name, &volume);
+		rc = cmd_parse_new_volume(inv, invocation_option(inv, "to"), &pool, &name, &volume);
 	if (rc == 0)
 		rc = cmd_open_image(inv, inv->args[1], &fd);
-	return rc < 0 ? rc : cmd_volume_of_file(inv, &volume, fd, format);
+	return rc < 0 ? rc : cmd_volume_from_file(inv, &volume, fd, format);
 }
 
 /* ---- export ---- */
@@ -122,14 +122,14 @@ int cmd_vol_export(struct invocation *inv)
 	_cleanup_free_ char *pool = NULL, *name = NULL;
 	const char *format = invocation_option(inv, "format");
 	struct file_target t = {.fd = -1};
-	int rc = check_call(inv, format);
+	int rc = check_arguments(inv, format);
 
 	file.format = (char *)(format ? format : "qcow2");
 	file.compress = invocation_option(inv, "compress") != NULL;
 	if (rc == 0 && file.compress && strcmp(file.format, "qcow2") != 0 && strcmp(file.format, "vmdk") != 0)
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE), "only qcow2 and vmdk can be compressed");
 	if (rc == 0)
-		rc = cmd_split_volume(inv, inv->args[0], &pool, &name);
+		rc = cmd_split_volume_name(inv, inv->args[0], &pool, &name);
 	if (rc == 0)
 		rc = file_target_open(inv, inv->args[1], invocation_option(inv, "force") != NULL, &t);
 	/* Reports success only once the file has its name, which is after the end of the task. */
@@ -138,7 +138,7 @@ int cmd_vol_export(struct invocation *inv)
 	if (rc == 0)
 		rc = cmd_volume_to_file(inv, pool, name, &t, t.file, &file);
 	if (rc == 0)
-		rc = file_target_publish(inv, &t);
+		rc = file_target_commit(inv, &t);
 	if (rc == 0 && table && !to_stdout && inv->progress != PROGRESS_JSON)
 		printf("%s is exported\n", inv->args[0]);
 	file_target_clear(&t);

@@ -22,7 +22,7 @@
 #define find(job, severity, kind, subject, remedy, ...)                                                                \
 	findings_add(&(job)->findings, severity, kind, str_dup(subject), str_dup(remedy), __VA_ARGS__)
 
-static bool runs(const struct esxi_job *job)
+static bool is_source_running(const struct esxi_job *job)
 {
 	return job->source.summary.power == VSPHERE_ON;
 }
@@ -30,24 +30,24 @@ static bool runs(const struct esxi_job *job)
 /* ---- the plan ---- */
 
 /* Returns the network or bridge for a port group; "": the hosts' own bridge; NULL: there is none. */
-static const char *network_for(const struct esxi_job *job, const char *group)
+static const char *map_port_group(const struct esxi_job *job, const char *group)
 {
 	const char *chosen = key_value_find(job->options.networks, job->options.n_networks, group);
 
-	return chosen ?: view_network(job->model, group) ? group : NULL;
+	return chosen ?: view_find_network(job->model, group) ? group : NULL;
 }
 
 /* A guess could put the guest into a wrong VLAN. */
-static void plan_card(struct esxi_job *job, Gantry__Nic *nic)
+static void plan_nic(struct esxi_job *job, Gantry__Nic *nic)
 {
-	_cleanup_free_ char *group = str_dup(nic->bridge), *subject = str_printf("card %s", nic->mac),
+	_cleanup_free_ char *group = str_dup(nic->bridge), *subject = str_printf("NIC %s", nic->mac),
 			    *remedy = str_printf("use --network '%s=NETWORK', or '%s=' for the hosts' own bridge",
 						 group, group);
-	const char *network = network_for(job, group);
+	const char *network = map_port_group(job, group);
 
 	if (!network)
 		find(job, ERROR, "network", subject, remedy, "the cluster has no network '%s'", group);
-	else if (*network && !view_network(job->model, network) && if_nametoindex(network) == 0)
+	else if (*network && !view_find_network(job->model, network) && if_nametoindex(network) == 0)
 		find(job, ERROR, "network", subject, "create it with 'clusterctl net create'",
 		     "'%s' is neither a network of the cluster nor a bridge of this host", network);
 	if (!network)
@@ -66,18 +66,18 @@ static void plan_card(struct esxi_job *job, Gantry__Nic *nic)
 	}
 }
 
-static int plan(struct esxi_job *job)
+static int plan_import(struct esxi_job *job)
 {
 	_cleanup_free_ char *name = str_printf("%s%s", job->name, job->trial ? "-trial" : "");
-	Gantry__Display *screen = PB_NEW(Gantry__Display, gantry__display__init);
+	Gantry__Display *display = PB_NEW(Gantry__Display, gantry__display__init);
 	struct import_options options = job->options;
 	struct import_machine *m = &job->plan;
 
 	import_machine_clear(m);
 	m->file = str_dup(job->inv->args[0]);
 	m->spec = pb_clone(job->source.spec);
-	screen->vnc = screen->vnc_unused = true;
-	PB_APPEND(m->spec, displays, screen);
+	display->vnc = display->vnc_unused = true;
+	PB_APPEND(m->spec, displays, display);
 	if (job->trial)
 		pb_set_string(&m->spec->uuid, NULL);
 	for (size_t i = 0; job->convert && i < job->source.n_disks; i++) {
@@ -85,7 +85,7 @@ static int plan(struct esxi_job *job)
 		pb_set_string(&m->spec->disks[i]->vdev, vdev);
 	}
 	for (size_t i = 0; i < m->spec->n_nics; i++)
-		plan_card(job, m->spec->nics[i]);
+		plan_nic(job, m->spec->nics[i]);
 	for (size_t i = 0; i < job->source.notes.n; i++)
 		xlcfg_warnings_add(&m->notes, str_dup(job->source.notes.lines[i]));
 	options.name = name;
@@ -109,12 +109,12 @@ static void check_power(struct esxi_job *job)
 		frozen |= job->source.disks[i].n_layers > 1;
 	if (job->source.summary.power == VSPHERE_SUSPENDED)
 		find(job, ERROR, "suspended", name, "resume it on ESXi, or shut it down", "it is suspended");
-	if (runs(job) && !job->warm && !job->trial && !job->copy_only)
+	if (is_source_running(job) && !job->warm && !job->trial && !job->copy_only)
 		find(job, ERROR, "running", name, "shut it down, or use --warm", "it is running");
-	else if (runs(job) && !frozen && job->source.n_disks > 0)
+	else if (is_source_running(job) && !frozen && job->source.n_disks > 0)
 		find(job, ERROR, "snapshot", name, "take a snapshot on ESXi, without memory; or shut the machine down",
 		     "it has no snapshot, so its disks are locked and change while it runs");
-	for (size_t i = 0; runs(job) && frozen && i < job->source.n_disks; i++)
+	for (size_t i = 0; is_source_running(job) && frozen && i < job->source.n_disks; i++)
 		if (job->source.disks[i].n_layers == 1)
 			find(job, WARNING, "not-in-snapshot", job->source.disks[i].label,
 			     "take a new snapshot, unless the disk is independent",
@@ -123,13 +123,13 @@ static void check_power(struct esxi_job *job)
 }
 
 /* Turns the error of a disk into a finding, unless the host cannot be reached or the user has given up. */
-static int note_disk(struct esxi_job *job, size_t i, int rc)
+static int record_disk_error(struct esxi_job *job, size_t i, int rc)
 {
 	const char *remedy = "repair it on ESXi, or move it to a VMFS or NFS datastore";
 
 	if (rc == 0 || rc == -EINTR || rc == -EAGAIN)
 		return rc;
-	if (rc == -EBUSY && runs(job))
+	if (rc == -EBUSY && is_source_running(job))
 		remedy = "ESXi locks it while the machine runs: use --vddk, or --datastore for an NFS datastore; or "
 			 "shut the machine down";
 	else if (rc == -EBUSY)
@@ -137,7 +137,7 @@ static int note_disk(struct esxi_job *job, size_t i, int rc)
 	else if (rc == -EACCES)
 		remedy = "give the user the privileges to browse the datastore and for low level file operations";
 	else if (rc == -EIO && invocation_option(job->inv, "vddk"))
-		remedy = "install nbdkit's vddk plugin, and check the folder of --vddk and the way to port 902";
+		remedy = "install nbdkit's vddk plugin, and check the directory of --vddk and the way to port 902";
 	find(job, ERROR, rc == -EBUSY ? "locked" : "disk", job->source.disks[i].label, remedy, "%s",
 	     job->inv->err.text);
 	job->inv->err = (struct err){0};
@@ -157,13 +157,13 @@ static int check_disks(struct esxi_job *job)
 			     "convert it to a plain disk on ESXi, or detach it there", "%s",
 			     job->source.disks[i].obstacle);
 		else
-			rc = note_disk(job, i, esxi__layers_read(job, i));
+			rc = record_disk_error(job, i, esxi__layers_read(job, i));
 	/* A descriptor that cannot be read just now is no reason to forget the work of hours. */
 	if (rc < 0 || job->findings.n > before)
 		return rc;
-	esxi__copies_review(job);
+	esxi__reset_stale_copies(job);
 	for (size_t i = 0; rc == 0 && i < n; i++)
-		rc = note_disk(job, i, esxi__layers_probe(job, i));
+		rc = record_disk_error(job, i, esxi__layers_probe(job, i));
 	return rc;
 }
 
@@ -171,17 +171,17 @@ static int check_disks(struct esxi_job *job)
 
 static bool has_program(const char *name)
 {
-	_cleanup_free_ char *folders = str_dup(getenv("PATH") ?: "/usr/bin");
+	_cleanup_free_ char *directories = str_dup(getenv("PATH") ?: "/usr/bin");
 
-	for (char *rest = folders, *folder; (folder = strsep(&rest, ":"));) {
-		_cleanup_free_ char *path = str_printf("%s/%s", folder, name);
+	for (char *rest = directories, *directory; (directory = strsep(&rest, ":"));) {
+		_cleanup_free_ char *path = str_printf("%s/%s", directory, name);
 		if (access(path, X_OK) == 0)
 			return true;
 	}
 	return false;
 }
 
-static void need_program(struct esxi_job *job, const char *program, const char *package)
+static void require_program(struct esxi_job *job, const char *program, const char *package)
 {
 	_cleanup_free_ char *remedy = str_printf("install the package %s", package);
 
@@ -206,7 +206,7 @@ static void check_windows(struct esxi_job *job)
 	if (job->source.spec->n_nics > 0 && json_object_size(job->addresses) == 0)
 		find(job, WARNING, "addresses", job->source.summary.name,
 		     "if it has one, run the import or --copy-only while the machine and VMware Tools run",
-		     "ESXi reports no static IPv4 address, so its cards will use DHCP");
+		     "ESXi reports no static IPv4 address, so its NICs will use DHCP");
 }
 
 static void check_conversion(struct esxi_job *job)
@@ -214,14 +214,14 @@ static void check_conversion(struct esxi_job *job)
 	static const char *const foreign[] = {"freebsd", "solaris", "darwin", "vmkernel", "netware", "os2", "dos"};
 	const char *name = job->source.summary.name, *guest = job->source.summary.guest;
 
-	need_program(job, "qemu-nbd", "qemu-utils");
+	require_program(job, "qemu-nbd", "qemu-utils");
 	if (job->stage != ESXI_COPYING && (job->trial || job->convert != job->converted))
-		find(job, ERROR, "begun", job->folder, "repeat that command, or delete the folder",
+		find(job, ERROR, "begun", job->directory, "repeat that command, or delete the directory",
 		     "it has the finished disks of an import %s --no-convert", job->converted ? "without" : "with");
 	if (!job->convert || job->copy_only)
 		return;
-	need_program(job, "virt-v2v-in-place", "virt-v2v");
-	need_program(job, "guestfish", "guestfish");
+	require_program(job, "virt-v2v-in-place", "virt-v2v");
+	require_program(job, "guestfish", "guestfish");
 	for (size_t i = 0; i < ARRAY_SIZE(foreign); i++)
 		if (strncmp(guest, foreign[i], strlen(foreign[i])) == 0)
 			find(job, ERROR, "guest", name, "use --no-convert",
@@ -232,7 +232,7 @@ static void check_conversion(struct esxi_job *job)
 
 /* ---- the cluster ---- */
 
-const Gantry__Volume *esxi__volume(const struct esxi_job *job, size_t i)
+const Gantry__Volume *esxi__find_volume(const struct esxi_job *job, size_t i)
 {
 	const Gantry__ClusterModel *model = job->model->model;
 
@@ -253,11 +253,11 @@ static void check_names(struct esxi_job *job)
 	others.n_disks = 0;
 	for (size_t i = 0; i < job->plan.n_disks; i++) {
 		const char *volume = job->plan.disks[i].volume;
-		_cleanup_free_ char *file = str_printf("%s/%s.qcow2", job->pool_folder ?: "", volume);
+		_cleanup_free_ char *file = str_printf("%s/%s.qcow2", job->pool_directory ?: "", volume);
 		if (i < job->n_copies && job->copies[i].volume)
 			continue;
 		disks[others.n_disks++] = job->plan.disks[i];
-		if (job->pool_folder && !esxi__volume(job, i) && access(file, F_OK) == 0)
+		if (job->pool_directory && !esxi__find_volume(job, i) && access(file, F_OK) == 0)
 			find(job, ERROR, "name", file, "delete it, or choose another name with --name",
 			     "the file is in the pool already");
 	}
@@ -266,16 +266,17 @@ static void check_names(struct esxi_job *job)
 	job->inv->err = (struct err){0};
 }
 
-static void need_room(struct esxi_job *job, const char *place, uint64_t needed, uint64_t free_bytes, const char *remedy)
+static void require_free_space(struct esxi_job *job, const char *place, uint64_t needed, uint64_t free_bytes,
+			       const char *remedy)
 {
 	_cleanup_free_ char *want = units_format_bytes(needed), *have = units_format_bytes(free_bytes);
 
 	if (needed > free_bytes)
-		find(job, invocation_option(job->inv, "force") ? WARNING : ERROR, "room", place, remedy,
+		find(job, invocation_option(job->inv, "force") ? WARNING : ERROR, "capacity", place, remedy,
 		     "the import may need %s there, but %s are free", want, have);
 }
 
-static void check_pool_room(struct esxi_job *job, const Gantry__Pool *pool, uint64_t needed)
+static void check_pool_space(struct esxi_job *job, const Gantry__Pool *pool, uint64_t needed)
 {
 	_cleanup_free_ char *subject = str_printf("pool %s", pool->name);
 	uint64_t most = 0;
@@ -290,46 +291,48 @@ static void check_pool_room(struct esxi_job *job, const Gantry__Pool *pool, uint
 			most = r->free_bytes > most ? r->free_bytes : most;
 		}
 	if (known)
-		need_room(job, subject, needed, most, "make room, or use --force if the disks are mostly empty");
-	if (job->warm && runs(job))
+		require_free_space(job, subject, needed, most,
+				   "free some space, or use --force if the disks are mostly empty");
+	if (job->warm && is_source_running(job))
 		find(job, WARNING, "slow-pool", subject,
 		     "import into a dir: or nfs4: pool, and move the volumes afterwards with 'clusterctl vol move'",
 		     "its volumes are no files of this host, so the downtime includes a local copy of all data");
 }
 
-static void check_room(struct esxi_job *job)
+static void check_free_space(struct esxi_job *job)
 {
-	const Gantry__Pool *pool = view_pool(job->model, job->options.pool);
-	const char *folder = job->pool_folder ?: file_target_spool_folder();
+	const Gantry__Pool *pool = view_find_pool(job->model, job->options.pool);
+	const char *directory = job->pool_directory ?: file_target_spool_directory();
 	uint64_t sizes = 0, copied = 0, stored = job->source.summary.storage_bytes;
 	struct statvfs fs;
 	struct stat st;
 
 	for (size_t i = 0; i < job->source.n_disks; i++) {
-		_cleanup_free_ char *path = esxi__path(job, "guest/" ESXI_COPY, i);
+		_cleanup_free_ char *path = esxi__work_path(job, "guest/" ESXI_COPY, i);
 		sizes += job->source.disks[i].size_bytes;
 		copied += stat(path, &st) == 0 ? (uint64_t)st.st_blocks * 512 : 0;
 	}
 	uint64_t data = stored > 0 && stored < sizes ? stored : sizes;
 	uint64_t needed = (data > copied ? data - copied : 0) + (job->trial ? data : 0);
-	if (job->stage == ESXI_COPYING && statvfs(folder, &fs) == 0)
-		need_room(job, folder, needed + (job->convert ? CONVERSION_BYTES : 0), fs.f_bavail * fs.f_frsize,
-			  job->pool_folder
-				  ? "make room, or use --force if the disks are mostly empty"
-				  : "name another folder in TMPDIR, or use --force if the disks are mostly empty");
-	if (job->stage == ESXI_COPYING && pool && !job->pool_folder)
-		check_pool_room(job, pool, pool_kind_has_devices(pool) ? sizes : data);
+	if (job->stage == ESXI_COPYING && statvfs(directory, &fs) == 0)
+		require_free_space(
+			job, directory, needed + (job->convert ? CONVERSION_BYTES : 0), fs.f_bavail * fs.f_frsize,
+			job->pool_directory
+				? "free some space, or use --force if the disks are mostly empty"
+				: "name another directory in TMPDIR, or use --force if the disks are mostly empty");
+	if (job->stage == ESXI_COPYING && pool && !job->pool_directory)
+		check_pool_space(job, pool, pool_kind_is_block(pool) ? sizes : data);
 }
 
 /* ---- all ---- */
 
-static int read_both(struct esxi_job *job)
+static int read_source_and_cluster(struct esxi_job *job)
 {
 	struct vsphere_machine now;
 	Gantry__CtlModel *model;
-	int rc = esxi_machine(job->esxi, job->id, &now, &job->inv->err);
+	int rc = esxi_get_machine(job->esxi, job->id, &now, &job->inv->err);
 
-	rc = rc ?: cmd_model_lists(job->inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(HOST), &model);
+	rc = rc ?: cmd_fetch_lists(job->inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(HOST), &model);
 	if (rc != 0) {
 		vsphere_machine_clear(&now);
 		return rc;
@@ -344,21 +347,21 @@ static int read_both(struct esxi_job *job)
 	return 0;
 }
 
-int esxi__examine(struct esxi_job *job)
+int esxi__run_preflight_checks(struct esxi_job *job)
 {
 	findings_free(&job->findings);
 	job->findings = (struct findings){0};
-	/* The plan checks the name, which is part of the folder's. */
-	int rc = read_both(job) ?: plan(job);
-	if (rc == 0 && !job->folder)
-		rc = esxi__folder_find(job);
+	/* The plan checks the name, which is part of the directory's. */
+	int rc = read_source_and_cluster(job) ?: plan_import(job);
+	if (rc == 0 && !job->directory)
+		rc = esxi__find_work_dir(job);
 	if (rc != 0)
 		return rc;
 	for (size_t i = 0; i < job->source.spec->n_nics; i++)
-		if (job->source.cards[i].address && *job->source.spec->nics[i]->mac)
+		if (job->source.nics[i].address && *job->source.spec->nics[i]->mac)
 			json_object_set_new(job->addresses, job->source.spec->nics[i]->mac,
-					    json_string(job->source.cards[i].address));
-	if (import_machine_is_here(&(struct import_options){.model = job->model}, &job->plan))
+					    json_string(job->source.nics[i].address));
+	if (import_machine_exists(&(struct import_options){.model = job->model}, &job->plan))
 		return -EALREADY;
 	check_power(job);
 	rc = check_disks(job);
@@ -369,8 +372,8 @@ int esxi__examine(struct esxi_job *job)
 	/* An estimate is no reason to stop in the middle of the downtime. */
 	if (job->begun)
 		return 0;
-	check_room(job);
-	if (esxi_starts_with_host(job->esxi, job->id))
+	check_free_space(job);
+	if (esxi_has_autostart(job->esxi, job->id))
 		find(job, WARNING, "autostart", job->source.summary.name, "disable its autostart on ESXi",
 		     "ESXi starts it at its next boot, and it would then run twice");
 	return 0;

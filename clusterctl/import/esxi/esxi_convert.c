@@ -15,48 +15,48 @@
 #define V2V_SUCCESS "This guest has virtio drivers installed"
 #define V2V_WARNING "virt-v2v-in-place: warning: "
 
-struct words {
+struct arg_list {
 	char **list;
 	size_t n;
 };
 
-static void __attribute__((format(printf, 2, 3))) add(struct words *w, const char *fmt, ...)
+static void __attribute__((format(printf, 2, 3))) add(struct arg_list *w, const char *fmt, ...)
 {
-	char word[PATH_MAX];
+	char arg[PATH_MAX];
 	va_list args;
 
 	va_start(args, fmt);
-	vsnprintf(word, sizeof(word), fmt, args);
+	vsnprintf(arg, sizeof(arg), fmt, args);
 	va_end(args);
-	pb_string_append(&w->list, &w->n, word);
+	pb_string_append(&w->list, &w->n, arg);
 }
 
 /* Frees the words. */
-static int run_words(struct esxi_job *job, struct words *w, struct buf *output)
+static int run_command(struct esxi_job *job, struct arg_list *w, struct buf *output)
 {
 	_cleanup_free_ const char **argv = mem_alloc((w->n + 1) * sizeof(*argv));
-	int rc = esxi__run(job, memcpy(argv, w->list, w->n * sizeof(*argv)), output);
+	int rc = esxi__run_sandboxed(job, memcpy(argv, w->list, w->n * sizeof(*argv)), output);
 
 	pb_strings_set(&w->list, &w->n, NULL, 0);
 	return rc;
 }
 
-/* Creates a folder in which the sandbox may write. */
-static int lend_folder(struct esxi_job *job, const char *name, bool empty)
+/* Creates a directory in which the sandbox may write. */
+static int make_sandbox_directory(struct esxi_job *job, const char *name, bool empty)
 {
-	_cleanup_free_ char *path = esxi__path(job, "guest/%s", name);
+	_cleanup_free_ char *path = esxi__work_path(job, "guest/%s", name);
 
 	if (empty)
-		esxi__remove(path);
+		esxi__remove_tree(path);
 	if ((mkdir(path, 0700) < 0 && errno != EEXIST) || chown(path, ESXI_UID, ESXI_UID) < 0)
 		return esxi__fail(job, "create", path);
 	return 0;
 }
 
 /* Frees the text. */
-static int put_file(struct esxi_job *job, const char *name, struct buf *text)
+static int write_work_file(struct esxi_job *job, const char *name, struct buf *text)
 {
-	_cleanup_free_ char *path = esxi__path(job, "guest/%s", name);
+	_cleanup_free_ char *path = esxi__work_path(job, "guest/%s", name);
 	int rc = atomic_file_write(path, text->data, text->len, 0644, &job->inv->err);
 
 	buf_free(text);
@@ -65,13 +65,13 @@ static int put_file(struct esxi_job *job, const char *name, struct buf *text)
 
 int esxi__convert_prepare(struct esxi_job *job)
 {
-	struct words w = {0};
+	struct arg_list w = {0};
 	bool whole = true;
-	int rc = lend_folder(job, "cache", false);
+	int rc = make_sandbox_directory(job, "cache", false);
 
 	if (rc < 0)
 		return rc;
-	esxi__say(job, "looking for the operating system in the copy");
+	esxi__print_status(job, "looking for the operating system in the copy");
 	add(&w, "guestfish");
 	add(&w, "--ro");
 	add(&w, "--format=qcow2");
@@ -83,28 +83,28 @@ int esxi__convert_prepare(struct esxi_job *job)
 	if (whole)
 		add(&w, "--inspector");
 	add(&w, whole ? "mounts" : "run");
-	rc = run_words(job, &w, NULL);
+	rc = run_command(job, &w, NULL);
 	return rc == -EIO ? err_prefix(&job->inv->err, rc, "the guest cannot be converted (see --no-convert)") : rc;
 }
 
-/* udev names a card after its PCI slot, which is another one here. The rules run after udev has chosen, and replace
- * only such names: eth0 (net.ifnames=0) and the names of the guest's own rules stay. The second rule is for a card that
+/* udev names a NIC after its PCI slot, which is another one here. The rules run after udev has chosen, and replace
+ * only such names: eth0 (net.ifnames=0) and the names of the guest's own rules stay. The second rule is for a NIC that
  * the initramfs has renamed already. */
-static int keep_card_names(struct esxi_job *job)
+static int keep_nic_names(struct esxi_job *job)
 {
 	static const char *const chosen[] = {"NAME==\"en[ops]*\"", "NAME==\"\", KERNEL==\"en[ops]*\""};
 	const Gantry__DomainSpec *spec = job->source.spec;
 	struct buf rules = {0};
-	struct words w = {0};
+	struct arg_list w = {0};
 
-	buf_printf(&rules, "# Written by 'clusterctl import': the network cards keep the names they had on VMware.\n");
+	buf_printf(&rules, "# Written by 'clusterctl import': the NICs keep the names they had on VMware.\n");
 	for (size_t i = 0; i < spec->n_nics; i++)
-		for (size_t k = 0; job->source.cards[i].slot > 0 && *spec->nics[i]->mac && k < ARRAY_SIZE(chosen); k++)
+		for (size_t k = 0; job->source.nics[i].slot > 0 && *spec->nics[i]->mac && k < ARRAY_SIZE(chosen); k++)
 			buf_printf(&rules,
 				   "SUBSYSTEM==\"net\", ACTION==\"add\", DRIVERS==\"?*\", ATTR{address}==\"%s\", %s, "
 				   "NAME=\"ens%u\"\n",
-				   spec->nics[i]->mac, chosen[k], job->source.cards[i].slot);
-	int rc = put_file(job, RULES, &rules);
+				   spec->nics[i]->mac, chosen[k], job->source.nics[i].slot);
+	int rc = write_work_file(job, RULES, &rules);
 	if (rc < 0)
 		return rc;
 	add(&w, "guestfish");
@@ -115,7 +115,7 @@ static int keep_card_names(struct esxi_job *job)
 					       "upload",      RULES,	 "/etc/udev/rules.d/" RULES};
 	for (size_t i = 0; i < ARRAY_SIZE(commands); i++)
 		add(&w, "%s", commands[i]);
-	return run_words(job, &w, NULL);
+	return run_command(job, &w, NULL);
 }
 
 static int describe_machine(struct esxi_job *job)
@@ -130,14 +130,14 @@ static int describe_machine(struct esxi_job *job)
 			   "file='" ESXI_SANDBOX "/" OVERLAY "'/><target dev='sd%c' bus='scsi'/></disk>\n",
 			   i, 'a' + (int)i);
 	buf_printf(&xml, "</devices></domain>\n");
-	return put_file(job, "machine.xml", &xml);
+	return write_work_file(job, "machine.xml", &xml);
 }
 
 static int install_drivers(struct esxi_job *job, bool windows)
 {
 	static const char *const begin[] = {"virt-v2v-in-place", "--root", "single", "-i", "libvirtxml", "machine.xml"};
 	struct buf output = {0};
-	struct words w = {0};
+	struct arg_list w = {0};
 	const char *mac;
 	json_t *address;
 	int rc = describe_machine(job);
@@ -146,11 +146,11 @@ static int install_drivers(struct esxi_job *job, bool windows)
 		return rc;
 	for (size_t i = 0; i < ARRAY_SIZE(begin); i++)
 		add(&w, "%s", begin[i]);
-	/* Windows takes the virtio card for a new one, and would forget its address. */
+	/* Windows takes the virtio NIC for a new one, and would forget its address. */
 	json_object_foreach (job->addresses, mac, address)
 		if (windows && json_is_string(address))
 			add(&w, "--mac=%s:ip:%s", mac, json_string_value(address));
-	rc = run_words(job, &w, &output);
+	rc = run_command(job, &w, &output);
 	for (const char *p = buf_str(&output); (p = strstr(p, V2V_WARNING)); p++)
 		fprintf(stderr, "%.*s\n", (int)strcspn(p, "\n"), p);
 	if (rc == 0 && !strstr(buf_str(&output), V2V_SUCCESS))
@@ -164,25 +164,25 @@ static int install_drivers(struct esxi_job *job, bool windows)
 static int make_overlays(struct esxi_job *job)
 {
 	bool windows = job->source.spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS;
-	int rc = lend_folder(job, "scratch", true) ?: lend_folder(job, "cache", false);
+	int rc = make_sandbox_directory(job, "scratch", true) ?: make_sandbox_directory(job, "cache", false);
 
 	for (size_t i = 0; rc == 0 && i < job->n_copies; i++) {
 		_cleanup_free_ char *copy = str_printf("../" ESXI_COPY, i), *overlay = str_printf(OVERLAY, i);
 		const char *argv[] = {"qemu-img", "create", "-q", "-fqcow2", "-Fqcow2", "-b", copy, overlay, NULL};
-		rc = esxi__run(job, argv, NULL);
+		rc = esxi__run_sandboxed(job, argv, NULL);
 	}
 	if (rc < 0 || !job->convert)
 		return rc;
-	esxi__say(job, "installing the virtio drivers");
+	esxi__print_status(job, "installing the virtio drivers");
 	/* The rules come first, so that virt-v2v gives them their SELinux label. */
 	if (!windows && job->source.spec->n_nics > 0)
-		rc = keep_card_names(job);
+		rc = keep_nic_names(job);
 	return rc ?: install_drivers(job, windows);
 }
 
 int esxi__open_result(struct esxi_job *job, const char *name, int *ret)
 {
-	_cleanup_free_ char *path = esxi__path(job, "guest/%s", name);
+	_cleanup_free_ char *path = esxi__work_path(job, "guest/%s", name);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 	struct stat st;
 
@@ -236,9 +236,9 @@ int esxi__convert_trial(struct esxi_job *job)
 
 	for (size_t i = 0; rc == 0 && i < job->n_copies; i++) {
 		_cleanup_free_ char *overlay = str_printf(OVERLAY, i), *trial = str_printf(ESXI_TRIAL, i);
-		esxi__say(job, "copying %s for the trial", job->source.disks[i].label);
-		rc = esxi__run(job, (const char *[]){"qemu-img", "convert", "-fqcow2", "-Oqcow2", overlay, trial, NULL},
-			       NULL);
+		esxi__print_status(job, "copying %s for the trial", job->source.disks[i].label);
+		rc = esxi__run_sandboxed(
+			job, (const char *[]){"qemu-img", "convert", "-fqcow2", "-Oqcow2", overlay, trial, NULL}, NULL);
 	}
 	return rc;
 }

@@ -38,8 +38,8 @@ struct transfer {
 
 /* ---- the files of the source ---- */
 
-/* Returns the folder that --datastore gives for this datastore, or NULL. Owner: caller. */
-static char *mount_of(const struct esxi_job *job, const char *datastore)
+/* Returns the directory that --datastore gives for this datastore, or NULL. Owner: caller. */
+static char *datastore_mount_path(const struct esxi_job *job, const char *datastore)
 {
 	_cleanup_free_ char *list = str_dup(invocation_option(job->inv, "datastore") ?: "");
 	size_t len = strlen(datastore);
@@ -50,13 +50,13 @@ static char *mount_of(const struct esxi_job *job, const char *datastore)
 	return NULL;
 }
 
-static int read_mounted(struct esxi_job *job, const char *folder, const char *file, uint64_t offset, size_t len,
+static int read_mounted(struct esxi_job *job, const char *directory, const char *file, uint64_t offset, size_t len,
 			struct buf *out, uint64_t *ret_size)
 {
-	/* ESXi names the file, and must not lead this host to any outside of the folder. */
+	/* ESXi names the file, and must not lead this host to any outside of the directory. */
 	struct open_how how = {.flags = O_RDONLY | O_CLOEXEC | O_NONBLOCK, .resolve = RESOLVE_BENEATH};
-	_cleanup_free_ char *path = str_printf("%s/%.200s", folder, file);
-	_cleanup_close_ int top = open(folder, O_PATH | O_CLOEXEC),
+	_cleanup_free_ char *path = str_printf("%s/%.200s", directory, file);
+	_cleanup_close_ int top = open(directory, O_PATH | O_CLOEXEC),
 			    fd = top < 0 ? -1 : (int)syscall(SYS_openat2, top, file, &how, sizeof(how));
 	struct stat st;
 
@@ -73,19 +73,19 @@ static int read_mounted(struct esxi_job *job, const char *folder, const char *fi
 	return 0;
 }
 
-/* Like esxi_read(), but from the datastore's mount if there is one. */
+/* Like esxi_read_file(), but from the datastore's mount if there is one. */
 static int read_file(struct esxi_job *job, const char *path, uint64_t offset, size_t len, struct buf *out,
 		     uint64_t *ret_size)
 {
-	_cleanup_free_ char *datastore = NULL, *folder = NULL;
+	_cleanup_free_ char *datastore = NULL, *directory = NULL;
 	const char *file;
 	int rc = esxi_path_split(path, &datastore, &file, &job->inv->err);
 
 	if (rc < 0)
 		return rc;
-	folder = mount_of(job, datastore);
-	return folder ? read_mounted(job, folder, file, offset, len, out, ret_size)
-		      : esxi_read(job->esxi, path, offset, len, out, ret_size, &job->inv->err);
+	directory = datastore_mount_path(job, datastore);
+	return directory ? read_mounted(job, directory, file, offset, len, out, ret_size)
+			 : esxi_read_file(job->esxi, path, offset, len, out, ret_size, &job->inv->err);
 }
 
 static char *extent_path(const struct esxi_job *job, size_t disk, size_t layer)
@@ -100,21 +100,21 @@ static char *extent_path(const struct esxi_job *job, size_t disk, size_t layer)
 /* The host's own descriptor decides. A mount has to show the same one: it might be that of an old replica. */
 static int read_descriptor(struct esxi_job *job, const char *path, struct vmdk_descriptor *ret)
 {
-	_cleanup_free_ char *datastore = NULL, *folder = NULL;
+	_cleanup_free_ char *datastore = NULL, *directory = NULL;
 	struct buf text = {0}, mounted = {0};
 	struct err *err = &job->inv->err;
 	const char *file;
 	uint64_t size;
 	int rc = esxi_path_split(path, &datastore, &file, err);
 
-	rc = rc ?: esxi_read(job->esxi, path, 0, DESCRIPTOR_BYTES, &text, &size, err);
+	rc = rc ?: esxi_read_file(job->esxi, path, 0, DESCRIPTOR_BYTES, &text, &size, err);
 	if (rc == 0 && (rc = vmdk_descriptor_read(buf_str(&text), text.len, ret, err)) < 0)
 		err_prefix(err, rc, "%.200s", path);
-	folder = rc == 0 ? mount_of(job, datastore) : NULL;
-	if (folder)
-		rc = read_mounted(job, folder, file, 0, DESCRIPTOR_BYTES, &mounted, &size);
-	if (folder && rc == 0 && strcmp(buf_str(&text), buf_str(&mounted)) != 0)
-		rc = err_set_status(err, EINVAL, STATUS(BAD_DATA), "%s/%.200s is not the file that ESXi has", folder,
+	directory = rc == 0 ? datastore_mount_path(job, datastore) : NULL;
+	if (directory)
+		rc = read_mounted(job, directory, file, 0, DESCRIPTOR_BYTES, &mounted, &size);
+	if (directory && rc == 0 && strcmp(buf_str(&text), buf_str(&mounted)) != 0)
+		rc = err_set_status(err, EINVAL, STATUS(BAD_DATA), "%s/%.200s is not the file that ESXi has", directory,
 				    file);
 	buf_free(&text);
 	buf_free(&mounted);
@@ -150,7 +150,7 @@ static bool uses_vddk(const struct esxi_job *job)
 
 /* Returns how many layers the copy has after its next step. VDDK shows all layers of a snapshot as one disk, so it is
  * only of use for the first step. */
-static size_t next_aim(const struct esxi_job *job, size_t i)
+static size_t next_layer_count(const struct esxi_job *job, size_t i)
 {
 	size_t done = job->copies[i].done, n = job->layers[i].n;
 
@@ -159,7 +159,7 @@ static size_t next_aim(const struct esxi_job *job, size_t i)
 	return done < n ? done + 1 : done;
 }
 
-static char *chain_of(const struct esxi_job *job, size_t i, size_t n)
+static char *layer_chain_id(const struct esxi_job *job, size_t i, size_t n)
 {
 	struct buf b = {0};
 
@@ -171,10 +171,11 @@ static char *chain_of(const struct esxi_job *job, size_t i, size_t n)
 	return chain;
 }
 
-static bool is_current(const struct esxi_job *job, size_t i)
+static bool is_copy_current(const struct esxi_job *job, size_t i)
 {
 	const struct esxi_copy *c = &job->copies[i];
-	_cleanup_free_ char *done = chain_of(job, i, c->done), *next = chain_of(job, i, next_aim(job, i));
+	_cleanup_free_ char *done = layer_chain_id(job, i, c->done),
+			    *next = layer_chain_id(job, i, next_layer_count(job, i));
 
 	if (job->stage != ESXI_COPYING && c->done != job->source.disks[i].n_layers)
 		return false;
@@ -182,24 +183,24 @@ static bool is_current(const struct esxi_job *job, size_t i)
 }
 
 /* To delete a snapshot, ESXi writes its delta into the layer below. */
-static bool lost_snapshot(const struct esxi_job *job)
+static bool was_snapshot_deleted(const struct esxi_job *job)
 {
 	json_t *id;
 	size_t i;
 
 	json_array_foreach (job->snapshots, i, id)
-		if (!pb_string_among(job->source.snapshots, job->source.n_snapshots, json_string_value(id) ?: ""))
+		if (!pb_strings_contain(job->source.snapshots, job->source.n_snapshots, json_string_value(id) ?: ""))
 			return true;
 	return false;
 }
 
-void esxi__copies_review(struct esxi_job *job)
+void esxi__reset_stale_copies(struct esxi_job *job)
 {
-	bool all = job->n_copies != job->source.n_disks || lost_snapshot(job), had = false;
+	bool all = job->n_copies != job->source.n_disks || was_snapshot_deleted(job), had = false;
 
 	for (size_t i = 0; i < job->n_copies; i++) {
 		struct esxi_copy *c = &job->copies[i];
-		if (!all && is_current(job, i))
+		if (!all && is_copy_current(job, i))
 			continue;
 		had |= c->chain[0] != '\0';
 		all |= job->stage != ESXI_COPYING; /* a conversion is one for all disks */
@@ -209,16 +210,16 @@ void esxi__copies_review(struct esxi_job *job)
 	if (all)
 		esxi__state_reset(job, job->source.n_disks);
 	if (had)
-		esxi__say(job, "%s has changed on ESXi since it was copied: its copy begins again", job->name);
+		esxi__print_status(job, "%s has changed on ESXi since it was copied: its copy begins again", job->name);
 	json_array_clear(job->snapshots);
 	for (size_t i = 0; i < job->source.n_snapshots; i++)
 		json_array_append_new(job->snapshots, json_string(job->source.snapshots[i]));
 }
 
-bool esxi__copies_complete(const struct esxi_job *job)
+bool esxi__are_copies_complete(const struct esxi_job *job)
 {
 	for (size_t i = 0; i < job->n_copies; i++)
-		if (next_aim(job, i) != job->copies[i].done)
+		if (next_layer_count(job, i) != job->copies[i].done)
 			return false;
 	return true;
 }
@@ -230,12 +231,12 @@ static int fail_nbd(struct esxi_job *job, const char *what)
 	_cleanup_free_ char *why = str_dup(libnbd.get_error() ?: "no reason");
 
 	/* Ctrl-C ends the server as well. */
-	return esxi__pause(job, 0, &job->inv->err)
+	return esxi__sleep(job, 0, &job->inv->err)
 		       ?: err_set_status(&job->inv->err, EIO, STATUS(FAILED), "cannot %s: %s", what, why);
 }
 
 /* Owner of *ret: caller (nbd_close()), also after an error. */
-static int serve(struct esxi_job *job, char **argv, struct nbd_handle **ret)
+static int start_nbd_server(struct esxi_job *job, char **argv, struct nbd_handle **ret)
 {
 	_cleanup_free_ char *what = str_printf("open the disk with %s", argv[0]);
 
@@ -261,7 +262,7 @@ static int open_vddk(struct esxi_job *job, size_t i, struct nbd_handle **ret)
 
 	memcpy(argv + 4, settings, sizeof(settings));
 	int rc = dprintf(secret, "%s", password) < 0 ? esxi__fail(job, "pass on", "the password")
-						     : serve(job, argv, ret);
+						     : start_nbd_server(job, argv, ret);
 	for (size_t k = 0; k < ARRAY_SIZE(settings); k++)
 		free(settings[k]);
 	if (rc == 0 && libnbd.get_size(*ret) != (int64_t)job->source.disks[i].size_bytes)
@@ -276,7 +277,7 @@ int esxi__layers_probe(struct esxi_job *job, size_t i)
 	uint64_t size;
 	int rc = 0;
 
-	if (uses_vddk(job) && next_aim(job, i) != job->copies[i].done)
+	if (uses_vddk(job) && next_layer_count(job, i) != job->copies[i].done)
 		rc = open_vddk(job, i, &vddk);
 	for (size_t k = job->copies[i].done; rc == 0 && !uses_vddk(job) && k < job->layers[i].n; k++) {
 		_cleanup_free_ char *path = extent_path(job, i, k);
@@ -294,11 +295,11 @@ static int write_target(void *user, uint64_t offset, const void *data, size_t le
 	struct transfer *t = user;
 	int rc = data ? libnbd.pwrite(t->target, data, len, offset, 0) : libnbd.zero(t->target, len, offset, 0);
 
-	return rc < 0 ? fail_nbd(t->job, "write to the copy") : esxi__poll(t->job);
+	return rc < 0 ? fail_nbd(t->job, "write to the copy") : esxi__check_interrupt(t->job);
 }
 
 /* A new copy has zeros everywhere, and stays thin if they are not written. */
-static int write_base(struct transfer *t, const struct buf *part)
+static int write_base_layer(struct transfer *t, const struct buf *part)
 {
 	size_t from = 0;
 	int rc = 0;
@@ -319,7 +320,7 @@ static int write_delta(struct transfer *t, const struct buf *part)
 {
 	errno = ENOSPC; /* of a short write */
 	if (write_all_at(t->delta, part->data, part->len, t->offset) < 0)
-		return esxi__fail(t->job, "write to", t->job->folder);
+		return esxi__fail(t->job, "write to", t->job->directory);
 	return 0;
 }
 
@@ -348,7 +349,7 @@ static int read_part(struct transfer *t, struct buf *part)
 static int save_progress(struct transfer *t)
 {
 	if (t->delta >= 0 && fdatasync(t->delta) < 0)
-		return esxi__fail(t->job, "write to", t->job->folder);
+		return esxi__fail(t->job, "write to", t->job->directory);
 	if (libnbd.flush(t->target, 0) < 0)
 		return fail_nbd(t->job, "write to the copy");
 	t->copy->offset = t->offset;
@@ -366,13 +367,13 @@ static void show_progress(struct transfer *t, uint64_t before)
 					       all, speed, left);
 
 	if (t->job->progress.tty)
-		progress_line_live(&t->job->progress, text);
+		progress_line_overwrite(&t->job->progress, text);
 	else if (t->job->progress.form == PROGRESS_ALL || before * REPORTS / t->size != t->offset * REPORTS / t->size)
-		esxi__say(t->job, "%s", text);
+		esxi__print_status(t->job, "%s", text);
 }
 
 /* The saved offset stays before the last part, so that a next run has something to ask for and learns the size. */
-static int fetch(struct transfer *t)
+static int download_extent(struct transfer *t)
 {
 	struct buf part = {0};
 	int rc = 0;
@@ -381,9 +382,9 @@ static int fetch(struct transfer *t)
 	t->size = 0;
 	t->began_ms = t->saved_ms = clock_monotonic_ms();
 	while (rc == 0 && (t->size == 0 || t->offset < t->size)) {
-		rc = clock_monotonic_ms() - t->saved_ms >= SAVE_MS ? save_progress(t) : esxi__poll(t->job);
+		rc = clock_monotonic_ms() - t->saved_ms >= SAVE_MS ? save_progress(t) : esxi__check_interrupt(t->job);
 		rc = rc ?: read_part(t, &part);
-		rc = rc ?: t->delta < 0 ? write_base(t, &part) : write_delta(t, &part);
+		rc = rc ?: t->delta < 0 ? write_base_layer(t, &part) : write_delta(t, &part);
 		if (rc == 0) {
 			t->offset += part.len;
 			show_progress(t, t->offset - part.len);
@@ -401,14 +402,14 @@ static int fetch(struct transfer *t)
 /* A delta is fetched whole, because its grains lie in the order in which the guest wrote them. */
 static int fetch_delta(struct transfer *t)
 {
-	_cleanup_free_ char *path = esxi__path(t->job, "delta%zu", t->disk);
+	_cleanup_free_ char *path = esxi__work_path(t->job, "delta%zu", t->disk);
 	_cleanup_close_ int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	struct err *err = &t->job->inv->err;
 
 	if (fd < 0 || ftruncate(fd, (off_t)t->copy->offset) < 0)
 		return esxi__fail(t->job, "create", path);
 	t->delta = fd;
-	int rc = fetch(t);
+	int rc = download_extent(t);
 	t->delta = -1;
 	if (rc < 0)
 		return rc;
@@ -421,20 +422,20 @@ static int fetch_delta(struct transfer *t)
 	return rc == -EINVAL ? err_prefix(err, rc, "%.200s", t->path) : rc ?: saved;
 }
 
-static int step(struct transfer *t)
+static int copy_next_layer(struct transfer *t)
 {
 	struct esxi_job *job = t->job;
-	size_t aim = next_aim(job, t->disk);
+	size_t aim = next_layer_count(job, t->disk);
 	_cleanup_free_ char *path = t->path = extent_path(job, t->disk, aim - 1);
 
-	esxi__say(job, "%s %s%s", t->copy->offset ? "continuing to copy" : "copying", path,
-		  uses_vddk(job) ? " and the layers below it with VDDK" : "");
+	esxi__print_status(job, "%s %s%s", t->copy->offset ? "continuing to copy" : "copying", path,
+			   uses_vddk(job) ? " and the layers below it with VDDK" : "");
 	free(t->copy->chain);
-	t->copy->chain = chain_of(job, t->disk, aim);
+	t->copy->chain = layer_chain_id(job, t->disk, aim);
 	int rc = esxi__state_save(job);
 	if (rc == 0 && uses_vddk(job))
 		rc = open_vddk(job, t->disk, &t->vddk);
-	rc = rc ?: t->copy->done == 0 ? fetch(t) : fetch_delta(t);
+	rc = rc ?: t->copy->done == 0 ? download_extent(t) : fetch_delta(t);
 	libnbd.close(TAKE_PTR(t->vddk));
 	if (rc < 0)
 		return rc;
@@ -460,21 +461,21 @@ static int create_copy(struct esxi_job *job, size_t i, const char *path)
 
 static int copy_disk(struct esxi_job *job, size_t i)
 {
-	_cleanup_free_ char *path = esxi__path(job, "guest/" ESXI_COPY, i);
+	_cleanup_free_ char *path = esxi__work_path(job, "guest/" ESXI_COPY, i);
 	struct transfer t = {.job = job, .disk = i, .copy = &job->copies[i], .delta = -1};
 	int rc = t.copy->chain[0] == '\0' ? create_copy(job, i, path) : 0;
 
-	if (rc < 0 || next_aim(job, i) == t.copy->done)
+	if (rc < 0 || next_layer_count(job, i) == t.copy->done)
 		return rc;
 	/* No program that reads the guest's data has written this file yet. */
-	rc = serve(job, (char *[]){"qemu-nbd", "--format=qcow2", "--discard=unmap", path, NULL}, &t.target);
-	while (rc == 0 && next_aim(job, i) != t.copy->done)
-		rc = step(&t);
+	rc = start_nbd_server(job, (char *[]){"qemu-nbd", "--format=qcow2", "--discard=unmap", path, NULL}, &t.target);
+	while (rc == 0 && next_layer_count(job, i) != t.copy->done)
+		rc = copy_next_layer(&t);
 	libnbd.close(t.target);
 	return rc;
 }
 
-int esxi__copy(struct esxi_job *job)
+int esxi__copy_disks(struct esxi_job *job)
 {
 	int rc = 0;
 

@@ -44,12 +44,12 @@ static int log_in(struct esxi_job *job)
 {
 	struct invocation *inv = job->inv;
 	const char *file = invocation_option(inv, "password-file");
-	_cleanup_free_ char *how = file ? str_printf(CLUSTER_FILE_FILE "%s", file) : str_dup(CLUSTER_FILE_ASK),
+	_cleanup_free_ char *how = file ? str_printf(CLUSTER_FILE_FILE "%s", file) : str_dup(CLUSTER_FILE_PROMPT),
 			    *who = str_printf("%s@%s", job->address.user, job->address.host), *password = NULL;
 	struct esxi_options options = {.address = &job->address,
 				       .thumbprint = invocation_option(inv, "thumbprint"),
 				       .ca_file = invocation_option(inv, "ca-file"),
-				       .pause = esxi__pause,
+				       .pause = esxi__sleep,
 				       .data = job};
 	int rc = esxi_connect(&options, &job->esxi, &inv->err);
 
@@ -120,7 +120,7 @@ static size_t count_errors(const struct findings *f)
 	return n;
 }
 
-static int refuse(struct esxi_job *job)
+static int fail_if_check_errors(struct esxi_job *job)
 {
 	size_t n = count_errors(&job->findings);
 
@@ -136,23 +136,23 @@ static int fail_exists(struct esxi_job *job)
 }
 
 /* Hours may have passed since the last look. */
-static int examine_again(struct esxi_job *job)
+static int repeat_preflight_checks(struct esxi_job *job)
 {
-	int rc = esxi__examine(job);
+	int rc = esxi__run_preflight_checks(job);
 
 	if (rc == 0 && count_errors(&job->findings) > 0)
 		cmd_write_findings(stderr, &job->findings);
-	return rc == -EALREADY ? fail_exists(job) : rc ?: refuse(job);
+	return rc == -EALREADY ? fail_exists(job) : rc ?: fail_if_check_errors(job);
 }
 
 /* ---- the source ---- */
 
 /* Copies all that stands still, until a look afterwards finds that it has not changed. */
-static int copy_all(struct esxi_job *job)
+static int copy_until_current(struct esxi_job *job)
 {
 	for (int round = 0; round < ROUNDS_MAX; round++) {
-		int rc = esxi__copy(job) ?: examine_again(job);
-		if (rc != 0 || esxi__copies_complete(job))
+		int rc = esxi__copy_disks(job) ?: repeat_preflight_checks(job);
+		if (rc != 0 || esxi__are_copies_complete(job))
 			return rc;
 	}
 	return err_set_status(&job->inv->err, EAGAIN, STATUS(RETRY),
@@ -160,10 +160,10 @@ static int copy_all(struct esxi_job *job)
 			      job->name);
 }
 
-static int is_off(struct esxi_job *job, bool *ret)
+static int is_powered_off(struct esxi_job *job, bool *ret)
 {
 	struct vsphere_machine now;
-	int rc = esxi_machine(job->esxi, job->id, &now, &job->inv->err);
+	int rc = esxi_get_machine(job->esxi, job->id, &now, &job->inv->err);
 
 	*ret = rc == 0 && now.summary.power == VSPHERE_OFF;
 	vsphere_machine_clear(&now);
@@ -171,16 +171,16 @@ static int is_off(struct esxi_job *job, bool *ret)
 }
 
 /* Never switches the machine off: it might lose what it has not written yet. */
-static int shut_down(struct esxi_job *job)
+static int shut_down_source(struct esxi_job *job)
 {
 	uint64_t began = clock_monotonic_ms(), reminded = began;
 	struct err *err = &job->inv->err;
 	bool off = false;
-	int rc = esxi__pause(job, 0, err);
+	int rc = esxi__sleep(job, 0, err);
 
 	if (rc < 0)
 		return rc;
-	esxi__say(job, "shutting down %s on ESXi", job->name);
+	esxi__print_status(job, "shutting down %s on ESXi", job->name);
 	job->down_ms = began;
 	rc = esxi_shut_down(job->esxi, job->id, err);
 	if (rc == -EREMOTEIO || rc == -EACCES) {
@@ -189,23 +189,23 @@ static int shut_down(struct esxi_job *job)
 		*err = (struct err){0};
 		rc = 0;
 	}
-	while (rc == 0 && (rc = is_off(job, &off)) == 0 && !off) {
+	while (rc == 0 && (rc = is_powered_off(job, &off)) == 0 && !off) {
 		if (job->inv->timeout_s > 0 && clock_monotonic_ms() - began > job->inv->timeout_s * 1000ull)
 			return err_set_status(err, ETIMEDOUT, STATUS(TIMEOUT), "%s has not shut down within %u s",
 					      job->name, job->inv->timeout_s);
 		if (clock_monotonic_ms() - reminded > REMIND_MS) {
-			esxi__say(job, "%s is still running: look at its console on ESXi", job->name);
+			esxi__print_status(job, "%s is still running: look at its console on ESXi", job->name);
 			reminded = clock_monotonic_ms();
 		}
-		rc = esxi__pause(job, POWER_POLL_MS, err);
+		rc = esxi__sleep(job, POWER_POLL_MS, err);
 	}
 	return rc;
 }
 
 /* The source has to be off, and as it was copied, until the domain exists. */
-static int check_source_rests(struct esxi_job *job)
+static int check_source_unchanged(struct esxi_job *job)
 {
-	if (job->source.summary.power == VSPHERE_OFF && esxi__copies_complete(job))
+	if (job->source.summary.power == VSPHERE_OFF && esxi__are_copies_complete(job))
 		return 0;
 	return err_set_status(&job->inv->err, EBUSY, STATUS(CONSTRAINT),
 			      "%s was started or changed on ESXi during the import, so it is not created here",
@@ -214,19 +214,19 @@ static int check_source_rests(struct esxi_job *job)
 
 /* ---- the domain ---- */
 
-/* A second name for the file takes no time, and leaves the work folder complete until the domain exists. */
-static int adopt(struct esxi_job *job, const char *name, int fd)
+/* A second name for the file takes no time, and leaves the work directory complete until the domain exists. */
+static int adopt_as_volume(struct esxi_job *job, const char *name, int fd)
 {
 	Gantry__CmdVolumeAdopt body = GANTRY__CMD_VOLUME_ADOPT__INIT;
 	_cleanup_free_ char *from = str_printf("/proc/self/fd/%d", fd),
-			    *to = str_printf("%s/%s.qcow2", job->pool_folder, name);
-	_cleanup_close_ int folder = open(job->pool_folder, O_RDONLY | O_CLOEXEC);
+			    *to = str_printf("%s/%s.qcow2", job->pool_directory, name);
+	_cleanup_close_ int directory = open(job->pool_directory, O_RDONLY | O_CLOEXEC);
 	struct stat own, there;
 
 	if (fchown(fd, 0, 0) < 0 || fchmod(fd, 0600) < 0 || fstat(fd, &own) < 0)
 		return esxi__fail(job, "create", to);
 	bool linked = lstat(to, &there) == 0 && there.st_ino == own.st_ino;
-	if ((!linked && linkat(AT_FDCWD, from, AT_FDCWD, to, AT_SYMLINK_FOLLOW) < 0) || fsync(folder) < 0)
+	if ((!linked && linkat(AT_FDCWD, from, AT_FDCWD, to, AT_SYMLINK_FOLLOW) < 0) || fsync(directory) < 0)
 		return esxi__fail(job, "create", to);
 	body.pool = (char *)job->options.pool;
 	body.name = (char *)name;
@@ -236,7 +236,7 @@ static int adopt(struct esxi_job *job, const char *name, int fd)
 static int make_volume(struct esxi_job *job, size_t i)
 {
 	_cleanup_free_ char *file = job->trial ? str_printf(ESXI_TRIAL, i) : str_printf(ESXI_COPY, i);
-	const Gantry__Volume *made = esxi__volume(job, i);
+	const Gantry__Volume *made = esxi__find_volume(job, i);
 	Gantry__Volume volume = GANTRY__VOLUME__INIT;
 	_cleanup_close_ int fd = -1;
 
@@ -248,16 +248,17 @@ static int make_volume(struct esxi_job *job, size_t i)
 	if (made)
 		return err_set_status(&job->inv->err, EBUSY, STATUS(RETRY), "volume '%s/%s' is not ready yet",
 				      volume.pool, volume.name);
-	esxi__say(job, "creating the volume %s/%s", volume.pool, volume.name);
+	esxi__print_status(job, "creating the volume %s/%s", volume.pool, volume.name);
 	job->copies[i].volume = !job->trial;
 	int rc = esxi__state_save(job) ?: esxi__open_result(job, file, &fd);
 	if (rc < 0)
 		return rc;
 	job->inv->quiet = true;
-	rc = job->pool_folder ? adopt(job, volume.name, fd) : cmd_volume_of_file(job->inv, &volume, fd, "qcow2");
+	rc = job->pool_directory ? adopt_as_volume(job, volume.name, fd)
+				 : cmd_volume_from_file(job->inv, &volume, fd, "qcow2");
 	job->inv->quiet = false;
 	/* Somebody else has taken the name in this very moment. */
-	if (rc < 0 && err_status(&job->inv->err, rc) == STATUS(EXISTS)) {
+	if (rc < 0 && err_exit_status(&job->inv->err, rc) == STATUS(EXISTS)) {
 		job->copies[i].volume = false;
 		esxi__state_save(job);
 	}
@@ -278,58 +279,58 @@ static int make_volumes(struct esxi_job *job)
 
 /* ---- the ways ---- */
 
-static int run_trial(struct esxi_job *job)
+static int run_trial_import(struct esxi_job *job)
 {
-	_cleanup_free_ char *scratch = esxi__path(job, "guest/scratch");
+	_cleanup_free_ char *scratch = esxi__work_path(job, "guest/scratch");
 	int rc = esxi__convert_trial(job) ?: make_volumes(job);
 
-	esxi__remove(scratch);
+	esxi__remove_tree(scratch);
 	rc = rc
 		     ?: domain_file_propose(job->inv, job->plan.spec,
 					    &(struct domain_file_way){.start = true, .no_ha = true});
 	if (rc == 0)
-		esxi__say(job, "its network cards are connected to nothing; see it with 'clusterctl vnc %s'",
-			  job->plan.spec->name);
+		esxi__print_status(job, "its NICs are connected to nothing; see it with 'clusterctl vnc %s'",
+				   job->plan.spec->name);
 	return rc;
 }
 
-static int take_over(struct esxi_job *job)
+static int run_cutover(struct esxi_job *job)
 {
 	struct domain_file_way way = {.start = invocation_option(job->inv, "start") != NULL};
 	int rc = 0;
 
 	if (job->source.summary.power != VSPHERE_OFF && job->convert)
-		rc = esxi__convert_prepare(job) ?: copy_all(job);
+		rc = esxi__convert_prepare(job) ?: copy_until_current(job);
 	if (rc == 0 && job->source.summary.power != VSPHERE_OFF)
-		rc = shut_down(job) ?: examine_again(job) ?: copy_all(job);
-	rc = rc ?: check_source_rests(job);
+		rc = shut_down_source(job) ?: repeat_preflight_checks(job) ?: copy_until_current(job);
+	rc = rc ?: check_source_unchanged(job);
 	rc = rc ?: esxi__convert(job);
 	rc = rc ?: make_volumes(job);
-	rc = rc ?: examine_again(job);
-	rc = rc ?: check_source_rests(job);
+	rc = rc ?: repeat_preflight_checks(job);
+	rc = rc ?: check_source_unchanged(job);
 	rc = rc ?: domain_file_propose(job->inv, job->plan.spec, &way);
 	if (rc != 0)
 		return rc;
 	_cleanup_free_ char *down = units_format_ms(clock_monotonic_ms() - job->down_ms);
 	if (job->down_ms)
-		esxi__say(job, "%s have passed since the shutdown began", down);
-	esxi__say(job, "do not start %s on ESXi while it runs here", job->name);
+		esxi__print_status(job, "%s have passed since the shutdown began", down);
+	esxi__print_status(job, "do not start %s on ESXi while it runs here", job->name);
 	return 0;
 }
 
-static void remove_folder(struct esxi_job *job)
+static void remove_directory(struct esxi_job *job)
 {
-	_cleanup_free_ char *state = esxi__path(job, "state.json");
+	_cleanup_free_ char *state = esxi__work_path(job, "state.json");
 
 	unlink(state);
 	close(TAKE_FD(job->lock)); /* NFS keeps a file that is open */
-	esxi__remove(job->folder);
+	esxi__remove_tree(job->directory);
 }
 
 static void explain_failure(const struct esxi_job *job)
 {
-	fprintf(stderr, "clusterctl: the same command continues the import; to give it up, delete %s%s\n", job->folder,
-		job->stage == ESXI_READY ? " and the new volumes" : "");
+	fprintf(stderr, "clusterctl: the same command continues the import; to give it up, delete %s%s\n",
+		job->directory, job->stage == ESXI_READY ? " and the new volumes" : "");
 	if (job->down_ms)
 		fprintf(stderr,
 			"clusterctl: %s was asked to shut down on ESXi; start it there only if 'clusterctl list' does "
@@ -337,46 +338,46 @@ static void explain_failure(const struct esxi_job *job)
 			job->name);
 }
 
-static int transfer(struct esxi_job *job)
+static int transfer_machine(struct esxi_job *job)
 {
-	int rc = esxi__folder_make(job);
+	int rc = esxi__create_work_dir(job);
 
 	if (rc < 0)
 		return rc;
 	job->begun = true;
-	rc = copy_all(job);
+	rc = copy_until_current(job);
 	if (rc == 0 && job->copy_only)
-		esxi__say(job, "the copy of %s is kept in %s", job->name, job->folder);
+		esxi__print_status(job, "the copy of %s is kept in %s", job->name, job->directory);
 	else if (rc == 0)
-		rc = job->trial ? run_trial(job) : take_over(job);
+		rc = job->trial ? run_trial_import(job) : run_cutover(job);
 	progress_line_break(&job->progress);
 	if (rc != 0)
 		explain_failure(job);
 	else if (!job->trial && !job->copy_only)
-		remove_folder(job);
+		remove_directory(job);
 	return rc;
 }
 
-static int import(struct esxi_job *job)
+static int run_import(struct esxi_job *job)
 {
-	int rc = esxi__examine(job);
+	int rc = esxi__run_preflight_checks(job);
 
-	/* An earlier run has ended just before it deleted the folder. */
+	/* An earlier run has ended just before it deleted the directory. */
 	if (rc == -EALREADY && job->stage == ESXI_READY && !job->trial && !job->dry)
-		remove_folder(job);
+		remove_directory(job);
 	if (rc != 0)
 		return rc == -EALREADY ? fail_exists(job) : rc;
 	if (job->dry) {
 		import_view_print(job->inv, job->options.pool, &job->plan, NULL);
-		return cmd_print_findings(job->inv, &job->findings) ?: refuse(job);
+		return cmd_print_findings(job->inv, &job->findings) ?: fail_if_check_errors(job);
 	}
 	for (size_t i = 0; i < job->plan.notes.n; i++)
 		fprintf(stderr, "clusterctl: warning: %s\n", job->plan.notes.lines[i]);
 	cmd_write_findings(stderr, &job->findings);
-	return refuse(job) ?: transfer(job);
+	return fail_if_check_errors(job) ?: transfer_machine(job);
 }
 
-static int check_call(const struct esxi_job *job, bool list)
+static int check_arguments(const struct esxi_job *job, bool list)
 {
 	struct invocation *inv = job->inv;
 	const char *wrong = NULL;
@@ -416,12 +417,12 @@ int esxi_import(struct invocation *inv, const struct import_options *options)
 	int rc = esxi_address_parse(inv->args[0], &job.address, &inv->err);
 
 	progress_line_begin(&job.progress, inv);
-	rc = rc ?: check_call(&job, list);
+	rc = rc ?: check_arguments(&job, list);
 	rc = rc ?: esxi_libs_load(&inv->err);
 	rc = rc ?: log_in(&job);
-	rc = rc ?: esxi_list(job.esxi, &machines, &inv->err);
+	rc = rc ?: esxi_list_machines(job.esxi, &machines, &inv->err);
 	if (rc == 0)
-		rc = list ? print_list(inv, &machines) : choose_machine(&job, &machines) ?: import(&job);
+		rc = list ? print_list(inv, &machines) : choose_machine(&job, &machines) ?: run_import(&job);
 	progress_line_end(&job.progress);
 	esxi_close(job.esxi);
 	vsphere_list_clear(&machines);
@@ -439,7 +440,7 @@ int esxi_import(struct invocation *inv, const struct import_options *options)
 	free(job.layers);
 	free(job.id);
 	free(job.name);
-	free(job.folder);
-	free(job.pool_folder);
+	free(job.directory);
+	free(job.pool_directory);
 	return rc;
 }

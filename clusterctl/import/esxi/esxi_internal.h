@@ -12,7 +12,7 @@
 #include "lib/base/hostconf.h"
 #include "lib/base/limits.h"
 
-/* The work folder belongs to root. Programs in the sandbox see only its part "guest", at ESXI_SANDBOX. */
+/* The work directory belongs to root. Programs in the sandbox see only its part "guest", at ESXI_SANDBOX. */
 #define ESXI_SANDBOX "/var/tmp"
 #define ESXI_COPY "disk%zu.qcow2" /* in "guest" */
 #define ESXI_TRIAL "scratch/trial%zu.qcow2"
@@ -52,92 +52,93 @@ struct esxi_job {
 	uint64_t polled_ms,
 		down_ms; /* of clock_monotonic_ms(); down_ms: when the shutdown was asked for; 0: it was not */
 
-	/* What esxi__examine() has found. The arrays have an element for each disk of the source. */
+	/* What esxi__run_preflight_checks() has found. The arrays have an element for each disk of the source. */
 	struct vsphere_machine source;
 	struct esxi_layers *layers;
 	Gantry__CtlModel *model;
 	struct import_machine plan;
 	struct findings findings;
 
-	char *pool_folder; /* NULL: this host does not have the pool's volumes as files */
-	char *folder;	   /* the work folder: in the pool's folder if there is one */
-	int lock;	   /* -1: the folder does not exist. Children inherit it. */
+	char *pool_directory; /* NULL: this host does not have the pool's volumes as files */
+	char *directory;      /* the work directory: in the pool's directory if there is one */
+	int lock;	      /* -1: the directory does not exist. Children inherit it. */
 
 	/* state.json */
 	struct esxi_copy *copies;
 	size_t n_copies;
 	json_t *snapshots; /* array of the IDs that the source had while it was copied */
-	json_t *addresses; /* MAC -> vsphere_card.address, which ESXi forgets at the shutdown */
+	json_t *addresses; /* MAC -> vsphere_nic.address, which ESXi forgets at the shutdown */
 	enum esxi_stage stage;
 	bool converted;
 };
 
-/* ---- esxi_job.c: the user, the work folder and its state ---- */
+/* ---- esxi_job.c: the user, the work directory and its state ---- */
 
 /* Prints a step. */
-void esxi__say(struct esxi_job *job, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+void esxi__print_status(struct esxi_job *job, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Waits, and returns -EINTR after Ctrl-C. data: the job. */
-int esxi__pause(void *data, uint32_t ms, struct err *err);
+int esxi__sleep(void *data, uint32_t ms, struct err *err);
 /* Returns -EINTR after Ctrl-C, for which it does not poll at each call. */
-int esxi__poll(struct esxi_job *job);
-/* Returns the path of a file in the work folder. Owner: caller. */
-char *esxi__path(const struct esxi_job *job, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+int esxi__check_interrupt(struct esxi_job *job);
+/* Returns the path of a file in the work directory. Owner: caller. */
+char *esxi__work_path(const struct esxi_job *job, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Sets the error to "cannot `what` `path`: " and the text of errno. Returns -errno. */
 int esxi__fail(struct esxi_job *job, const char *what, const char *path);
-/* Chooses the work folder. If it exists, locks it and reads its state. -EPERM: others than root can use it; -EBUSY:
+/* Chooses the work directory. If it exists, locks it and reads its state. -EPERM: others than root can use it; -EBUSY:
  * another import has locked it; -EINVAL: its state is damaged; -EEXIST: it belongs to another machine; otherwise the
  * errno of open(2). */
-int esxi__folder_find(struct esxi_job *job);
+int esxi__find_work_dir(struct esxi_job *job);
 /* Creates and locks it, unless it exists. -EPERM, -EBUSY: as above; otherwise the errno of mkdir(2) or open(2). */
-int esxi__folder_make(struct esxi_job *job);
+int esxi__create_work_dir(struct esxi_job *job);
 /* Writes the state of the import into its directory. Fails like atomic_file_write(). */
 int esxi__state_save(struct esxi_job *job);
-/* Forgets all progress, and makes room for n disks. */
+/* Forgets all progress, and frees capacity for n disks. */
 void esxi__state_reset(struct esxi_job *job, size_t n);
-/* Deletes a folder and all in it, without following links. */
-void esxi__remove(const char *folder);
+/* Deletes a directory and all in it, without following links. */
+void esxi__remove_tree(const char *directory);
 
 /* ---- esxi_check.c ---- */
 
 /* Reads the source and the cluster anew, plans the domain, forgets copies that are out of date, and lists in
  * job->findings what is missing. Changes nothing on either side. -EALREADY, without a text, if the domain exists. Also
- * fails like esxi_machine(), ctl_call(), import_machine_plan() or esxi__folder_find(). */
-int esxi__examine(struct esxi_job *job);
+ * fails like esxi_get_machine(), ctl_call(), import_machine_plan() or esxi__find_work_dir(). */
+int esxi__run_preflight_checks(struct esxi_job *job);
 /* Returns the volume that disk i of the source becomes, or NULL if it does not exist. */
-const Gantry__Volume *esxi__volume(const struct esxi_job *job, size_t i);
+const Gantry__Volume *esxi__find_volume(const struct esxi_job *job, size_t i);
 
 /* ---- esxi_copy.c ---- */
 
 /* Reads the descriptors of disk i into job->layers[i]. -EINVAL: the files do not fit together. Also fails like
- * esxi_read() or vmdk_descriptor_read(). */
+ * esxi_read_file() or vmdk_descriptor_read(). */
 int esxi__layers_read(struct esxi_job *job, size_t i);
 /* Tries to read the data of those layers that are not copied yet; -EBUSY if ESXi locks them. -EIO: VDDK cannot read
- * them. Also fails like esxi_read(). */
+ * them. Also fails like esxi_read_file(). */
 int esxi__layers_probe(struct esxi_job *job, size_t i);
 /* Forgets the copies of layers that have changed on the source. */
-void esxi__copies_review(struct esxi_job *job);
+void esxi__reset_stale_copies(struct esxi_job *job);
 /* Returns whether nothing more can be copied in the source's present state. */
-bool esxi__copies_complete(const struct esxi_job *job);
+bool esxi__are_copies_complete(const struct esxi_job *job);
 /* Copies the layers of the disks that can be copied now. -EINVAL: a file has an unexpected size; -EIO: an NBD request
- * has failed; -EINTR: Ctrl-C; otherwise the errno of write(2), or the errors of esxi_read() and esxi__run(). */
-int esxi__copy(struct esxi_job *job);
+ * has failed; -EINTR: Ctrl-C; otherwise the errno of write(2), or the errors of esxi_read_file() and
+ * esxi__run_sandboxed(). */
+int esxi__copy_disks(struct esxi_job *job);
 
 /* ---- esxi_sandbox.c ---- */
 
 /* Runs a program as ESXI_UID, without a network, in ESXI_SANDBOX. No process is left when this returns. The end of its
- * output goes to "programs.log" in the work folder, and to `output` unless that is NULL. -EIO: it has failed; -EINTR:
- * Ctrl-C. Also fails like spawn_start(). */
-int esxi__run(struct esxi_job *job, const char *const *argv, struct buf *output);
-/* The same with the right to write the copy of disk i, which it also syncs. Fails like esxi__run(). */
+ * output goes to "programs.log" in the work directory, and to `output` unless that is NULL. -EIO: it has failed;
+ * -EINTR: Ctrl-C. Also fails like spawn_start(). */
+int esxi__run_sandboxed(struct esxi_job *job, const char *const *argv, struct buf *output);
+/* The same with the right to write the copy of disk i, which it also syncs. Fails like esxi__run_sandboxed(). */
 int esxi__run_on_copy(struct esxi_job *job, size_t i, const char *const *argv);
 
 /* ---- esxi_convert.c ---- */
 
 /* Checks before the downtime that libguestfs works and can read the guest. This also builds its appliance. Fails like
- * esxi__run(). */
+ * esxi__run_sandboxed(). */
 int esxi__convert_prepare(struct esxi_job *job);
 /* Puts the drivers into the copies, or continues with it. Ends in the stage ESXI_READY. -ENOTSUP: there are no virtio
- * drivers for the guest. Also fails like esxi__run(), esxi__open_result() or atomic_file_write(). */
+ * drivers for the guest. Also fails like esxi__run_sandboxed(), esxi__open_result() or atomic_file_write(). */
 int esxi__convert(struct esxi_job *job);
 /* Writes converted disks to the files ESXI_TRIAL, and leaves the copies as they are. Fails like esxi__convert(). */
 int esxi__convert_trial(struct esxi_job *job);

@@ -1,4 +1,4 @@
-/* The work folder of an import, the state from which an interrupted one continues, and its progress. */
+/* The work directory of an import, the state from which an interrupted one continues, and its progress. */
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
@@ -17,11 +17,11 @@
 
 #define POLL_MS 200
 #define LOCK_TRIES 25 /* the children of a killed import need a moment to end */
-#define OPEN_FOLDERS 16
+#define OPEN_DIRECTORIES 16
 
 /* ---- the user ---- */
 
-void esxi__say(struct esxi_job *job, const char *fmt, ...)
+void esxi__print_status(struct esxi_job *job, const char *fmt, ...)
 {
 	char text[2 * ERR_TEXT_MAX];
 	va_list args;
@@ -38,23 +38,23 @@ void esxi__say(struct esxi_job *job, const char *fmt, ...)
 	}
 }
 
-int esxi__pause(void *data, uint32_t ms, struct err *err)
+int esxi__sleep(void *data, uint32_t ms, struct err *err)
 {
 	struct esxi_job *job = data;
 
 	/* The client has the handlers of the signals, and notices one only while its loop runs. */
 	if (job->inv->client)
-		return ctl_pause(job->inv->client, ms + 2, err);
+		return ctl_sleep(job->inv->client, ms + 2, err);
 	usleep(ms * 1000);
 	return 0;
 }
 
-int esxi__poll(struct esxi_job *job)
+int esxi__check_interrupt(struct esxi_job *job)
 {
 	if (clock_monotonic_ms() - job->polled_ms < POLL_MS)
 		return 0;
 	job->polled_ms = clock_monotonic_ms();
-	return esxi__pause(job, 0, &job->inv->err);
+	return esxi__sleep(job, 0, &job->inv->err);
 }
 
 int esxi__fail(struct esxi_job *job, const char *what, const char *path)
@@ -64,7 +64,7 @@ int esxi__fail(struct esxi_job *job, const char *what, const char *path)
 
 /* ---- the state ---- */
 
-char *esxi__path(const struct esxi_job *job, const char *fmt, ...)
+char *esxi__work_path(const struct esxi_job *job, const char *fmt, ...)
 {
 	char name[NAME_MAX];
 	va_list args;
@@ -72,7 +72,7 @@ char *esxi__path(const struct esxi_job *job, const char *fmt, ...)
 	va_start(args, fmt);
 	vsnprintf(name, sizeof(name), fmt, args);
 	va_end(args);
-	return str_printf("%s/%s", job->folder, name);
+	return str_printf("%s/%s", job->directory, name);
 }
 
 void esxi__state_reset(struct esxi_job *job, size_t n)
@@ -90,7 +90,7 @@ void esxi__state_reset(struct esxi_job *job, size_t n)
 
 int esxi__state_save(struct esxi_job *job)
 {
-	_cleanup_free_ char *path = esxi__path(job, "state.json"), *text = NULL;
+	_cleanup_free_ char *path = esxi__work_path(job, "state.json"), *text = NULL;
 	json_t *disks = json_array();
 
 	for (const struct esxi_copy *c = job->copies; c < job->copies + job->n_copies; c++)
@@ -104,7 +104,7 @@ int esxi__state_save(struct esxi_job *job)
 	return atomic_file_write(path, text, strlen(text), 0600, &job->inv->err);
 }
 
-static bool state_take(struct esxi_job *job, json_t *state, const char **ret_uuid)
+static bool state_from_json(struct esxi_job *job, json_t *state, const char **ret_uuid)
 {
 	json_t *disks, *disk, *snapshots, *addresses;
 	int stage, converted;
@@ -133,40 +133,41 @@ static bool state_take(struct esxi_job *job, json_t *state, const char **ret_uui
 
 static int state_load(struct esxi_job *job)
 {
-	_cleanup_free_ char *path = esxi__path(job, "state.json");
+	_cleanup_free_ char *path = esxi__work_path(job, "state.json");
 	json_t *state = json_load_file(path, 0, NULL);
 	const char *uuid;
 	int rc = 0;
 
 	if (!state && access(path, F_OK) < 0)
 		return 0;
-	if (!state || !state_take(job, state, &uuid))
-		rc = err_set_status(&job->inv->err, EINVAL, STATUS(BAD_DATA), "%s is damaged: delete its folder", path);
+	if (!state || !state_from_json(job, state, &uuid))
+		rc = err_set_status(&job->inv->err, EINVAL, STATUS(BAD_DATA), "%s is damaged: delete its directory",
+				    path);
 	else if (strcmp(uuid, job->source.spec->uuid) != 0)
 		rc = err_set_status(&job->inv->err, EEXIST, STATUS(EXISTS),
 				    "%s has the copy of another machine: delete it, or choose another name with --name",
-				    job->folder);
+				    job->directory);
 	json_decref(state);
 	return rc;
 }
 
-/* ---- the folder ---- */
+/* ---- the directory ---- */
 
 static int take_lock(struct esxi_job *job)
 {
-	_cleanup_free_ char *path = esxi__path(job, "lock");
+	_cleanup_free_ char *path = esxi__work_path(job, "lock");
 	struct stat st;
 	int rc = 0;
 
 	/* Every user can create names in /var/tmp. */
-	if (lstat(job->folder, &st) < 0 || !S_ISDIR(st.st_mode) || st.st_uid != 0 || (st.st_mode & 077))
+	if (lstat(job->directory, &st) < 0 || !S_ISDIR(st.st_mode) || st.st_uid != 0 || (st.st_mode & 077))
 		return err_set_status(&job->inv->err, EPERM, STATUS(PERMISSION),
-				      "%s is no folder that only root can use: delete it", job->folder);
+				      "%s is no directory that only root can use: delete it", job->directory);
 	_cleanup_close_ int fd = open(path, O_RDWR | O_CREAT, 0600);
 	if (fd < 0)
 		return esxi__fail(job, "open", path);
 	for (int i = 0; rc == 0 && flock(fd, LOCK_EX | LOCK_NB) < 0; i++)
-		rc = i < LOCK_TRIES ? esxi__pause(job, POLL_MS, &job->inv->err)
+		rc = i < LOCK_TRIES ? esxi__sleep(job, POLL_MS, &job->inv->err)
 				    : err_set_status(&job->inv->err, EBUSY, STATUS(RETRY),
 						     "another clusterctl is importing %s", job->name);
 	if (rc == 0)
@@ -174,27 +175,28 @@ static int take_lock(struct esxi_job *job)
 	return rc;
 }
 
-int esxi__folder_find(struct esxi_job *job)
+int esxi__find_work_dir(struct esxi_job *job)
 {
-	const Gantry__Pool *pool = view_pool(job->model, job->options.pool);
+	const Gantry__Pool *pool = view_find_pool(job->model, job->options.pool);
 	struct stat st;
 
-	if (pool && pool->target[0] == '/' && !pool_kind_has_devices(pool) && !pool_is_replicated(pool) &&
+	if (pool && pool->target[0] == '/' && !pool_kind_is_block(pool) && !pool_is_replicated(pool) &&
 	    stat(pool->target, &st) == 0 && S_ISDIR(st.st_mode))
-		job->pool_folder = str_dup(pool->target);
-	job->folder = str_printf("%s/.gantry-import-%s", job->pool_folder ?: file_target_spool_folder(), job->name);
-	if (lstat(job->folder, &st) < 0)
+		job->pool_directory = str_dup(pool->target);
+	job->directory =
+		str_printf("%s/.gantry-import-%s", job->pool_directory ?: file_target_spool_directory(), job->name);
+	if (lstat(job->directory, &st) < 0)
 		return 0;
 	return take_lock(job) ?: state_load(job);
 }
 
-int esxi__folder_make(struct esxi_job *job)
+int esxi__create_work_dir(struct esxi_job *job)
 {
-	_cleanup_free_ char *guest = esxi__path(job, "guest");
+	_cleanup_free_ char *guest = esxi__work_path(job, "guest");
 	int rc = 0;
 
 	if (job->lock < 0)
-		rc = mkdir(job->folder, 0700) < 0 ? esxi__fail(job, "create", job->folder) : take_lock(job);
+		rc = mkdir(job->directory, 0700) < 0 ? esxi__fail(job, "create", job->directory) : take_lock(job);
 	if (rc == 0 && ((mkdir(guest, 0755) < 0 && errno != EEXIST) || chmod(guest, 0755) < 0))
 		rc = esxi__fail(job, "create", guest);
 	return rc;
@@ -206,7 +208,7 @@ static int remove_entry(const char *path, const struct stat *st, int type, struc
 	return 0;
 }
 
-void esxi__remove(const char *folder)
+void esxi__remove_tree(const char *directory)
 {
-	nftw(folder, remove_entry, OPEN_FOLDERS, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+	nftw(directory, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
 }

@@ -8,7 +8,8 @@
 struct esxi_curl libcurl;
 struct esxi_nbd libnbd;
 
-static int load(const char *file, const char *package, const char *const *names, void **functions, struct err *err)
+static int load_library(const char *file, const char *package, const char *const *names, void **functions,
+			struct err *err)
 {
 	void *handle = dlopen(file, RTLD_NOW | RTLD_LOCAL);
 
@@ -22,7 +23,7 @@ int esxi_libs_load(struct err *err)
 {
 	static const char *const curl[] = {ESXI_CURL_FUNCTIONS(NAME) NULL};
 	static const char *const nbd[] = {ESXI_NBD_FUNCTIONS(NAME) NULL};
-	int rc = load("libcurl.so.4", "libcurl4", curl, (void **)&libcurl, err);
+	int rc = load_library("libcurl.so.4", "libcurl4", curl, (void **)&libcurl, err);
 
-	return rc ?: load("libnbd.so.0", "libnbd0", nbd, (void **)&libnbd, err);
+	return rc ?: load_library("libnbd.so.0", "libnbd0", nbd, (void **)&libnbd, err);
 }

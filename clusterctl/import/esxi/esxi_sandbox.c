@@ -26,12 +26,12 @@
 
 struct sandbox {
 	const char *environment[VARIABLES_MAX];
-	const char *folder, *drivers; /* drivers: NULL: none */
+	const char *directory, *drivers; /* drivers: NULL: none */
 };
 
 /* ---- the child ---- */
 
-/* The folders above both may be closed to the sandbox's user. */
+/* The directories above both may be closed to the sandbox's user. */
 static const char *setup_sandbox(const void *data)
 {
 	const struct sandbox *s = data;
@@ -44,15 +44,15 @@ static const char *setup_sandbox(const void *data)
 		return "separate the mounts";
 	if (mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, NULL) < 0)
 		return "mount /proc";
-	if (mount(s->folder, ESXI_SANDBOX, NULL, MS_BIND, NULL) < 0)
-		return "mount the work folder";
+	if (mount(s->directory, ESXI_SANDBOX, NULL, MS_BIND, NULL) < 0)
+		return "mount the work directory";
 	if (mount("tmpfs", "/tmp", "tmpfs", MS_NOSUID | MS_NODEV, "size=1G") < 0)
 		return "mount /tmp";
 	/* The host's services listen there, and a namespace for the network does not hide their sockets. */
 	if (mount("tmpfs", "/run", "tmpfs", MS_RDONLY, NULL) < 0)
 		return "hide /run";
 	if (chdir(ESXI_SANDBOX) < 0)
-		return "enter the work folder";
+		return "enter the work directory";
 	if (!s->drivers)
 		return NULL;
 	if (fstat(drivers, &st) < 0)
@@ -68,7 +68,7 @@ static const char *setup_sandbox(const void *data)
 /* ---- the parent ---- */
 
 /* /dev/kvm can exist and yet not work. */
-static bool host_emulates(void)
+static bool host_uses_tcg(void)
 {
 	struct hostconf conf;
 
@@ -89,7 +89,7 @@ static void set_environment(struct sandbox *s)
 	*next++ = "TMPDIR=" ESXI_SANDBOX "/cache";
 	*next++ = "LIBGUESTFS_BACKEND=direct";
 	*next++ = "LIBGUESTFS_CACHEDIR=" ESXI_SANDBOX "/cache";
-	if (host_emulates())
+	if (host_uses_tcg())
 		*next++ = "LIBGUESTFS_BACKEND_SETTINGS=force_tcg";
 	if (s->drivers)
 		*next++ = "VIRTIO_WIN=" DRIVERS;
@@ -103,15 +103,15 @@ static void set_environment(struct sandbox *s)
 }
 
 /* Keeps the end of the output, without what a guest could use to control the terminal. */
-static int collect(struct esxi_job *job, const char *program, int fd, struct buf *out)
+static int collect_output(struct esxi_job *job, const char *program, int fd, struct buf *out)
 {
 	uint64_t began = clock_monotonic_ms();
 	int rc = 0;
 
-	while ((rc = esxi__poll(job)) == 0) {
+	while ((rc = esxi__check_interrupt(job)) == 0) {
 		_cleanup_free_ char *time = units_format_ms(clock_monotonic_ms() - began),
 				    *text = str_printf("%s has run for %s", program, time);
-		progress_line_live(&job->progress, text);
+		progress_line_overwrite(&job->progress, text);
 		if (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, POLL_MS) <= 0)
 			continue;
 		uint8_t *data = buf_reserve(out, BUFSIZ);
@@ -140,8 +140,8 @@ static int fail_program(struct esxi_job *job, const char *program, const char *o
 /* The program is the first process of its namespace: all others end with it. It holds the job's lock until then. */
 static int start_program(struct esxi_job *job, const char *const *argv, int output, pid_t *ret)
 {
-	_cleanup_free_ char *folder = esxi__path(job, "guest");
-	struct sandbox s = {.folder = folder, .drivers = invocation_option(job->inv, "virtio-win")};
+	_cleanup_free_ char *directory = esxi__work_path(job, "guest");
+	struct sandbox s = {.directory = directory, .drivers = invocation_option(job->inv, "virtio-win")};
 	struct stat kvm;
 	const struct spawn_user user = {ESXI_UID, ESXI_UID, stat("/dev/kvm", &kvm) == 0 ? kvm.st_gid : 0};
 	const struct spawn_options options = {
@@ -164,9 +164,9 @@ static int start_program(struct esxi_job *job, const char *const *argv, int outp
 	return 0;
 }
 
-int esxi__run(struct esxi_job *job, const char *const *argv, struct buf *output)
+int esxi__run_sandboxed(struct esxi_job *job, const char *const *argv, struct buf *output)
 {
-	_cleanup_free_ char *log = esxi__path(job, "programs.log");
+	_cleanup_free_ char *log = esxi__work_path(job, "programs.log");
 	struct buf own = {0}, *out = output ?: &own;
 	int ends[2], status = 0;
 	pid_t pid = 0;
@@ -175,10 +175,10 @@ int esxi__run(struct esxi_job *job, const char *const *argv, struct buf *output)
 		return esxi__fail(job, "start", argv[0]);
 	int rc = start_program(job, argv, ends[1], &pid);
 	close(ends[1]);
-	rc = rc ?: collect(job, argv[0], ends[0], out);
+	rc = rc ?: collect_output(job, argv[0], ends[0], out);
 	close(ends[0]);
 	while (rc == 0 && waitpid(pid, &status, WNOHANG) == 0)
-		rc = esxi__pause(job, 0, &job->inv->err);
+		rc = esxi__sleep(job, 0, &job->inv->err);
 	if (rc < 0 && pid > 0 && kill(pid, SIGKILL) == 0)
 		spawn_wait(pid);
 	if (out->len > 0)
@@ -191,12 +191,12 @@ int esxi__run(struct esxi_job *job, const char *const *argv, struct buf *output)
 
 int esxi__run_on_copy(struct esxi_job *job, size_t i, const char *const *argv)
 {
-	_cleanup_free_ char *path = esxi__path(job, "guest/" ESXI_COPY, i);
+	_cleanup_free_ char *path = esxi__work_path(job, "guest/" ESXI_COPY, i);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
 
 	if (fd < 0 || fchown(fd, ESXI_UID, ESXI_UID) < 0)
 		return esxi__fail(job, "hand over", path);
-	int rc = esxi__run(job, argv, NULL);
+	int rc = esxi__run_sandboxed(job, argv, NULL);
 	if (fchown(fd, 0, 0) < 0 || fchmod(fd, 0644) < 0 || fsync(fd) < 0)
 		return rc ?: esxi__fail(job, "write", path);
 	return rc;

@@ -36,8 +36,8 @@ struct esxi {
 	char sha256[THUMBPRINT_CHARS], sha1[THUMBPRINT_CHARS]; /* of the certificate that was last shown */
 	bool logged_in, closing;
 	/* The current request: */
-	struct buf *answer;
-	size_t answer_max;
+	struct buf *reply;
+	size_t reply_max;
 	curl_off_t polled_at;
 	long status;
 	char problem[CURL_ERROR_SIZE];
@@ -98,7 +98,7 @@ static void thumbprint_of(X509 *certificate, const EVP_MD *digest, char ret[THUM
 		OPENSSL_buf2hexstr_ex(ret, THUMBPRINT_CHARS, NULL, bytes, n, ':');
 }
 
-static bool same_thumbprint(const char *a, const char *b)
+static bool is_same_thumbprint(const char *a, const char *b)
 {
 	for (;; a++, b++) {
 		a += *a == ':';
@@ -108,7 +108,7 @@ static bool same_thumbprint(const char *a, const char *b)
 	}
 }
 
-static int verify(X509_STORE_CTX *store, void *data)
+static int verify_certificate(X509_STORE_CTX *store, void *data)
 {
 	struct esxi *e = data;
 
@@ -116,7 +116,7 @@ static int verify(X509_STORE_CTX *store, void *data)
 	thumbprint_of(X509_STORE_CTX_get0_cert(store), EVP_sha1(), e->sha1);
 	if (!e->options.thumbprint)
 		return X509_verify_cert(store) == 1;
-	if (e->sha256[0] && same_thumbprint(e->options.thumbprint, e->sha256))
+	if (e->sha256[0] && is_same_thumbprint(e->options.thumbprint, e->sha256))
 		return 1;
 	X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REJECTED);
 	return 0;
@@ -124,7 +124,7 @@ static int verify(X509_STORE_CTX *store, void *data)
 
 static CURLcode on_tls_context(CURL *curl, void *context, void *data)
 {
-	SSL_CTX_set_cert_verify_callback(context, verify, data);
+	SSL_CTX_set_cert_verify_callback(context, verify_certificate, data);
 	return CURLE_OK;
 }
 
@@ -135,9 +135,9 @@ static size_t on_data(char *data, size_t size, size_t n, void *user)
 
 	libcurl.easy_getinfo(e->curl, CURLINFO_RESPONSE_CODE, &status);
 	/* The page of an error may be longer than the bytes that were asked for. */
-	if (e->answer->len + n > (status >= 300 ? LIMIT_XLCFG_BYTES : e->answer_max))
+	if (e->reply->len + n > (status >= 300 ? LIMIT_XLCFG_BYTES : e->reply_max))
 		return 0;
-	buf_append(e->answer, data, n);
+	buf_append(e->reply, data, n);
 	return n;
 }
 
@@ -154,7 +154,7 @@ static int on_progress(void *data, curl_off_t total, curl_off_t now, curl_off_t 
 	return e->options.pause(e->options.data, 0, NULL) < 0;
 }
 
-static void speak(struct esxi *e, const char *version)
+static void set_soap_version(struct esxi *e, const char *version)
 {
 	_cleanup_free_ char *action = str_printf("SOAPAction: \"urn:vim25/%s\"", version);
 
@@ -163,7 +163,7 @@ static void speak(struct esxi *e, const char *version)
 	e->soap_headers = libcurl.slist_append(e->soap_headers, action);
 }
 
-static int set_up(struct esxi *e, struct err *err)
+static int set_up_curl(struct esxi *e, struct err *err)
 {
 	CURL *c = e->curl = libcurl.easy_init();
 
@@ -190,7 +190,7 @@ static int set_up(struct esxi *e, struct err *err)
 	libcurl.easy_setopt(c, CURLOPT_XFERINFOFUNCTION, on_progress);
 	libcurl.easy_setopt(c, CURLOPT_XFERINFODATA, e);
 	libcurl.easy_setopt(c, CURLOPT_NOPROGRESS, 0L);
-	speak(e, API_OLDEST);
+	set_soap_version(e, API_OLDEST);
 	return 0;
 }
 
@@ -208,11 +208,11 @@ static int fail_certificate(struct esxi *e, struct err *err)
 }
 
 /* Returns -EAGAIN if another try may succeed. */
-static int perform_once(struct esxi *e, struct err *err)
+static int http_request_once(struct esxi *e, struct err *err)
 {
 	const char *host = e->options.address->host;
 
-	e->answer->len = 0;
+	e->reply->len = 0;
 	e->polled_at = 0;
 	e->problem[0] = '\0';
 	CURLcode code = libcurl.easy_perform(e->curl);
@@ -223,7 +223,7 @@ static int perform_once(struct esxi *e, struct err *err)
 		return fail_certificate(e, err);
 	if (code == CURLE_WRITE_ERROR)
 		return err_set_status(err, EMSGSIZE, STATUS(BAD_DATA), "%s sends more than the %zu bytes expected",
-				      host, e->answer_max);
+				      host, e->reply_max);
 	if (code != CURLE_OK)
 		return err_set_status(err, EAGAIN, STATUS(UNAVAILABLE), "no answer from %s: %s", host,
 				      e->problem[0] ? e->problem : libcurl.easy_strerror(code));
@@ -232,23 +232,23 @@ static int perform_once(struct esxi *e, struct err *err)
 				: 0;
 }
 
-static int perform(struct esxi *e, const char *url, struct buf *answer, size_t max, struct err *err)
+static int http_request_with_retry(struct esxi *e, const char *url, struct buf *reply, size_t max, struct err *err)
 {
 	int rc;
 
-	e->answer = answer;
-	e->answer_max = max;
+	e->reply = reply;
+	e->reply_max = max;
 	libcurl.easy_setopt(e->curl, CURLOPT_URL, url);
-	rc = perform_once(e, err);
+	rc = http_request_once(e, err);
 	/* Before the login, the address is probably wrong. */
 	for (unsigned i = 0; rc == -EAGAIN && e->logged_in && !e->closing && i + 1 < TRIES; i++)
-		rc = e->options.pause(e->options.data, FIRST_PAUSE_MS << i, err) ?: perform_once(e, err);
+		rc = e->options.pause(e->options.data, FIRST_PAUSE_MS << i, err) ?: http_request_once(e, err);
 	return rc;
 }
 
 /* ---- SOAP ---- */
 
-static void forget(struct buf *b)
+static void wipe_buffer(struct buf *b)
 {
 	if (b->data)
 		explicit_bzero(b->data, b->cap);
@@ -266,7 +266,7 @@ static void add_escaped(struct buf *b, const char *before, const char *text, con
 	buf_printf(b, "%s", after);
 }
 
-static int call_once(struct esxi *e, const char *method, const char *arguments, struct buf *answer, struct err *err)
+static int soap_call_once(struct esxi *e, const char *method, const char *arguments, struct buf *reply, struct err *err)
 {
 	_cleanup_free_ char *url = str_printf("%s/sdk", e->origin);
 	struct buf body = {0};
@@ -280,37 +280,37 @@ static int call_once(struct esxi *e, const char *method, const char *arguments, 
 	libcurl.easy_setopt(e->curl, CURLOPT_RANGE, NULL);
 	libcurl.easy_setopt(e->curl, CURLOPT_HTTPHEADER, e->soap_headers);
 	libcurl.easy_setopt(e->curl, CURLOPT_POSTFIELDS, buf_str(&body));
-	int rc = perform(e, url, answer, LIMIT_XLCFG_BYTES, err);
-	forget(&body);
+	int rc = http_request_with_retry(e, url, reply, LIMIT_XLCFG_BYTES, err);
+	wipe_buffer(&body);
 	if (rc == 0 && e->status != 200 && e->status != 500)
 		return err_set_status(err, EPROTO, STATUS(UNAVAILABLE), "%s answers with HTTP %ld: is it an ESXi host?",
 				      url, e->status);
 	if (rc < 0)
 		return rc;
-	rc = vsphere_check(buf_str(answer), answer->len, err);
+	rc = vsphere_check_response(buf_str(reply), reply->len, err);
 	return rc < 0 ? err_prefix(err, rc, "%s", e->options.address->host) : 0;
 }
 
 static int log_in(struct esxi *e, struct err *err)
 {
-	struct buf arguments = {0}, answer = {0};
+	struct buf arguments = {0}, reply = {0};
 
 	add_escaped(&arguments, SESSIONS "<userName>", e->options.address->user, "</userName>");
 	add_escaped(&arguments, "<password>", e->password, "</password>");
-	int rc = call_once(e, "Login", buf_str(&arguments), &answer, err);
+	int rc = soap_call_once(e, "Login", buf_str(&arguments), &reply, err);
 	e->logged_in |= rc == 0;
-	forget(&arguments);
-	buf_free(&answer);
+	wipe_buffer(&arguments);
+	buf_free(&reply);
 	return rc;
 }
 
 /* Frees the arguments. */
-static int call(struct esxi *e, const char *method, struct buf *arguments, struct buf *answer, struct err *err)
+static int soap_call(struct esxi *e, const char *method, struct buf *arguments, struct buf *reply, struct err *err)
 {
-	int rc = call_once(e, method, buf_str(arguments), answer, err);
+	int rc = soap_call_once(e, method, buf_str(arguments), reply, err);
 
 	if (rc == -EKEYEXPIRED)
-		rc = log_in(e, err) ?: call_once(e, method, buf_str(arguments), answer, err);
+		rc = log_in(e, err) ?: soap_call_once(e, method, buf_str(arguments), reply, err);
 	buf_free(arguments);
 	return rc;
 }
@@ -319,19 +319,19 @@ int esxi_connect(const struct esxi_options *options, struct esxi **ret, struct e
 {
 	struct esxi *e = *ret = mem_alloc(sizeof(*e));
 	_cleanup_free_ char *type = NULL, *version = NULL;
-	struct buf answer = {0};
+	struct buf reply = {0};
 
 	e->options = *options;
 	e->origin = str_printf("https://%s:%s", options->address->host, options->address->port);
-	int rc = set_up(e, err);
+	int rc = set_up_curl(e, err);
 	rc = rc
-		     ?: call_once(e, "RetrieveServiceContent",
-				  "<_this type=\"ServiceInstance\">ServiceInstance</_this>", &answer, err);
-	rc = rc ?: vsphere_result(buf_str(&answer), answer.len, "about/apiType", &type, err);
-	rc = rc ?: vsphere_result(buf_str(&answer), answer.len, "about/apiVersion", &version, err);
-	buf_free(&answer);
+		     ?: soap_call_once(e, "RetrieveServiceContent",
+				       "<_this type=\"ServiceInstance\">ServiceInstance</_this>", &reply, err);
+	rc = rc ?: vsphere_parse_result(buf_str(&reply), reply.len, "about/apiType", &type, err);
+	rc = rc ?: vsphere_parse_result(buf_str(&reply), reply.len, "about/apiVersion", &version, err);
+	buf_free(&reply);
 	if (rc == 0 && strverscmp(version, API_WITH_TPM) >= 0)
-		speak(e, API_WITH_TPM);
+		set_soap_version(e, API_WITH_TPM);
 	if (rc == 0 && strcmp(type, "HostAgent") != 0)
 		return err_set_status(err, EINVAL, STATUS(USAGE),
 				      "%s is no ESXi host but a %.40s: name the host that has the machine",
@@ -347,16 +347,16 @@ int esxi_login(struct esxi *e, const char *password, struct err *err)
 
 void esxi_close(struct esxi *e)
 {
-	struct buf answer = {0};
+	struct buf reply = {0};
 
 	if (!e)
 		return;
 	e->closing = true;
 	if (e->logged_in) {
 		libcurl.easy_setopt(e->curl, CURLOPT_TIMEOUT, LOGOUT_S);
-		call_once(e, "Logout", SESSIONS, &answer, NULL);
+		soap_call_once(e, "Logout", SESSIONS, &reply, NULL);
 	}
-	buf_free(&answer);
+	buf_free(&reply);
 	libcurl.easy_cleanup(e->curl);
 	libcurl.slist_free_all(e->soap_headers);
 	if (e->password)
@@ -377,8 +377,8 @@ const char *esxi_sha1_thumbprint(const struct esxi *e)
 }
 
 /* Asks for properties of an object, or, for a ContainerView, of the objects in it. */
-static int retrieve(struct esxi *e, const char *type, const char *id, const char *const *properties, struct buf *answer,
-		    struct err *err)
+static int retrieve_properties(struct esxi *e, const char *type, const char *id, const char *const *properties,
+			       struct buf *reply, struct err *err)
 {
 	bool view = strcmp(type, "ContainerView") == 0;
 	struct buf b = {0};
@@ -392,68 +392,69 @@ static int retrieve(struct esxi *e, const char *type, const char *id, const char
 		buf_printf(&b, "<skip>true</skip><selectSet xsi:type=\"TraversalSpec\"><type>ContainerView</type>"
 			       "<path>view</path><skip>false</skip></selectSet>");
 	buf_printf(&b, "</objectSet></specSet><options><maxObjects>%d</maxObjects></options>", PAGE_MACHINES);
-	return call(e, "RetrievePropertiesEx", &b, answer, err);
+	return soap_call(e, "RetrievePropertiesEx", &b, reply, err);
 }
 
-int esxi_list(struct esxi *e, struct vsphere_list *ret, struct err *err)
+int esxi_list_machines(struct esxi *e, struct vsphere_list *ret, struct err *err)
 {
 	_cleanup_free_ char *view = NULL;
-	struct buf b = {0}, answer = {0};
+	struct buf b = {0}, reply = {0};
 
 	/* A view belongs to the session, and ends with it. */
 	buf_printf(&b, "<_this type=\"ViewManager\">ViewManager</_this><container type=\"Folder\">ha-folder-root"
 		       "</container><type>VirtualMachine</type><recursive>true</recursive>");
-	int rc = call(e, "CreateContainerView", &b, &answer, err);
-	rc = rc ?: vsphere_result(buf_str(&answer), answer.len, "", &view, err);
-	rc = rc ?: retrieve(e, "ContainerView", view, vsphere_summary_properties, &answer, err);
+	int rc = soap_call(e, "CreateContainerView", &b, &reply, err);
+	rc = rc ?: vsphere_parse_result(buf_str(&reply), reply.len, "", &view, err);
+	rc = rc ?: retrieve_properties(e, "ContainerView", view, vsphere_summary_properties, &reply, err);
 	while (rc == 0) {
 		_cleanup_free_ char *token = NULL;
 		size_t before = ret->n;
-		rc = vsphere_list_read(buf_str(&answer), answer.len, ret, &token, err);
+		rc = vsphere_list_read(buf_str(&reply), reply.len, ret, &token, err);
 		if (rc < 0 || !*token || ret->n == before)
 			break;
 		add_escaped(&b, COLLECTOR "<token>", token, "</token>");
-		rc = call(e, "ContinueRetrievePropertiesEx", &b, &answer, err);
+		rc = soap_call(e, "ContinueRetrievePropertiesEx", &b, &reply, err);
 	}
-	buf_free(&answer);
+	buf_free(&reply);
 	return rc;
 }
 
-int esxi_machine(struct esxi *e, const char *id, struct vsphere_machine *ret, struct err *err)
+int esxi_get_machine(struct esxi *e, const char *id, struct vsphere_machine *ret, struct err *err)
 {
-	struct buf answer = {0};
-	int rc = retrieve(e, "VirtualMachine", id, vsphere_machine_properties, &answer, err);
+	struct buf reply = {0};
+	int rc = retrieve_properties(e, "VirtualMachine", id, vsphere_machine_properties, &reply, err);
 
 	*ret = (struct vsphere_machine){0};
-	rc = rc ?: vsphere_machine_read(buf_str(&answer), answer.len, ret, err);
-	buf_free(&answer);
+	rc = rc ?: vsphere_machine_read(buf_str(&reply), reply.len, ret, err);
+	buf_free(&reply);
 	return rc;
 }
 
-bool esxi_starts_with_host(struct esxi *e, const char *id)
+bool esxi_has_autostart(struct esxi *e, const char *id)
 {
 	static const char *const properties[] = {"config", NULL};
-	struct buf answer = {0};
-	bool starts = retrieve(e, "HostAutoStartManager", "ha-autostart-mgr", properties, &answer, NULL) == 0 &&
-		      vsphere_starts_with_host(buf_str(&answer), answer.len, id);
+	struct buf reply = {0};
+	bool starts =
+		retrieve_properties(e, "HostAutoStartManager", "ha-autostart-mgr", properties, &reply, NULL) == 0 &&
+		vsphere_has_autostart(buf_str(&reply), reply.len, id);
 
-	buf_free(&answer);
+	buf_free(&reply);
 	return starts;
 }
 
 int esxi_shut_down(struct esxi *e, const char *id, struct err *err)
 {
-	struct buf b = {0}, answer = {0};
+	struct buf b = {0}, reply = {0};
 
 	add_escaped(&b, "<_this type=\"VirtualMachine\">", id, "</_this>");
-	int rc = call(e, "ShutdownGuest", &b, &answer, err);
-	buf_free(&answer);
+	int rc = soap_call(e, "ShutdownGuest", &b, &reply, err);
+	buf_free(&reply);
 	return rc;
 }
 
 /* ---- files ---- */
 
-static void add_url_text(struct buf *b, const char *text, const char *also_plain)
+static void append_url_encoded(struct buf *b, const char *text, const char *also_plain)
 {
 	for (const unsigned char *p = (const unsigned char *)text; *p; p++)
 		buf_printf(b, isalnum(*p) || strchr("-_.", *p) || strchr(also_plain, *p) ? "%c" : "%%%02X", *p);
@@ -466,7 +467,7 @@ static int get_range(struct esxi *e, const char *url, uint64_t offset, size_t le
 	libcurl.easy_setopt(e->curl, CURLOPT_HTTPGET, 1L);
 	libcurl.easy_setopt(e->curl, CURLOPT_HTTPHEADER, NULL);
 	libcurl.easy_setopt(e->curl, CURLOPT_RANGE, range);
-	return perform(e, url, out, len, err);
+	return http_request_with_retry(e, url, out, len, err);
 }
 
 /* Checks that the answer has exactly the bytes that were asked for. */
@@ -494,8 +495,8 @@ static int check_range(struct esxi *e, uint64_t offset, size_t len, size_t got, 
 	return 0;
 }
 
-int esxi_read(struct esxi *e, const char *path, uint64_t offset, size_t len, struct buf *out, uint64_t *ret_size,
-	      struct err *err)
+int esxi_read_file(struct esxi *e, const char *path, uint64_t offset, size_t len, struct buf *out, uint64_t *ret_size,
+		   struct err *err)
 {
 	_cleanup_free_ char *datastore = NULL;
 	struct buf url = {0};
@@ -505,9 +506,9 @@ int esxi_read(struct esxi *e, const char *path, uint64_t offset, size_t len, str
 	if (rc < 0)
 		return rc;
 	buf_printf(&url, "%s/folder/", e->origin);
-	add_url_text(&url, file, "/");
+	append_url_encoded(&url, file, "/");
 	buf_printf(&url, "?dcPath=ha-datacenter&dsName=");
-	add_url_text(&url, datastore, "");
+	append_url_encoded(&url, datastore, "");
 	rc = get_range(e, buf_str(&url), offset, len, out, err);
 	if (rc == 0 && e->status == 401)
 		rc = log_in(e, err) ?: get_range(e, buf_str(&url), offset, len, out, err);

@@ -1,5 +1,5 @@
-/* A session with an ESXi host over HTTPS: its SOAP API (/sdk) and the files of its datastores (/folder). These are all
- * the requests that an import sends; only esxi_shut_down() changes anything on the host.
+/* A session with an ESXi host over HTTPS: its SOAP API (/sdk) and the files of its datastores (/directory). These are
+ * all the requests that an import sends; only esxi_shut_down() changes anything on the host.
  *
  * Calls block. They repeat requests that fail on the way, log in again if the session has ended, and return -EINTR if
  * pause() does. */
@@ -38,8 +38,8 @@ struct esxi;
 
 /* Connects and verifies the certificate; sends no secret yet. Call esxi_libs_load() first. -EACCES: the certificate is
  * not trusted; -EAGAIN: the host is unreachable or busy; -EPROTO: an unexpected HTTP status; -EMSGSIZE: the reply is
- * too large; -EINVAL: it is no ESXi host; -ENOTSUP: libcurl lacks OpenSSL. Also fails like vsphere_check(). Owner of
- * *ret: caller, also after an error. */
+ * too large; -EINVAL: it is no ESXi host; -ENOTSUP: libcurl lacks OpenSSL. Also fails like vsphere_check_response().
+ * Owner of *ret: caller, also after an error. */
 int esxi_connect(const struct esxi_options *options, struct esxi **ret, struct err *err);
 /* Logs in. Keeps a copy of the password until esxi_close(). -EACCES: it is wrong. Also fails like esxi_connect(). */
 int esxi_login(struct esxi *e, const char *password, struct err *err);
@@ -51,12 +51,12 @@ const char *esxi_password(const struct esxi *e);
 const char *esxi_sha1_thumbprint(const struct esxi *e);
 
 /* Lists the machines of the host. Fails like esxi_login(). */
-int esxi_list(struct esxi *e, struct vsphere_list *ret, struct err *err);
+int esxi_list_machines(struct esxi *e, struct vsphere_list *ret, struct err *err);
 /* Reads the properties of a machine. id: of the list. Always call vsphere_machine_clear() afterwards. Fails like
  * esxi_login(). */
-int esxi_machine(struct esxi *e, const char *id, struct vsphere_machine *ret, struct err *err);
+int esxi_get_machine(struct esxi *e, const char *id, struct vsphere_machine *ret, struct err *err);
 /* Returns false if the host does not tell. */
-bool esxi_starts_with_host(struct esxi *e, const char *id);
+bool esxi_has_autostart(struct esxi *e, const char *id);
 /* Asks the guest to shut down, through VMware Tools, and does not wait. Fails like esxi_login(). */
 int esxi_shut_down(struct esxi *e, const char *id, struct err *err);
 
@@ -66,5 +66,5 @@ int esxi_path_split(const char *path, char **ret_datastore, const char **ret_fil
 /* Replaces the contents of `out` by len bytes of a file from this offset on; by fewer only at its end. *ret_size: of
  * the file. -EBUSY if the host does not release the file, as it does with those of running machines. -ENOENT: there is
  * no such file; -EACCES: the user may not read it. Also fails like esxi_login(). */
-int esxi_read(struct esxi *e, const char *path, uint64_t offset, size_t len, struct buf *out, uint64_t *ret_size,
-	      struct err *err);
+int esxi_read_file(struct esxi *e, const char *path, uint64_t offset, size_t len, struct buf *out, uint64_t *ret_size,
+		   struct err *err);

@@ -31,14 +31,14 @@ struct run {
 /* What a command does with each machine. */
 struct action {
 	/* Adds the obstacles, and sets *ret_word if nothing has to be done. */
-	int (*plan)(struct run *r, struct machine *m, const char **ret_word);
+	int (*plan)(struct run *r, struct machine *m, const char **ret_status);
 	int (*run)(struct takeover *t, struct machine *m);
 	const char *done;
 };
 
 /* ---- the source ---- */
 
-static int take_pairs(struct invocation *inv, const char *option, char ***ret, size_t *ret_n)
+static int parse_mappings(struct invocation *inv, const char *option, char ***ret, size_t *ret_n)
 {
 	int rc = 0;
 
@@ -51,12 +51,12 @@ static int take_pairs(struct invocation *inv, const char *option, char ***ret, s
 	return rc;
 }
 
-static int take_timeout(struct invocation *inv, uint32_t *ret)
+static int parse_timeout(struct invocation *inv, uint32_t *ret)
 {
 	const char *text = invocation_option(inv, "shutdown-timeout");
 	uint64_t seconds = SHUTDOWN_S;
 
-	if (text && (!str_take_number(&text, &seconds) || *text != '\0' || seconds == 0 || seconds > SHUTDOWN_MAX_S))
+	if (text && (!str_parse_number(&text, &seconds) || *text != '\0' || seconds == 0 || seconds > SHUTDOWN_MAX_S))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--shutdown-timeout: use 1 to %d seconds",
 				      SHUTDOWN_MAX_S);
 	*ret = (uint32_t)seconds;
@@ -72,7 +72,7 @@ static int open_source(struct run *r)
 
 	*s = (struct source){.url = inv->args[0], .run = source_ssh_run, .err = &inv->err};
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
-		if (source_begins(s->url, kinds[i]->scheme))
+		if (source_has_prefix(s->url, kinds[i]->scheme))
 			s->kind = kinds[i];
 	const char *host = s->kind ? s->url + strlen(s->kind->scheme) : "", *path = host + strcspn(host, "/");
 	if (!s->kind || (path[0] != '\0' && strcmp(path, "/") != 0 && strcmp(path, "/system") != 0))
@@ -81,18 +81,18 @@ static int open_source(struct run *r)
 	_cleanup_free_ char *address = str_printf("%.*s", (int)(path - host), host);
 	struct source_ssh_options options = {address, invocation_option(inv, "fingerprint"),
 					     invocation_option(inv, "identity")};
-	int rc = takeover_refresh(&r->t);
+	int rc = takeover_refresh_model(&r->t);
 	if (rc == 0)
 		rc = invocation_client(inv, &client);
 	if (rc == 0)
 		rc = source_ssh_open(client, &options, &r->ssh, &inv->err);
 	s->data = r->ssh;
-	return rc == 0 ? takeover_read(s, r->t.model) : rc;
+	return rc == 0 ? takeover_read_machines(s, r->t.model) : rc;
 }
 
 /* ---- which machines ---- */
 
-static void choose(struct run *r, struct machine *m)
+static void select_machine(struct run *r, struct machine *m)
 {
 	for (size_t i = 0; i < r->n_results; i++)
 		if (r->results[i].machine == m)
@@ -103,11 +103,11 @@ static void choose(struct run *r, struct machine *m)
 static int choose_named(struct run *r, const char *name)
 {
 	const struct source *s = &r->t.source;
-	struct machine *found = source_find(s, name);
+	struct machine *found = source_find_machine(s, name);
 	bool by_id = found != NULL;
 
 	for (size_t i = 0; !by_id && i < s->n_machines; i++) {
-		if (!takeover_is_called(r->t.model, s->machines[i], name))
+		if (!takeover_machine_has_name(r->t.model, s->machines[i], name))
 			continue;
 		if (found)
 			return err_set_status(s->err, EINVAL, STATUS(USAGE),
@@ -118,7 +118,7 @@ static int choose_named(struct run *r, const char *name)
 	if (!found)
 		return err_set_status(s->err, ENOENT, STATUS(NO_SUCH),
 				      "no machine '%.60s'; see 'clusterctl takeover %s'", name, s->url);
-	choose(r, found);
+	select_machine(r, found);
 	return 0;
 }
 
@@ -139,7 +139,7 @@ static int choose_machines(struct run *r, bool only_taken)
 			continue;
 		node_found = true;
 		if (!only_taken || m->record || m->old_uuid)
-			choose(r, m);
+			select_machine(r, m);
 	}
 	if (node && !node_found)
 		return err_set_status(&inv->err, ENOENT, STATUS(BAD_DATA), "%s has no machines on a node '%.60s'",
@@ -149,91 +149,94 @@ static int choose_machines(struct run *r, bool only_taken)
 
 /* ---- the actions ---- */
 
-static int plan_takeover(struct run *r, struct machine *m, const char **ret_word)
+static int plan_takeover(struct run *r, struct machine *m, const char **ret_status)
 {
-	const Gantry__Domain *d = m->record ? view_domain(r->t.model, m->spec->uuid) : NULL;
+	const Gantry__Domain *d = m->record ? view_find_domain(r->t.model, m->spec->uuid) : NULL;
 
 	if (takeover_stage_of(d) >= STAGE_LEAVING)
-		machine_block(m, "it is being handed back: run 'clusterctl hand-back' again");
+		machine_add_blocker(m, "it is being handed back: run 'clusterctl hand-back' again");
 	if (m->record && m->obstacles.n == 0 && (!d || takeover_stage_of(d) == STAGE_DONE))
-		*ret_word = d ? "already taken over" : "taken over and deleted";
+		*ret_status = d ? "already taken over" : "taken over and deleted";
 	int rc = takeover_plan(&r->t.source, m, r->t.model, &r->choices);
 	if (!m->record && !m->running && !r->t.source.kind->is_cluster && r->t.inv->n_args == 1)
-		machine_block(m, "it is stopped, so another host may run it: if none does, name it in the command");
+		machine_add_blocker(m,
+				    "it is stopped, so another host may run it: if none does, name it in the command");
 	for (const struct takeover_result *other = r->results; !m->record && other->machine != m; other++)
 		if (!other->refused && strcmp(machine_name(other->machine), machine_name(m)) == 0)
-			machine_block(m, "%s has the same name: choose another one with --name", other->machine->id);
+			machine_add_blocker(m, "%s has the same name: choose another one with --name",
+					    other->machine->id);
 	return rc;
 }
 
-static int plan_rehearsal(struct run *r, struct machine *m, const char **ret_word)
+static int plan_rehearsal(struct run *r, struct machine *m, const char **ret_status)
 {
 	if (m->record)
-		*ret_word = "already taken over";
+		*ret_status = "already taken over";
 	return takeover_plan(&r->t.source, m, r->t.model, &r->choices);
 }
 
-static int plan_end_of_rehearsal(struct run *r, struct machine *m, const char **ret_word)
+static int plan_end_of_rehearsal(struct run *r, struct machine *m, const char **ret_status)
 {
 	int rc = takeover_plan(&r->t.source, m, r->t.model, &r->choices);
 
 	xlcfg_warnings_free(&m->obstacles);
 	xlcfg_warnings_free(&m->losses);
 	if (m->record || !takeover_rehearsal_of(r->t.model, m))
-		*ret_word = "no rehearsal";
+		*ret_status = "no rehearsal";
 	return rc;
 }
 
-static int plan_hand_back(struct run *r, struct machine *m, const char **ret_word)
+static int plan_hand_back(struct run *r, struct machine *m, const char **ret_status)
 {
-	const Gantry__Domain *d = m->record ? view_domain(r->t.model, m->spec->uuid) : NULL;
+	const Gantry__Domain *d = m->record ? view_find_domain(r->t.model, m->spec->uuid) : NULL;
 
 	if (d && !r->acts) {
-		Gantry__DomainSpec *now = next_spec_of(d);
-		free(takeover_config_back(&r->t.source, m, now));
+		Gantry__DomainSpec *now = next_spec_of_domain(d);
+		free(takeover_hand_back_config(&r->t.source, m, now));
 		gantry__domain_spec__free_unpacked(now, NULL);
 	}
 	/* Without the domain's label nothing proves the record, and a volume of that name may be another one by now. */
 	for (size_t i = 0; m->record && !d && r->t.inv->n_args == 1 && i < json_array_size(m->disks); i++) {
-		const Gantry__Volume *v = takeover_volume(r->t.model, json_array_get(m->disks, i));
+		const Gantry__Volume *v = takeover_find_volume(r->t.model, json_array_get(m->disks, i));
 		if (v)
-			machine_block(m,
-				      "its domain was deleted: if the volume %s/%s is its disk, name the machine in "
-				      "the command",
-				      v->pool, v->name);
+			machine_add_blocker(
+				m,
+				"its domain was deleted: if the volume %s/%s is its disk, name the machine in "
+				"the command",
+				v->pool, v->name);
 	}
 	if (m->record)
-		return takeover_check_back(&r->t, m);
+		return takeover_check_hand_back(&r->t, m);
 	xlcfg_warnings_free(&m->obstacles);
 	xlcfg_warnings_free(&m->losses);
-	*ret_word = m->old_uuid ? NULL : "not taken over";
+	*ret_status = m->old_uuid ? NULL : "not taken over";
 	return 0;
 }
 
-static const struct action take = {plan_takeover, takeover_take, "taken over"},
+static const struct action take = {plan_takeover, takeover_run, "taken over"},
 			   rehearse = {plan_rehearsal, takeover_rehearse, "rehearsal runs"},
 			   end_rehearsal = {plan_end_of_rehearsal, takeover_end_rehearsal, "rehearsal deleted"},
 			   hand_back = {plan_hand_back, takeover_hand_back, "handed back"};
 
 /* Returns whether the command has to stop where it is, because it cannot know what has happened. */
-static bool is_cut(const struct invocation *inv, int rc)
+static bool must_abort(const struct invocation *inv, int rc)
 {
-	int status = rc < 0 ? err_status(&inv->err, rc) : 0;
+	int status = rc < 0 ? err_exit_status(&inv->err, rc) : 0;
 
 	return rc > 0 || rc == -EINTR || status == STATUS(UNAVAILABLE) || status == STATUS(NO_QUORUM) ||
 	       status == STATUS(RETRY);
 }
 
 /* Hands a machine back whose takeover has failed. Reads the source again, as the command hand-back would. */
-static int undo(struct run *r, const char *id)
+static int roll_back_takeover(struct run *r, const char *id)
 {
 	struct source *s = &r->t.source, planned = *s;
 
 	*s = (struct source){.kind = s->kind, .url = s->url, .run = s->run, .data = s->data, .err = s->err};
-	int rc = takeover_refresh(&r->t);
+	int rc = takeover_refresh_model(&r->t);
 	if (rc == 0)
-		rc = takeover_read(s, r->t.model);
-	struct machine *m = rc == 0 ? source_find(s, id) : NULL;
+		rc = takeover_read_machines(s, r->t.model);
+	struct machine *m = rc == 0 ? source_find_machine(s, id) : NULL;
 	if (m && m->record && m->obstacles.n > 0)
 		rc = err_set(s->err, EINVAL, "%s", m->obstacles.lines[0]);
 	else if (m)
@@ -244,20 +247,21 @@ static int undo(struct run *r, const char *id)
 }
 
 /* Says what has failed and where the machine is. Returns the exit status. */
-static int fail(struct run *r, const struct action *action, struct takeover_result *result, int rc)
+static int report_failure(struct run *r, const struct action *action, struct takeover_result *result, int rc)
 {
 	struct invocation *inv = r->t.inv;
 	const char *name = machine_name(result->machine);
-	int status = rc > 0 ? rc : rc == -EINTR ? EXIT_INTERRUPTED : err_status(&inv->err, rc);
+	int status = rc > 0 ? rc : rc == -EINTR ? EXIT_INTERRUPTED : err_exit_status(&inv->err, rc);
 
 	if (rc < 0)
-		fprintf(stderr, "clusterctl: %s: %s\n", name, source_printable(inv->err.text));
-	result->word = is_cut(inv, rc) ? "interrupted" : "failed";
-	if (action == &take && !is_cut(inv, rc)) {
-		rc = undo(r, result->machine->id);
-		result->word = rc == 0 ? "failed, undone" : "interrupted";
+		fprintf(stderr, "clusterctl: %s: %s\n", name, source_sanitize_text(inv->err.text));
+	result->status = must_abort(inv, rc) ? "interrupted" : "failed";
+	if (action == &take && !must_abort(inv, rc)) {
+		rc = roll_back_takeover(r, result->machine->id);
+		result->status = rc == 0 ? "failed, undone" : "interrupted";
 		if (rc < 0)
-			fprintf(stderr, "clusterctl: %s: cannot undo it: %s\n", name, source_printable(inv->err.text));
+			fprintf(stderr, "clusterctl: %s: cannot undo it: %s\n", name,
+				source_sanitize_text(inv->err.text));
 	}
 	if (rc != 0)
 		fprintf(stderr, "clusterctl: run the same command again to continue%s\n",
@@ -266,7 +270,7 @@ static int fail(struct run *r, const struct action *action, struct takeover_resu
 }
 
 /* Goes past machines with obstacles, but not past a failure, whose cause may concern all. */
-static int run_each(struct run *r, const struct action *action)
+static int run_for_each_machine(struct run *r, const struct action *action)
 {
 	int status = 0;
 	bool failed = false;
@@ -275,11 +279,11 @@ static int run_each(struct run *r, const struct action *action)
 		uint64_t began_ms = clock_monotonic_ms();
 		if (result->refused && !failed && r->acts)
 			status = STATUS(CONSTRAINT);
-		if (result->word)
+		if (result->status)
 			continue;
-		result->word = !r->acts ? result->machine->record && action == &take ? "interrupted" : "ready"
-			       : failed ? "not begun"
-					: action->done;
+		result->status = !r->acts ? result->machine->record && action == &take ? "interrupted" : "ready"
+				 : failed ? "not begun"
+					  : action->done;
 		if (!r->acts || failed)
 			continue;
 		r->t.down_ms = 0;
@@ -288,7 +292,7 @@ static int run_each(struct run *r, const struct action *action)
 		result->down_ms = r->t.down_ms;
 		failed = result->refused = rc != 0;
 		if (failed)
-			status = fail(r, action, result, rc);
+			status = report_failure(r, action, result, rc);
 	}
 	return status;
 }
@@ -303,19 +307,19 @@ static int plan_and_run(struct run *r, const struct action *action)
 	if (selections == 0 && (action == &rehearse || action == &end_rehearsal))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "name the machines, or use --node or --all");
 	r->acts = selections > 0 && !invocation_option(inv, "dry-run");
-	int rc = take_timeout(inv, &r->t.shutdown_s);
+	int rc = parse_timeout(inv, &r->t.shutdown_s);
 	if (rc == 0)
 		rc = open_source(r);
 	if (rc == 0)
 		rc = choose_machines(r, action == &hand_back);
 	for (struct takeover_result *result = r->results; rc == 0 && result < r->results + r->n_results; result++) {
-		rc = action->plan(r, result->machine, &result->word);
-		result->refused = !result->word && result->machine->obstacles.n > 0;
-		result->word = result->refused ? "blocked" : result->word;
+		rc = action->plan(r, result->machine, &result->status);
+		result->refused = !result->status && result->machine->obstacles.n > 0;
+		result->status = result->refused ? "blocked" : result->status;
 	}
 	if (rc < 0)
 		return rc == -EINTR ? EXIT_INTERRUPTED : rc;
-	int status = run_each(r, action);
+	int status = run_for_each_machine(r, action);
 	inv->err = (struct err){0};
 	rc = takeover_report(inv, &r->t.source, r->results, r->n_results, r->acts);
 	return status != 0 ? status : rc;
@@ -334,7 +338,7 @@ static int run_and_free(struct run *r, const struct action *action, int rc)
 	inv->quiet = inv->committed = true;
 	if (rc == 0)
 		rc = plan_and_run(r, action);
-	source_printable(inv->err.text);
+	source_sanitize_text(inv->err.text);
 	source_ssh_close(r->ssh);
 	source_clear(&r->t.source);
 	if (r->t.model)
@@ -349,10 +353,10 @@ static int cmd_takeover(struct invocation *inv)
 {
 	struct run r = {.t.inv = inv, .choices.name = invocation_option(inv, "name")};
 	bool begins = invocation_option(inv, "rehearse"), ends = invocation_option(inv, "end-rehearsal");
-	int rc = take_pairs(inv, "pool", &r.choices.pools, &r.choices.n_pools);
+	int rc = parse_mappings(inv, "pool", &r.choices.pools, &r.choices.n_pools);
 
 	if (rc == 0)
-		rc = take_pairs(inv, "network", &r.choices.networks, &r.choices.n_networks);
+		rc = parse_mappings(inv, "network", &r.choices.networks, &r.choices.n_networks);
 	if (rc == 0 && r.choices.name && inv->n_args != 2)
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--name is for a single machine");
 	if (rc == 0 && begins && ends)
@@ -394,7 +398,7 @@ const struct command commands_takeover[] = {
 		 "takeover pve://pve1 --node pve2 --network vmbr0=lan",
 	 .options = {COMMON_OPTIONS,
 		     {"network", 0, "THEIRS=OURS,...", "map their bridges to the cluster's networks", ARG_TEXT},
-		     {"pool", 0, "PLACE=POOL,...", "the pool that a folder or /dev/VG of the source is", ARG_TEXT},
+		     {"pool", 0, "PLACE=POOL,...", "the pool that a directory or /dev/VG of the source is", ARG_TEXT},
 		     {"name", 0, "NAME", "name of the new domain", ARG_TEXT},
 		     {"rehearse", 0, NULL, "only start a copy of the machine, without a network", ARG_NONE},
 		     {"end-rehearsal", 0, NULL, "delete that copy", ARG_NONE}}},
@@ -406,7 +410,7 @@ const struct command commands_takeover[] = {
 	 .run = cmd_hand_back,
 	 .summary = "Return machines to the platform that they were taken over from",
 	 .details = "Shuts each domain down, gives its disks their old names, writes the source's configuration with "
-		    "the present memory, vCPUs and network cards, starts the machine there, and undefines the domain. "
+		    "the present memory, vCPUs and NICs, starts the machine there, and undefines the domain. "
 		    "It also undoes an interrupted takeover. Without machines it prints the plan.\n\n  clusterctl "
 		    "hand-back pve://pve1 web1",
 	 .options = {COMMON_OPTIONS}},

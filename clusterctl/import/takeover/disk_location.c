@@ -10,29 +10,31 @@
 
 #define CEPH "rbd:"
 #define DEVICES "/dev/"
-#define POOL_MARKS ".gantry-pool" /* storage/pool_mark.h */
-#define RBD_WORDS_MAX 16
+#define POOL_MARKS ".gantry-pool" /* storage/pool_marker.h */
+#define RBD_ARGS_MAX 16
 #define POOL(x) GANTRY__POOL_TYPE__POOL_TYPE_##x
 
 enum place { PLACE_FILE, PLACE_LVM, PLACE_CEPH };
 
-static enum place place_of(const char *address)
+static enum place storage_type_of(const char *address)
 {
-	return source_begins(address, CEPH) ? PLACE_CEPH : source_begins(address, DEVICES) ? PLACE_LVM : PLACE_FILE;
+	return source_has_prefix(address, CEPH)	     ? PLACE_CEPH
+	       : source_has_prefix(address, DEVICES) ? PLACE_LVM
+						     : PLACE_FILE;
 }
 
-static enum place place_of_pool(const Gantry__Pool *pool)
+static enum place storage_type_of_pool(const Gantry__Pool *pool)
 {
-	return pool->type == POOL(CEPH) ? PLACE_CEPH : pool_kind_has_devices(pool) ? PLACE_LVM : PLACE_FILE;
+	return pool->type == POOL(CEPH) ? PLACE_CEPH : pool_kind_is_block(pool) ? PLACE_LVM : PLACE_FILE;
 }
 
 /* Returns the address without its beginning, as rbd and LVM name things: "POOL/IMAGE", "VG/LV". */
 static const char *short_name(const char *address)
 {
-	return address + (const size_t[]){0, strlen(DEVICES), strlen(CEPH)}[place_of(address)];
+	return address + (const size_t[]){0, strlen(DEVICES), strlen(CEPH)}[storage_type_of(address)];
 }
 
-static const char *last_part(const char *address)
+static const char *path_basename(const char *address)
 {
 	const char *slash = strrchr(address, '/');
 
@@ -40,51 +42,51 @@ static const char *last_part(const char *address)
 }
 
 /* Returns all but the last part. Owner: caller. */
-static char *folder_of(const char *address)
+static char *path_dirname(const char *address)
 {
-	size_t len = (size_t)(last_part(address) - address);
+	size_t len = (size_t)(path_basename(address) - address);
 
 	return str_printf("%.*s", (int)(len > 0 ? len - 1 : 0), address);
 }
 
-/* Returns whether the path is the folder, or below it. */
-static bool is_in(const char *path, const char *folder)
+/* Returns whether the path is the directory, or below it. */
+static bool is_under_directory(const char *path, const char *directory)
 {
-	size_t len = strlen(folder);
+	size_t len = strlen(directory);
 
-	len -= len > 0 && folder[len - 1] == '/';
-	return strncmp(path, folder, len) == 0 && (path[len] == '/' || path[len] == '\0');
+	len -= len > 0 && directory[len - 1] == '/';
+	return strncmp(path, directory, len) == 0 && (path[len] == '/' || path[len] == '\0');
 }
 
 /* Fills argv with the words and the disk's options of rbd, and returns it. */
-static const char *const *with_options(const char *argv[RBD_WORDS_MAX + 1], const json_t *disk,
-				       const char *const *words)
+static const char *const *build_rbd_argv(const char *argv[RBD_ARGS_MAX + 1], const json_t *disk,
+					 const char *const *args)
 {
 	const json_t *options = json_object_get(disk, "options");
 	size_t n = 0;
 
-	for (; *words; words++)
-		argv[n++] = *words;
-	for (size_t i = 0; n < RBD_WORDS_MAX && json_is_string(json_array_get(options, i)); i++)
+	for (; *args; args++)
+		argv[n++] = *args;
+	for (size_t i = 0; n < RBD_ARGS_MAX && json_is_string(json_array_get(options, i)); i++)
 		argv[n++] = json_string_value(json_array_get(options, i));
 	argv[n] = NULL;
 	return argv;
 }
 
 /* Runs a command that ends with rbd's words. */
-static int rbd(struct source *s, const json_t *disk, const char *const *words, char **ret)
+static int run_rbd(struct source *s, const json_t *disk, const char *const *args, char **ret)
 {
-	const char *argv[RBD_WORDS_MAX + 1];
+	const char *argv[RBD_ARGS_MAX + 1];
 
-	with_options(argv, disk, words);
-	return ret ? source_run(s, argv, ret) : source_run_long(s, argv, 0);
+	build_rbd_argv(argv, disk, args);
+	return ret ? source_run(s, argv, ret) : source_run_with_timeout(s, argv, 0);
 }
 
 /* Runs lvs. *ret_rows is borrowed from *ret, a new reference. */
-static int lvs(struct source *s, const char *field, const char *what, json_t **ret, const json_t **ret_rows)
+static int run_lvs(struct source *s, const char *field, const char *what, json_t **ret, const json_t **ret_rows)
 {
 	int rc = source_run_json(
-		s, WORDS("lvm", "lvs", "--reportformat", "json", "--units", "b", "--nosuffix", "-o", field, what), ret);
+		s, ARGV("lvm", "lvs", "--reportformat", "json", "--units", "b", "--nosuffix", "-o", field, what), ret);
 
 	*ret_rows = json_object_get(json_array_get(json_object_get(*ret, "report"), 0), "lv");
 	return rc;
@@ -92,47 +94,48 @@ static int lvs(struct source *s, const char *field, const char *what, json_t **r
 
 int disk_location_exists(struct source *s, const json_t *disk, const char *key, bool *ret)
 {
-	const char *address = source_text(disk, key);
-	_cleanup_free_ char *folder = folder_of(short_name(address)), *images = NULL;
+	const char *address = source_json_string(disk, key);
+	_cleanup_free_ char *directory = path_dirname(short_name(address)), *images = NULL;
 	json_auto_t *report = NULL;
 	const json_t *rows = NULL;
 
-	if (place_of(address) == PLACE_FILE)
+	if (storage_type_of(address) == PLACE_FILE)
 		return source_has_file(s, address, ret);
-	int rc = place_of(address) == PLACE_LVM ? lvs(s, "lv_name", folder, &report, &rows)
-						: rbd(s, disk, WORDS("rbd", "ls", folder), &images);
+	int rc = storage_type_of(address) == PLACE_LVM ? run_lvs(s, "lv_name", directory, &report, &rows)
+						       : run_rbd(s, disk, ARGV("rbd", "ls", directory), &images);
 	*ret = false;
 	for (size_t i = 0; i < json_array_size(rows); i++)
-		*ret = *ret || strcmp(source_text(json_array_get(rows, i), "lv_name"), last_part(address)) == 0;
+		*ret = *ret ||
+		       strcmp(source_json_string(json_array_get(rows, i), "lv_name"), path_basename(address)) == 0;
 	FOR_LINES (image, images) {
-		*ret = *ret || strcmp(image, last_part(address)) == 0;
+		*ret = *ret || strcmp(image, path_basename(address)) == 0;
 	}
 	return rc;
 }
 
 static int rename_disk(struct source *s, const json_t *disk, const char *from, const char *to)
 {
-	_cleanup_free_ char *group = folder_of(short_name(from));
+	_cleanup_free_ char *group = path_dirname(short_name(from));
 
-	if (place_of(from) == PLACE_CEPH)
-		return rbd(s, disk, WORDS("rbd", "rename", short_name(from), short_name(to)), NULL);
-	if (place_of(from) == PLACE_LVM)
-		return source_run(s, WORDS("lvm", "lvrename", group, last_part(from), last_part(to)), NULL);
-	/* Proxmox removes a machine's folder when it is empty. */
-	_cleanup_free_ char *folder = folder_of(to);
-	int rc = source_run(s, WORDS("mkdir", "-p", "--", folder), NULL);
-	return rc == 0 ? source_run(s, WORDS("mv", "-nT", "--", from, to), NULL) : rc;
+	if (storage_type_of(from) == PLACE_CEPH)
+		return run_rbd(s, disk, ARGV("rbd", "rename", short_name(from), short_name(to)), NULL);
+	if (storage_type_of(from) == PLACE_LVM)
+		return source_run(s, ARGV("lvm", "lvrename", group, path_basename(from), path_basename(to)), NULL);
+	/* Proxmox removes a machine's directory when it is empty. */
+	_cleanup_free_ char *directory = path_dirname(to);
+	int rc = source_run(s, ARGV("mkdir", "-p", "--", directory), NULL);
+	return rc == 0 ? source_run(s, ARGV("mv", "-nT", "--", from, to), NULL) : rc;
 }
 
 /* Fails if the source can tell that a program still writes to the disk, such as a QEMU on another of its hosts. */
-static int let_go(struct source *s, const char *address)
+static int release_source_disk(struct source *s, const char *address)
 {
-	if (place_of(address) == PLACE_LVM)
-		return source_run(s, WORDS("lvm", "lvchange", "-an", short_name(address)), NULL);
-	if (place_of(address) == PLACE_CEPH)
+	if (storage_type_of(address) == PLACE_LVM)
+		return source_run(s, ARGV("lvm", "lvchange", "-an", short_name(address)), NULL);
+	if (storage_type_of(address) == PLACE_CEPH)
 		return 0;
 	/* qemu-io only takes the lock. A Xen host may not have it. */
-	int rc = source_run(s, WORDS("qemu-io", "-f", "raw", "-c", "quit", address), NULL);
+	int rc = source_run(s, ARGV("qemu-io", "-f", "raw", "-c", "quit", address), NULL);
 	/* -EBUSY interrupts the takeover: undoing it would start a second writer. */
 	if (rc == -EIO && strstr(s->err->text, "another process"))
 		return err_set(s->err, EBUSY, "%s is in use: find the host on which the machine still runs", address);
@@ -142,7 +145,7 @@ static int let_go(struct source *s, const char *address)
 int disk_location_move(struct source *s, const json_t *disk, bool back)
 {
 	const char *from_key = back ? "to" : "from", *to_key = back ? "from" : "to";
-	const char *from = source_text(disk, from_key), *to = source_text(disk, to_key);
+	const char *from = source_json_string(disk, from_key), *to = source_json_string(disk, to_key);
 	bool has_from = false, has_to = false;
 	int rc = disk_location_exists(s, disk, from_key, &has_from);
 
@@ -155,11 +158,11 @@ int disk_location_move(struct source *s, const json_t *disk, bool back)
 		return err_set(s->err, EIO,
 			       "the source has neither %s nor %s: check that the storage is available there", from, to);
 	if (rc == 0 && has_from && !back)
-		rc = let_go(s, from);
+		rc = release_source_disk(s, from);
 	if (rc == 0 && has_from)
 		rc = rename_disk(s, disk, from, to);
-	if (rc == 0 && back && place_of(to) == PLACE_LVM)
-		rc = source_run(s, WORDS("lvm", "lvchange", "-ay", short_name(to)), NULL);
+	if (rc == 0 && back && storage_type_of(to) == PLACE_LVM)
+		rc = source_run(s, ARGV("lvm", "lvchange", "-ay", short_name(to)), NULL);
 	return rc;
 }
 
@@ -167,44 +170,44 @@ static int copy_logical_volume(struct source *s, const char *from, const char *t
 {
 	json_auto_t *report = NULL;
 	const json_t *rows;
-	int rc = lvs(s, "lv_size", short_name(from), &report, &rows);
-	_cleanup_free_ char *size = str_printf("%sb", source_text(json_array_get(rows, 0), "lv_size")),
-			    *group = folder_of(short_name(to)), *in = str_printf("if=%s", from),
+	int rc = run_lvs(s, "lv_size", short_name(from), &report, &rows);
+	_cleanup_free_ char *size = str_printf("%sb", source_json_string(json_array_get(rows, 0), "lv_size")),
+			    *group = path_dirname(short_name(to)), *in = str_printf("if=%s", from),
 			    *out = str_printf("of=%s", to);
 
 	if (rc == 0)
-		rc = source_run(s, WORDS("lvm", "lvchange", "-ay", short_name(from)), NULL);
+		rc = source_run(s, ARGV("lvm", "lvchange", "-ay", short_name(from)), NULL);
 	if (rc == 0)
-		rc = source_run(s, WORDS("lvm", "lvcreate", "-y", "-L", size, "-n", last_part(to), group), NULL);
+		rc = source_run(s, ARGV("lvm", "lvcreate", "-y", "-L", size, "-n", path_basename(to), group), NULL);
 	if (rc == 0)
-		rc = source_run_long(s, WORDS("dd", in, out, "bs=4M", "iflag=direct", "conv=nocreat,fsync"), 0);
-	return rc == 0 ? source_run(s, WORDS("lvm", "lvchange", "-an", short_name(to)), NULL) : rc;
+		rc = source_run_with_timeout(s, ARGV("dd", in, out, "bs=4M", "iflag=direct", "conv=nocreat,fsync"), 0);
+	return rc == 0 ? source_run(s, ARGV("lvm", "lvchange", "-an", short_name(to)), NULL) : rc;
 }
 
 int disk_location_copy(struct source *s, const json_t *disk)
 {
-	const char *from = source_text(disk, "from"), *to = source_text(disk, "to");
+	const char *from = source_json_string(disk, "from"), *to = source_json_string(disk, "to");
 
-	if (place_of(from) == PLACE_CEPH)
-		return rbd(s, disk, WORDS("rbd", "copy", "--no-progress", short_name(from), short_name(to)), NULL);
-	if (place_of(from) == PLACE_LVM)
+	if (storage_type_of(from) == PLACE_CEPH)
+		return run_rbd(s, disk, ARGV("rbd", "copy", "--no-progress", short_name(from), short_name(to)), NULL);
+	if (storage_type_of(from) == PLACE_LVM)
 		return copy_logical_volume(s, from, to);
-	return source_run_long(s, WORDS("cp", "--reflink=auto", "--sparse=always", "-T", "--", from, to), 0);
+	return source_run_with_timeout(s, ARGV("cp", "--reflink=auto", "--sparse=always", "-T", "--", from, to), 0);
 }
 
 int disk_location_drop_copy(struct source *s, const json_t *disk)
 {
-	const char *to = source_text(disk, "to");
+	const char *to = source_json_string(disk, "to");
 	bool exists;
 	int rc = disk_location_exists(s, disk, "to", &exists);
 
 	if (rc < 0 || !exists)
 		return rc;
-	if (place_of(to) == PLACE_CEPH)
-		return rbd(s, disk, WORDS("rbd", "rm", "--no-progress", short_name(to)), NULL);
+	if (storage_type_of(to) == PLACE_CEPH)
+		return run_rbd(s, disk, ARGV("rbd", "rm", "--no-progress", short_name(to)), NULL);
 	return source_run(s,
-			  place_of(to) == PLACE_LVM ? WORDS("lvm", "lvremove", "-y", short_name(to))
-						    : WORDS("rm", "-f", "--", to),
+			  storage_type_of(to) == PLACE_LVM ? ARGV("lvm", "lvremove", "-y", short_name(to))
+							   : ARGV("rm", "-f", "--", to),
 			  NULL);
 }
 
@@ -216,7 +219,7 @@ int disk_location_drop_copy(struct source *s, const json_t *disk)
 	"base64 -w0"
 #define DECODE_INTO "base64 -d | \"$@\""
 
-static int decode(const char *text, struct buf *ret, struct err *err)
+static int decode_base64(const char *text, struct buf *ret, struct err *err)
 {
 	size_t len = strlen(text);
 	int n = len % 4 == 0 && !strpbrk(text, " \t\r\n")
@@ -232,54 +235,55 @@ static int decode(const char *text, struct buf *ret, struct err *err)
 
 int disk_location_read(struct source *s, const json_t *image, struct buf *ret)
 {
-	const char *from = source_text(image, "from");
+	const char *from = source_json_string(image, "from");
 	_cleanup_free_ char *text = NULL;
 	bool exists = true;
-	int rc = place_of(from) == PLACE_CEPH ? 0 : source_has_file(s, from, &exists);
+	int rc = storage_type_of(from) == PLACE_CEPH ? 0 : source_has_file(s, from, &exists);
 
-	if (rc == 0 && !exists && place_of(from) == PLACE_FILE)
+	if (rc == 0 && !exists && storage_type_of(from) == PLACE_FILE)
 		return err_set(s->err, ENOENT, "it does not exist");
 	/* Proxmox deactivates the logical volumes of a machine that is stopped. */
 	if (rc == 0 && !exists)
-		rc = source_run(s, WORDS("lvm", "lvchange", "-ay", short_name(from)), NULL);
-	if (rc == 0 && place_of(from) == PLACE_CEPH)
-		rc = rbd(s, image,
-			 WORDS("sh", "-c", PRINT_RESULT, "sh", "rbd", "export", "--no-progress", short_name(from)),
-			 &text);
+		rc = source_run(s, ARGV("lvm", "lvchange", "-ay", short_name(from)), NULL);
+	if (rc == 0 && storage_type_of(from) == PLACE_CEPH)
+		rc = run_rbd(s, image,
+			     ARGV("sh", "-c", PRINT_RESULT, "sh", "rbd", "export", "--no-progress", short_name(from)),
+			     &text);
 	else if (rc == 0)
 		rc = source_run(s,
-				WORDS("sh", "-c", PRINT_RESULT, "sh", "qemu-img", "convert", "-U", "-f",
-				      source_text(image, "format"), "-O", "raw", from),
+				ARGV("sh", "-c", PRINT_RESULT, "sh", "qemu-img", "convert", "-U", "-f",
+				     source_json_string(image, "format"), "-O", "raw", from),
 				&text);
-	return rc == 0 ? decode(text, ret, s->err) : rc;
+	return rc == 0 ? decode_base64(text, ret, s->err) : rc;
 }
 
-json_t *disk_location_beside(const json_t *disk, const char *name)
+json_t *disk_location_sibling(const json_t *disk, const char *name)
 {
-	_cleanup_free_ char *folder = folder_of(source_text(disk, "to")), *to = str_printf("%s/%s", folder, name);
+	_cleanup_free_ char *directory = path_dirname(source_json_string(disk, "to")),
+			    *to = str_printf("%s/%s", directory, name);
 
 	return json_pack("{s:s, s:O*}", "to", to, "options", json_object_get(disk, "options"));
 }
 
-bool disk_location_takes_files(const json_t *disk)
+bool disk_location_is_writable(const json_t *disk)
 {
-	return place_of(source_text(disk, "to")) != PLACE_LVM;
+	return storage_type_of(source_json_string(disk, "to")) != PLACE_LVM;
 }
 
 int disk_location_write(struct source *s, const json_t *disk, const void *data, size_t len)
 {
-	const char *to = source_text(disk, "to"), *argv[RBD_WORDS_MAX + 1];
+	const char *to = source_json_string(disk, "to"), *argv[RBD_ARGS_MAX + 1];
 	_cleanup_free_ char *text = mem_alloc(len / 3 * 4 + 5), *out = str_printf("of=%s", to);
 
 	EVP_EncodeBlock((uint8_t *)text, data, (int)len);
-	if (place_of(to) == PLACE_FILE)
-		return source_feed(s,
-				   WORDS("sh", "-c", DECODE_INTO, "sh", "dd", out, "bs=1M", "iflag=fullblock",
-					 "conv=excl,fsync", "status=none"),
-				   text);
-	with_options(argv, disk,
-		     WORDS("sh", "-c", DECODE_INTO, "sh", "rbd", "import", "--no-progress", "-", short_name(to)));
-	return source_feed(s, argv, text);
+	if (storage_type_of(to) == PLACE_FILE)
+		return source_run_with_stdin(s,
+					     ARGV("sh", "-c", DECODE_INTO, "sh", "dd", out, "bs=1M", "iflag=fullblock",
+						  "conv=excl,fsync", "status=none"),
+					     text);
+	build_rbd_argv(argv, disk,
+		       ARGV("sh", "-c", DECODE_INTO, "sh", "rbd", "import", "--no-progress", "-", short_name(to)));
+	return source_run_with_stdin(s, argv, text);
 }
 
 /* ---- which pool has it ---- */
@@ -292,16 +296,16 @@ struct search {
 	char *root;		  /* where that pool is at the source */
 };
 
-/* Returns whether the source sees this cluster's marker in a folder, which proves that it is a pool's. */
-static int has_mark(struct source *s, const Gantry__Pool *pool, const char *folder, bool *ret)
+/* Returns whether the source sees this cluster's marker in a directory, which proves that it is a pool's. */
+static int has_cluster_marker(struct source *s, const Gantry__Pool *pool, const char *directory, bool *ret)
 {
 	_cleanup_free_ char *path =
-		str_printf("%s/" POOL_MARKS "/%.*s", folder, (int)strcspn(pool->mark, "/"), pool->mark);
+		str_printf("%s/" POOL_MARKS "/%.*s", directory, (int)strcspn(pool->mark, "/"), pool->mark);
 
 	return source_has_file(s, path, ret);
 }
 
-static int take_choice(struct search *f, char *const *pools, size_t n)
+static int apply_pool_mapping(struct search *f, char *const *pools, size_t n)
 {
 	const char *name = NULL;
 	bool marked = true;
@@ -309,7 +313,7 @@ static int take_choice(struct search *f, char *const *pools, size_t n)
 
 	for (size_t i = 0; i < n && !name; i++) {
 		_cleanup_free_ char *root = str_printf("%.*s", (int)strcspn(pools[i], "="), pools[i]);
-		if (!is_in(f->address, root))
+		if (!is_under_directory(f->address, root))
 			continue;
 		name = pools[i] + strlen(root) + 1;
 		root[strlen(root) - (root[strlen(root) - 1] == '/')] = '\0';
@@ -317,12 +321,12 @@ static int take_choice(struct search *f, char *const *pools, size_t n)
 	}
 	if (!name)
 		return 0;
-	f->pool = view_pool(f->model, name);
-	if (!f->pool || place_of_pool(f->pool) != place_of(f->address) || pool_is_replicated(f->pool))
+	f->pool = view_find_pool(f->model, name);
+	if (!f->pool || storage_type_of_pool(f->pool) != storage_type_of(f->address) || pool_is_replicated(f->pool))
 		return err_set(f->s->err, EINVAL, "--pool: there is no pool '%s' of the kind that has %s", name,
 			       f->address);
 	if (f->pool->mark[0] != '\0')
-		rc = has_mark(f->s, f->pool, f->root, &marked);
+		rc = has_cluster_marker(f->s, f->pool, f->root, &marked);
 	if (rc == 0 && !marked)
 		return err_set(f->s->err, EINVAL, "--pool: %s at the source is not the pool '%s': it lacks its marker",
 			       f->root, name);
@@ -332,26 +336,26 @@ static int take_choice(struct search *f, char *const *pools, size_t n)
 /* mount: findmnt's description of the file system that has the disk. Server names may differ, so the marker decides. */
 static int find_export(struct search *f, const json_t *mount)
 {
-	const char *from = source_text(mount, "source"), *export = strstr(from, ":/"),
-		   *target = source_text(mount, "target");
+	const char *from = source_json_string(mount, "source"), *export = strstr(from, ":/"),
+		   *target = source_json_string(mount, "target");
 	int rc = 0;
 
-	if (!export || !source_begins(source_text(mount, "fstype"), "nfs"))
+	if (!export || !source_has_prefix(source_json_string(mount, "fstype"), "nfs"))
 		return err_set(f->s->err, ENOENT,
-			       "%s is not on NFS: move it to shared storage, or if a pool has that folder, name it "
-			       "with --pool FOLDER=POOL",
+			       "%s is not on NFS: move it to shared storage, or if a pool has that directory, name it "
+			       "with --pool DIRECTORY=POOL",
 			       f->address);
 	export ++;
 	for (size_t i = 0; rc == 0 && !f->pool && i < f->model->model->n_pools; i++) {
 		const Gantry__Pool *pool = f->model->model->pools[i];
-		_cleanup_free_ char *text = pool_kind_text(pool);
-		const char *path = source_begins(text, "nfs") ? strchr(strstr(text, "//") + 2, '/') : NULL;
+		_cleanup_free_ char *text = pool_kind_to_string(pool);
+		const char *path = source_has_prefix(text, "nfs") ? strchr(strstr(text, "//") + 2, '/') : NULL;
 		bool marked;
-		if (!path || !is_in(path, export) || pool->mark[0] == '\0')
+		if (!path || !is_under_directory(path, export) || pool->mark[0] == '\0')
 			continue;
 		free(f->root);
 		f->root = str_printf("%s%s", target, path + strlen(export) - (export[strlen(export) - 1] == '/'));
-		rc = has_mark(f->s, pool, f->root, &marked);
+		rc = has_cluster_marker(f->s, pool, f->root, &marked);
 		f->pool = marked ? pool : NULL;
 	}
 	if (rc < 0 || f->pool)
@@ -362,16 +366,15 @@ static int find_export(struct search *f, const json_t *mount)
 
 static int find_mount(struct source *s, const char *path, json_t **ret)
 {
-	json_auto_t *answer = NULL;
-	int rc =
-		source_run_json(s, WORDS("findmnt", "--json", "-o", "TARGET,SOURCE,FSTYPE", "--target", path), &answer);
-	const json_t *list = json_object_get(answer, "filesystems");
+	json_auto_t *reply = NULL;
+	int rc = source_run_json(s, ARGV("findmnt", "--json", "-o", "TARGET,SOURCE,FSTYPE", "--target", path), &reply);
+	const json_t *list = json_object_get(reply, "filesystems");
 
 	*ret = json_incref(json_array_get(list, json_array_size(list) - 1));
 	return rc;
 }
 
-static int find_folder(struct search *f)
+static int find_directory_pool(struct search *f)
 {
 	json_auto_t *mount = NULL, *other = NULL;
 	int rc = find_mount(f->s, f->address, &mount);
@@ -388,10 +391,10 @@ static int find_folder(struct search *f)
 
 static int find_ceph_pool(struct search *f)
 {
-	_cleanup_free_ char *root = folder_of(f->address), *begin = str_printf("%s@", root);
+	_cleanup_free_ char *root = path_dirname(f->address), *begin = str_printf("%s@", root);
 
 	for (size_t i = 0; !f->pool && i < f->model->model->n_pools; i++)
-		if (source_begins(f->model->model->pools[i]->target, begin))
+		if (source_has_prefix(f->model->model->pools[i]->target, begin))
 			f->pool = f->model->model->pools[i];
 	if (!f->pool)
 		return err_set(
@@ -407,14 +410,14 @@ static int check_file(struct source *s, const char *path, const char *format)
 {
 	_cleanup_free_ char *type = NULL;
 	json_auto_t *info = NULL;
-	int rc = source_run(s, WORDS("stat", "-c", "%F", "--", path), &type);
+	int rc = source_run(s, ARGV("stat", "-c", "%F", "--", path), &type);
 
-	if (rc == 0 && !source_begins(type, "regular"))
+	if (rc == 0 && !source_has_prefix(type, "regular"))
 		return err_set(s->err, EINVAL,
 			       "%s is a link or a device: put the image's own path into the configuration", path);
 	if (rc < 0 || strcmp(format, "qcow2") != 0)
 		return rc;
-	rc = source_run_json(s, WORDS("qemu-img", "info", "-U", "-f", format, "--output=json", path), &info);
+	rc = source_run_json(s, ARGV("qemu-img", "info", "-U", "-f", format, "--output=json", path), &info);
 	if (json_object_get(info, "backing-filename"))
 		return err_set(s->err, EINVAL, "%s has a backing file: merge them first ('virsh blockpull')", path);
 	if (json_array_size(json_object_get(info, "snapshots")) > 0)
@@ -424,13 +427,13 @@ static int check_file(struct source *s, const char *path, const char *format)
 
 static int find_pool(struct search *f, const char *format)
 {
-	enum place place = place_of(f->address);
-	_cleanup_free_ char *folder = folder_of(f->address);
+	enum place place = storage_type_of(f->address);
+	_cleanup_free_ char *directory = path_dirname(f->address);
 	int rc;
 
 	if (place == PLACE_FILE)
-		return (rc = check_file(f->s, f->address, format)) < 0 ? rc : find_folder(f);
-	str_set(&f->root, folder);
+		return (rc = check_file(f->s, f->address, format)) < 0 ? rc : find_directory_pool(f);
+	str_set(&f->root, directory);
 	if (place == PLACE_CEPH)
 		return find_ceph_pool(f);
 	/* Many hosts have a volume group of the same name, so the name proves nothing. */
@@ -448,13 +451,13 @@ int disk_location_plan(struct source *s, const struct machine *m, const Gantry__
 	bool qcow2 = disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, exists = false;
 	const char *format = qcow2 ? "qcow2" : "raw";
 
-	if (disk->path[0] != '/' && place_of(disk->path) != PLACE_CEPH)
+	if (disk->path[0] != '/' && storage_type_of(disk->path) != PLACE_CEPH)
 		return err_set(s->err, EINVAL, "disk %s is neither a file with an absolute path nor a device",
 			       disk->vdev);
 	if (!qcow2 && disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW)
 		return err_set(s->err, EINVAL, "%s is neither raw nor qcow2: copy it with 'clusterctl import'",
 			       disk->path);
-	int rc = take_choice(&f, pools, n);
+	int rc = apply_pool_mapping(&f, pools, n);
 	if (rc == 0)
 		rc = find_pool(&f, format);
 	_cleanup_free_ char *root = f.root;

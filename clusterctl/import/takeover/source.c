@@ -31,14 +31,14 @@ int source_run(struct source *s, const char *const *argv, char **ret)
 	return 0;
 }
 
-int source_feed(struct source *s, const char *const *argv, const char *input)
+int source_run_with_stdin(struct source *s, const char *const *argv, const char *input)
 {
 	_cleanup_free_ char *out = NULL;
 
 	return s->run(s->data, argv, input, SOURCE_TIMEOUT_S, &out, s->err);
 }
 
-int source_run_long(struct source *s, const char *const *argv, uint32_t timeout_s)
+int source_run_with_timeout(struct source *s, const char *const *argv, uint32_t timeout_s)
 {
 	_cleanup_free_ char *out = NULL;
 
@@ -56,54 +56,55 @@ int source_run_json(struct source *s, const char *const *argv, json_t **ret)
 	return rc;
 }
 
-int source_write(struct source *s, const struct machine *m, const char *path, const char *text)
+int source_write_file(struct source *s, const struct machine *m, const char *path, const char *text)
 {
 	const char *slash = strrchr(path, '/');
 	_cleanup_free_ char *fresh = str_printf("%.*s/gantry-%08x.tmp", slash ? (int)(slash - path) : 0, path,
 						str_hash(m->id)),
 			    *to = str_printf("of=%s", fresh);
-	int rc = source_feed(s, WORDS("dd", to, "bs=1M", "iflag=fullblock", "conv=fsync", "status=none"), text);
+	int rc =
+		source_run_with_stdin(s, ARGV("dd", to, "bs=1M", "iflag=fullblock", "conv=fsync", "status=none"), text);
 
-	return rc == 0 ? source_run(s, WORDS("mv", "-fT", fresh, path), NULL) : rc;
+	return rc == 0 ? source_run(s, ARGV("mv", "-fT", fresh, path), NULL) : rc;
 }
 
 int source_has_file(struct source *s, const char *path, bool *ret)
 {
-	int rc = source_run(s, WORDS("test", "-e", path), NULL);
+	int rc = source_run(s, ARGV("test", "-e", path), NULL);
 
 	*ret = rc == 0;
 	return rc == -EIO ? 0 : rc;
 }
 
-char *source_printable(char *text)
+char *source_sanitize_text(char *text)
 {
 	for (char *p = text; *p != '\0'; p++)
 		*p = *p < ' ' || *p > '~' ? '?' : *p;
 	return text;
 }
 
-int source_add(struct source *s, const char *id, const char *place, struct machine **ret)
+int source_add_machine(struct source *s, const char *id, const char *place, struct machine **ret)
 {
 	if (s->n_machines == LIMIT_DOMAINS)
 		return err_set_status(s->err, E2BIG, STATUS(BAD_DATA),
 				      "%s has more machines than a cluster can have (%d)", s->url, LIMIT_DOMAINS);
 	struct machine *m = *ret = mem_alloc(sizeof(*m));
-	m->id = source_printable(str_dup(id));
-	m->place = source_printable(str_dup(place));
+	m->id = source_sanitize_text(str_dup(id));
+	m->place = source_sanitize_text(str_dup(place));
 	m->facts = json_object();
 	m->disks = json_array();
 	m->networks = json_object();
 	if (strcmp(m->id, id) != 0 || strcmp(m->place, place) != 0 || id[0] == '-' || id[0] == '\0')
-		machine_block(m, "its name begins with '-' or is not ASCII: rename it at the source");
+		machine_add_blocker(m, "its name begins with '-' or is not ASCII: rename it at the source");
 	if (!s->kind->is_cluster && id[0] != '\0' && id[strspn(id, "0123456789")] == '\0')
-		machine_block(m,
-			      "its name is a number, which xl and virsh take for the ID of another domain: rename it");
+		machine_add_blocker(
+			m, "its name is a number, which xl and virsh take for the ID of another domain: rename it");
 	s->machines = mem_realloc(s->machines, (s->n_machines + 1) * sizeof(*s->machines));
 	s->machines[s->n_machines++] = m;
 	return 0;
 }
 
-struct machine *source_find(const struct source *s, const char *id)
+struct machine *source_find_machine(const struct source *s, const char *id)
 {
 	for (size_t i = 0; i < s->n_machines; i++)
 		if (strcmp(s->machines[i]->id, id) == 0)
@@ -138,34 +139,34 @@ const char *machine_name(const struct machine *m)
 	return m->spec && m->spec->name[0] != '\0' ? m->spec->name : m->id;
 }
 
-static void note(struct xlcfg_warnings *list, const char *fmt, va_list args)
+static void add_unique_message(struct xlcfg_warnings *list, const char *fmt, va_list args)
 {
 	char text[ERR_TEXT_MAX];
 
 	vsnprintf(text, sizeof(text), fmt, args);
-	if (list->n < LIMIT_XLCFG_WARNINGS && !pb_string_among(list->lines, list->n, source_printable(text)))
+	if (list->n < LIMIT_XLCFG_WARNINGS && !pb_strings_contain(list->lines, list->n, source_sanitize_text(text)))
 		xlcfg_warnings_add(list, str_dup(text));
 }
 
-void machine_block(struct machine *m, const char *fmt, ...)
+void machine_add_blocker(struct machine *m, const char *fmt, ...)
 {
 	va_list args;
 
 	va_start(args, fmt);
-	note(&m->obstacles, fmt, args);
+	add_unique_message(&m->obstacles, fmt, args);
 	va_end(args);
 }
 
-void machine_lose(struct machine *m, const char *fmt, ...)
+void machine_add_loss_warning(struct machine *m, const char *fmt, ...)
 {
 	va_list args;
 
 	va_start(args, fmt);
-	note(&m->losses, fmt, args);
+	add_unique_message(&m->losses, fmt, args);
 	va_end(args);
 }
 
-void machine_keep(struct machine *m, const char *text)
+void machine_remove_loss_warning(struct machine *m, const char *text)
 {
 	size_t kept = 0;
 
@@ -177,32 +178,33 @@ void machine_keep(struct machine *m, const char *text)
 	m->losses.n = kept;
 }
 
-void machine_has_firmware(struct machine *m, const char *part, const char *address, bool qcow2)
+void machine_set_firmware_location(struct machine *m, const char *part, const char *address, bool qcow2)
 {
 	json_object_set_new(m->facts, part,
 			    json_pack("{s:s, s:s, s:O*}", "from", address, "format", qcow2 ? "qcow2" : "raw", "options",
 				      json_object_get(m->facts, address)));
 }
 
-void machine_lose_firmware(struct machine *m, const char *part, const char *why)
+void machine_warn_firmware_lost(struct machine *m, const char *part, const char *why)
 {
 	if (strcmp(part, MACHINE_TPM) == 0)
-		machine_lose(m, "the contents of its TPM, so BitLocker will ask for its recovery key: %s", why);
+		machine_add_loss_warning(m, "the contents of its TPM, so BitLocker will ask for its recovery key: %s",
+					 why);
 	else
-		machine_lose(m, "its UEFI variables, so rehearse to see whether it boots: %s", why);
+		machine_add_loss_warning(m, "its UEFI variables, so rehearse to see whether it boots: %s", why);
 	json_object_del(m->facts, part);
 }
 
-int machine_block_if(struct source *s, struct machine *m, int rc)
+int machine_block_on_error(struct source *s, struct machine *m, int rc)
 {
 	if (rc == 0 || rc == -EINTR || rc == -ENOTCONN)
 		return rc;
-	machine_block(m, "%s", s->err->text);
+	machine_add_blocker(m, "%s", s->err->text);
 	*s->err = (struct err){0};
 	return 0;
 }
 
-const Gantry__Nic *machine_card(const Gantry__DomainSpec *spec, const char *mac)
+const Gantry__Nic *machine_find_nic(const Gantry__DomainSpec *spec, const char *mac)
 {
 	for (size_t i = 0; i < spec->n_nics; i++)
 		if (strcasecmp(spec->nics[i]->mac, mac) == 0)
@@ -210,27 +212,27 @@ const Gantry__Nic *machine_card(const Gantry__DomainSpec *spec, const char *mac)
 	return NULL;
 }
 
-bool machine_card_stays(const Gantry__DomainSpec *was, const Gantry__DomainSpec *now, const char *mac)
+bool machine_is_nic_unchanged(const Gantry__DomainSpec *was, const Gantry__DomainSpec *now, const char *mac)
 {
-	const Gantry__Nic *a = machine_card(was, mac), *b = machine_card(now, mac);
+	const Gantry__Nic *a = machine_find_nic(was, mac), *b = machine_find_nic(now, mac);
 
 	return a && b && strcmp(a->bridge, b->bridge) == 0 && strcmp(a->vlan, b->vlan) == 0 &&
 	       strcmp(a->model, b->model) == 0;
 }
 
-const char *source_text(const json_t *object, const char *key)
+const char *source_json_string(const json_t *object, const char *key)
 {
 	const char *text = json_string_value(json_object_get(object, key));
 
 	return text ? text : "";
 }
 
-bool source_begins(const char *text, const char *begin)
+bool source_has_prefix(const char *text, const char *begin)
 {
 	return strncmp(text, begin, strlen(begin)) == 0;
 }
 
-char *source_take(struct buf *text)
+char *source_buf_to_string(struct buf *text)
 {
 	char *copy = str_dup(buf_str(text));
 

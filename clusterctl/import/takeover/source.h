@@ -36,7 +36,7 @@ struct source;
 /* A kind of source. Each function that changes something can be repeated. */
 struct source_kind {
 	const char *scheme;
-	const char *records; /* the folder for the records */
+	const char *records; /* the directory for the records */
 	bool is_cluster;     /* it knows of all hosts that could run a machine */
 	/* Adds the machines, with their configurations. */
 	int (*list)(struct source *s);
@@ -49,7 +49,7 @@ struct source_kind {
 	int (*hold)(struct source *s, const struct machine *m);
 	/* Asks the guest to shut down; may wait for it. */
 	int (*shut_down)(struct source *s, const struct machine *m, uint32_t timeout_s);
-	/* Returns m->config with the memory, vCPUs and network cards of `now`, whose bridges have the source's names.
+	/* Returns m->config with the memory, vCPUs and NICs of `now`, whose bridges have the source's names.
 	 * Leaves what is the same in `was`. Pure. Owner: caller. */
 	char *(*rewrite)(const struct machine *m, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now);
 	/* Writes the configuration. Its last change ends `held`. */
@@ -76,58 +76,58 @@ struct source {
 
 extern const struct source_kind source_pve, source_xen, source_libvirt;
 
-#define WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})
+#define ARGV(...) ((const char *const[]){__VA_ARGS__, NULL})
 /* Runs a command at the source. ret: its output, which is UTF-8 (owner: caller), or NULL. -EIO: it has failed;
  * -ENOTCONN: the connection is lost, or the source has sent too much; -EINVAL: the output is not UTF-8. Also fails like
  * source_ssh_run(). */
 int source_run(struct source *s, const char *const *argv, char **ret);
 /* The same with a text for its stdin, and without the output. Fails like source_run(). */
-int source_feed(struct source *s, const char *const *argv, const char *input);
+int source_run_with_stdin(struct source *s, const char *const *argv, const char *input);
 /* The same with a timeout of its own (0: none), and without the output. Fails like source_run(). */
-int source_run_long(struct source *s, const char *const *argv, uint32_t timeout_s);
+int source_run_with_timeout(struct source *s, const char *const *argv, uint32_t timeout_s);
 /* The same for a command that prints JSON. *ret: a new reference. -EINVAL: the output is not JSON. Also fails like
  * source_run(). */
 int source_run_json(struct source *s, const char *const *argv, json_t **ret);
 /* Replaces a machine's file in one step. An interrupted call leaves a temporary file, which the next one reuses. Fails
  * like source_run(). */
-int source_write(struct source *s, const struct machine *m, const char *path, const char *text);
+int source_write_file(struct source *s, const struct machine *m, const char *path, const char *text);
 /* Sets *ret to whether the path exists at the source. Fails like source_run(). */
 int source_has_file(struct source *s, const char *path, bool *ret);
 /* Adds a machine. *ret is borrowed from the source. -E2BIG: there are more machines than a cluster can have. */
-int source_add(struct source *s, const char *id, const char *place, struct machine **ret);
+int source_add_machine(struct source *s, const char *id, const char *place, struct machine **ret);
 /* Returns the machine with this id, or NULL. */
-struct machine *source_find(const struct source *s, const char *id);
+struct machine *source_find_machine(const struct source *s, const char *id);
 void source_clear(struct source *s);
 
 /* Returns the name of its domain. */
 const char *machine_name(const struct machine *m);
-void machine_block(struct machine *m, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-void machine_lose(struct machine *m, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+void machine_add_blocker(struct machine *m, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+void machine_add_loss_warning(struct machine *m, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Removes the losses that contain this text. */
-void machine_keep(struct machine *m, const char *text);
+void machine_remove_loss_warning(struct machine *m, const char *text);
 
 /* The parts of its firmware: keys of its facts, whose values are images for disk_location_read(). */
 #define MACHINE_UEFI_VARS "uefi-vars"
 #define MACHINE_TPM "tpm-state"
 /* Notes where the source has a part. The options of rbd are those that the facts have for the address. */
-void machine_has_firmware(struct machine *m, const char *part, const char *address, bool qcow2);
+void machine_set_firmware_location(struct machine *m, const char *part, const char *address, bool qcow2);
 /* Notes that a part does not come along. */
-void machine_lose_firmware(struct machine *m, const char *part, const char *why);
+void machine_warn_firmware_lost(struct machine *m, const char *part, const char *why);
 
 /* Turns an error about one machine into an obstacle, and returns 0. Returns errors of the connection (-ENOTCONN,
  * -EINTR) as they are. */
-int machine_block_if(struct source *s, struct machine *m, int rc);
-/* Returns the network card with this MAC address, or NULL. */
-const Gantry__Nic *machine_card(const Gantry__DomainSpec *spec, const char *mac);
-/* Returns whether both specifications have this card, connected in the same way. */
-bool machine_card_stays(const Gantry__DomainSpec *was, const Gantry__DomainSpec *now, const char *mac);
+int machine_block_on_error(struct source *s, struct machine *m, int rc);
+/* Returns the NIC with this MAC address, or NULL. */
+const Gantry__Nic *machine_find_nic(const Gantry__DomainSpec *spec, const char *mac);
+/* Returns whether both specifications have this NIC, connected in the same way. */
+bool machine_is_nic_unchanged(const Gantry__DomainSpec *was, const Gantry__DomainSpec *now, const char *mac);
 
 /* Returns a member of a JSON object, or "" if it is no text. */
-const char *source_text(const json_t *object, const char *key);
+const char *source_json_string(const json_t *object, const char *key);
 /* Replaces what is not printable ASCII, with which a source could steer the user's terminal. Returns text. */
-char *source_printable(char *text);
-bool source_begins(const char *text, const char *begin);
+char *source_sanitize_text(char *text);
+bool source_has_prefix(const char *text, const char *begin);
 /* Returns the buffer's content and frees it. Owner: caller. */
-char *source_take(struct buf *text);
+char *source_buf_to_string(struct buf *text);
 /* Walks through the lines of a text that is not needed afterwards. */
 #define FOR_LINES(line, text) for (char *rest_ = (text), *line; (line = strsep(&rest_, "\n"));)

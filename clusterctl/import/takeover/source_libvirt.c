@@ -12,15 +12,15 @@
 #include "lib/spec/spec.h"
 #include "lib/formats/xmlfile_reader.h"
 
-#define NO_KERNEL "/taken-over-by-gantry"
-#define VARIABLES "/var/lib/libvirt/qemu/nvram/%s_VARS.fd"
-#define TPM_FOLDER "/var/lib/libvirt/swtpm/%s/tpm2"
-#define TPM_FILE "/tpm2-00.permall"
-#define VIRSH(...) WORDS("virsh", "--connect", "qemu:///system", "--quiet", __VA_ARGS__)
+#define_domain NO_KERNEL "/taken-over-by-gantry"
+#define_domain VARIABLES "/var/lib/libvirt/qemu/nvram/%s_VARS.fd"
+#define_domain TPM_DIRECTORY "/var/lib/libvirt/swtpm/%s/tpm2"
+#define_domain TPM_FILE "/tpm2-00.permall"
+#define_domain VIRSH(...) ARGV("virsh", "--connect", "qemu:///system", "--quiet", __VA_ARGS__)
 
 /* Returns the names of the domains that `virsh list` selects by these options, as the keys of an object. *ret: a new
  * reference. */
-static int names(struct source *s, const char *state, const char *more, json_t **ret)
+static int list_domain_names(struct source *s, const char *state, const char *more, json_t **ret)
 {
 	_cleanup_free_ char *out = NULL;
 	int rc = source_run(s, VIRSH("list", "--name", state, more), &out);
@@ -38,31 +38,31 @@ static int read_config(struct source *s, const struct machine *m, char **ret)
 	return source_run(s, VIRSH("dumpxml", "--inactive", "--security-info", "--domain", m->id), ret);
 }
 
-static int list(struct source *s)
+static int list_machines(struct source *s)
 {
 	static const char *const groups[] = {"--transient", "--autostart", "--with-snapshot", "--with-managed-save"};
 	json_auto_t *all = NULL, *active = NULL;
 	const char *name;
 	struct machine *m;
 	json_t *value;
-	int rc = names(s, "--all", NULL, &all);
+	int rc = list_domain_names(s, "--all", NULL, &all);
 
 	s->facts = json_object();
 	if (rc == 0)
-		rc = names(s, NULL, NULL, &active);
+		rc = list_domain_names(s, NULL, NULL, &active);
 	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(groups); i++) {
-		rc = names(s, "--all", groups[i], &value);
+		rc = list_domain_names(s, "--all", groups[i], &value);
 		json_object_set_new(s->facts, groups[i], value);
 	}
 	json_object_foreach (all, name, value) {
-		if (rc < 0 || (rc = source_add(s, name, "", &m)) < 0)
+		if (rc < 0 || (rc = source_add_machine(s, name, "", &m)) < 0)
 			break;
 		m->running = json_object_get(active, name) != NULL;
 		m->held = json_object_get(json_object_get(s->facts, "--transient"), name) != NULL;
 		if (m->held)
-			machine_block(m, "it is transient, so another program may manage it: define it first");
+			machine_add_blocker(m, "it is transient, so another program may manage it: define it first");
 		else
-			rc = machine_block_if(s, m, read_config(s, m, &m->config));
+			rc = machine_block_on_error(s, m, read_config(s, m, &m->config));
 		m->held |= m->config && strstr(m->config, "<kernel>" NO_KERNEL);
 	}
 	return rc;
@@ -91,68 +91,70 @@ static void examine_devices(struct machine *m, const xmlNode *devices)
 		const char *mac = xmlfile__attribute(xmlfile__child(device, "mac"), "address"),
 			   *type = xmlfile__attribute(device, "type"),
 			   *network = xmlfile__attribute(xmlfile__child(device, "source"), "network");
-		Gantry__Nic *nic = (Gantry__Nic *)machine_card(m->spec, mac);
+		Gantry__Nic *nic = (Gantry__Nic *)machine_find_nic(m->spec, mac);
 
-		if (xmlfile__is(device, "hostdev") || xmlfile__is(device, "filesystem") || strcmp(type, "hostdev") == 0)
-			machine_block(
-				m, "it uses a device or folder of its host (<%s>): remove that, and add it again here",
+		if (xmlfile__is_element(device, "hostdev") || xmlfile__is_element(device, "filesystem") ||
+		    strcmp(type, "hostdev") == 0)
+			machine_add_blocker(
+				m,
+				"it uses a device or directory of its host (<%s>): remove that, and add it again here",
 				device->name);
-		else if (xmlfile__is(device, "interface") && nic && nic->bridge[0] == '\0')
+		else if (xmlfile__is_element(device, "interface") && nic && nic->bridge[0] == '\0')
 			pb_set_string(&nic->bridge, network[0] != '\0' ? network : type);
 		else if (xmlfile__child(device, "shareable") || xmlfile__child(device, "encryption") ||
 			 xmlfile__child(xmlfile__child(device, "source"), "encryption"))
-			machine_block(m, "it has a disk that is shared, or encrypted by libvirt");
+			machine_add_blocker(m, "it has a disk that is shared, or encrypted by libvirt");
 	}
 }
 
 /* Before its first start, and in older releases, the definition does not name the file. */
-static void examine_variables(struct machine *m, const xmlNode *nvram)
+static void examine_uefi_variables(struct machine *m, const xmlNode *nvram)
 {
 	const char *file = xmlfile__attribute(xmlfile__child(nvram, "source"), "file");
 	_cleanup_free_ char *text = xmlfile__text(nvram), *usual = str_printf(VARIABLES, m->id);
 
-	machine_has_firmware(m, MACHINE_UEFI_VARS,
-			     file[0] == '/'   ? file
-			     : text[0] == '/' ? text
-					      : usual,
-			     strcmp(xmlfile__attribute(nvram, "format"), "qcow2") == 0);
+	machine_set_firmware_location(m, MACHINE_UEFI_VARS,
+				      file[0] == '/'   ? file
+				      : text[0] == '/' ? text
+						       : usual,
+				      strcmp(xmlfile__attribute(nvram, "format"), "qcow2") == 0);
 }
 
 static void examine_tpm(struct machine *m, const xmlNode *backend)
 {
 	const xmlNode *own = xmlfile__child(backend, "source");
 	const char *path = xmlfile__attribute(own, "path");
-	_cleanup_free_ char *usual = str_printf(TPM_FOLDER, m->spec->uuid),
+	_cleanup_free_ char *usual = str_printf(TPM_DIRECTORY, m->spec->uuid),
 			    *file = str_printf("%s%s", path[0] == '/' ? path : usual,
 					       strcmp(xmlfile__attribute(own, "type"), "file") == 0 ? "" : TPM_FILE);
 
 	if (strcmp(xmlfile__attribute(backend, "type"), "emulator") == 0)
-		machine_has_firmware(m, MACHINE_TPM, file, false);
+		machine_set_firmware_location(m, MACHINE_TPM, file, false);
 }
 
-static int examine(struct source *s, struct machine *m)
+static int inspect_machine(struct source *s, struct machine *m)
 {
 	xmlDoc *doc = NULL;
 	int rc = libvirt_xml_read(m->id, m->config, strlen(m->config), &m->spec, &m->losses, s->err);
 
 	if (json_object_get(json_object_get(s->facts, "--with-snapshot"), m->id))
-		machine_block(m, "it has snapshots: delete them ('virsh snapshot-delete')");
+		machine_add_blocker(m, "it has snapshots: delete them ('virsh snapshot-delete')");
 	if (json_object_get(json_object_get(s->facts, "--with-managed-save"), m->id))
-		machine_block(m, "it is saved: start it first");
+		machine_add_blocker(m, "it is saved: start it first");
 	if (rc == 0)
 		rc = xmlfile__open(m->id, m->config, strlen(m->config), "domain", "a libvirt domain", &doc, s->err);
 	if (rc < 0)
-		return machine_block_if(s, m, rc);
+		return machine_block_on_error(s, m, rc);
 	const xmlNode *root = xmlDocGetRootElement(doc), *devices = xmlfile__child(root, "devices");
 	examine_devices(m, devices);
-	examine_variables(m, xmlfile__child(xmlfile__child(root, "os"), "nvram"));
+	examine_uefi_variables(m, xmlfile__child(xmlfile__child(root, "os"), "nvram"));
 	examine_tpm(m, xmlfile__child(xmlfile__child(devices, "tpm"), "backend"));
 	xmlFreeDoc(doc);
 	m->spec->autostart = json_object_get(json_object_get(s->facts, "--autostart"), m->id) != NULL;
 	for (size_t i = 0; rc == 0 && i < m->spec->n_disks; i++)
 		if (m->spec->disks[i]->pool[0] != '\0' && !m->spec->disks[i]->cdrom)
 			rc = find_volume(s, m->spec->disks[i]);
-	return machine_block_if(s, m, rc);
+	return machine_block_on_error(s, m, rc);
 }
 
 /* ---- taking it, and giving it back ---- */
@@ -160,20 +162,20 @@ static int examine(struct source *s, struct machine *m)
 static int is_running(struct source *s, const struct machine *m, bool *ret)
 {
 	json_auto_t *active = NULL;
-	int rc = names(s, NULL, NULL, &active);
+	int rc = list_domain_names(s, NULL, NULL, &active);
 
 	*ret = json_object_get(active, m->id) != NULL;
 	return rc;
 }
 
-static void drop(const xmlNode *node)
+static void remove_xml_node(const xmlNode *node)
 {
 	xmlUnlinkNode((xmlNode *)node);
 	xmlFreeNode((xmlNode *)node);
 }
 
 /* Frees the document. Owner: caller. */
-static char *text_of(xmlDoc *doc)
+static char *xml_to_string(xmlDoc *doc)
 {
 	xmlChar *text = NULL;
 	int len;
@@ -185,12 +187,12 @@ static char *text_of(xmlDoc *doc)
 	return config;
 }
 
-static int define(struct source *s, const struct machine *m, const char *config)
+static int define_domain(struct source *s, const struct machine *m, const char *config)
 {
-	return source_feed(s, VIRSH("define", "/dev/stdin"), config);
+	return source_run_with_stdin(s, VIRSH("define", "/dev/stdin"), config);
 }
 
-static int hold(struct source *s, const struct machine *m)
+static int lock_machine(struct source *s, const struct machine *m)
 {
 	xmlDoc *doc = NULL;
 
@@ -200,10 +202,10 @@ static int hold(struct source *s, const struct machine *m)
 	if (rc < 0)
 		return rc;
 	xmlNode *os = (xmlNode *)xmlfile__child(xmlDocGetRootElement(doc), "os");
-	drop(xmlfile__child(os, "kernel"));
+	remove_xml_node(xmlfile__child(os, "kernel"));
 	xmlNewTextChild(os, NULL, BAD_CAST "kernel", BAD_CAST NO_KERNEL);
-	_cleanup_free_ char *config = text_of(doc);
-	return define(s, m, config);
+	_cleanup_free_ char *config = xml_to_string(doc);
+	return define_domain(s, m, config);
 }
 
 static int shut_down(struct source *s, const struct machine *m, uint32_t timeout_s)
@@ -212,53 +214,56 @@ static int shut_down(struct source *s, const struct machine *m, uint32_t timeout
 }
 
 /* Replaces the child of this name by one with an attribute and a text (NULL: none). */
-static xmlNode *put(xmlNode *parent, const char *name, const char *attribute, const char *value, const char *text)
+static xmlNode *replace_xml_child(xmlNode *parent, const char *name, const char *attribute, const char *value,
+				  const char *text)
 {
-	drop(xmlfile__child(parent, name));
+	remove_xml_node(xmlfile__child(parent, name));
 	xmlNode *node = xmlNewTextChild(parent, NULL, BAD_CAST name, BAD_CAST text);
 	xmlSetProp(node, BAD_CAST attribute, BAD_CAST value);
 	return node;
 }
 
 /* networks: the names of libvirt's own networks, as the keys of an object. */
-static void connect_card(xmlNode *card, const Gantry__DomainSpec *spec, const Gantry__Nic *nic, const json_t *networks)
+static void connect_nic(xmlNode *interface, const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
+			const json_t *networks)
 {
 	const char *type = nic->bridge[0] == '\0' || json_object_get(networks, nic->bridge) ? "network" : "bridge";
-	_cleanup_free_ char *tag = str_printf("%u", vlan_without_tags(nic->vlan));
+	_cleanup_free_ char *tag = str_printf("%u", vlan_parse_untagged(nic->vlan));
 
-	xmlSetProp(card, BAD_CAST "type", BAD_CAST type);
-	put(card, "mac", "address", nic->mac, NULL);
-	put(card, "source", type, nic->bridge[0] != '\0' ? nic->bridge : "default", NULL);
-	put(card, "model", "type", spec_nic_model(spec, nic), NULL);
-	drop(xmlfile__child(card, "vlan"));
-	if (vlan_without_tags(nic->vlan) != 0)
-		put(xmlNewChild(card, NULL, BAD_CAST "vlan", NULL), "tag", "id", tag, NULL);
+	xmlSetProp(interface, BAD_CAST "type", BAD_CAST type);
+	replace_xml_child(interface, "mac", "address", nic->mac, NULL);
+	replace_xml_child(interface, "source", type, nic->bridge[0] != '\0' ? nic->bridge : "default", NULL);
+	replace_xml_child(interface, "model", "type", spec_nic_model(spec, nic), NULL);
+	remove_xml_node(xmlfile__child(interface, "vlan"));
+	if (vlan_parse_untagged(nic->vlan) != 0)
+		replace_xml_child(xmlNewChild(interface, NULL, BAD_CAST "vlan", NULL), "tag", "id", tag, NULL);
 }
 
-static void rewrite_cards(xmlNode *devices, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
+static void rewrite_nics(xmlNode *devices, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
 {
 	json_auto_t *networks = json_object();
 
-	for (const xmlNode *card = devices->children; card; card = card->next)
-		json_object_set_new(networks, xmlfile__attribute(xmlfile__child(card, "source"), "network"),
+	for (const xmlNode *nic = devices->children; nic; nic = nic->next)
+		json_object_set_new(networks, xmlfile__attribute(xmlfile__child(nic, "source"), "network"),
 				    json_true());
-	for (xmlNode *card = devices->children, *next; card; card = next) {
-		const char *mac = xmlfile__attribute(xmlfile__child(card, "mac"), "address");
-		next = card->next;
-		if (!xmlfile__is(card, "interface") || !machine_card(was, mac) || machine_card_stays(was, now, mac))
+	for (xmlNode *nic = devices->children, *next; nic; nic = next) {
+		const char *mac = xmlfile__attribute(xmlfile__child(nic, "mac"), "address");
+		next = nic->next;
+		if (!xmlfile__is_element(nic, "interface") || !machine_find_nic(was, mac) ||
+		    machine_is_nic_unchanged(was, now, mac))
 			continue;
-		if (machine_card(now, mac))
-			connect_card(card, now, machine_card(now, mac), networks);
+		if (machine_find_nic(now, mac))
+			connect_nic(nic, now, machine_find_nic(now, mac), networks);
 		else
-			drop(card);
+			remove_xml_node(nic);
 	}
 	for (size_t i = 0; i < now->n_nics; i++)
-		if (!machine_card(was, now->nics[i]->mac))
-			connect_card(xmlNewChild(devices, NULL, BAD_CAST "interface", NULL), now, now->nics[i],
-				     networks);
+		if (!machine_find_nic(was, now->nics[i]->mac))
+			connect_nic(xmlNewChild(devices, NULL, BAD_CAST "interface", NULL), now, now->nics[i],
+				    networks);
 }
 
-static char *rewrite(const struct machine *m, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
+static char *rewrite_config(const struct machine *m, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
 {
 	_cleanup_free_ char *memory = str_printf("%" PRIu64, now->memory_bytes >> 10),
 			    *most = str_printf("%" PRIu64, now->max_memory_bytes >> 10),
@@ -269,24 +274,24 @@ static char *rewrite(const struct machine *m, const Gantry__DomainSpec *was, con
 		return str_dup(m->config);
 	xmlNode *root = xmlDocGetRootElement(doc), *devices = (xmlNode *)xmlfile__child(root, "devices");
 	if (was->memory_bytes != now->memory_bytes || was->max_memory_bytes != now->max_memory_bytes) {
-		put(root, "memory", "unit", "KiB", most);
-		put(root, "currentMemory", "unit", "KiB", memory);
+		replace_xml_child(root, "memory", "unit", "KiB", most);
+		replace_xml_child(root, "currentMemory", "unit", "KiB", memory);
 	}
 	if (was->vcpus != now->vcpus || was->max_vcpus != now->max_vcpus)
-		put(root, "vcpu", "current", vcpus, max_vcpus);
+		replace_xml_child(root, "vcpu", "current", vcpus, max_vcpus);
 	if (was->max_vcpus != now->max_vcpus)
-		drop(xmlfile__child(xmlfile__child(root, "cpu"), "topology"));
+		remove_xml_node(xmlfile__child(xmlfile__child(root, "cpu"), "topology"));
 	if (devices)
-		rewrite_cards(devices, was, now);
-	return text_of(doc);
+		rewrite_nics(devices, was, now);
+	return xml_to_string(doc);
 }
 
-static int start(struct source *s, const struct machine *m)
+static int start_machine(struct source *s, const struct machine *m)
 {
 	return source_run(s, VIRSH("start", "--domain", m->id), NULL);
 }
 
-static int resume(struct source *s, const struct machine *m, bool autostart, bool running)
+static int restore_autostart(struct source *s, const struct machine *m, bool autostart, bool running)
 {
 	return source_run(s, VIRSH("autostart", "--domain", m->id, autostart ? NULL : "--disable"), NULL);
 }
@@ -294,14 +299,14 @@ static int resume(struct source *s, const struct machine *m, bool autostart, boo
 const struct source_kind source_libvirt = {
 	.scheme = "qemu+ssh://",
 	.records = "/var/lib/gantry-takeover",
-	.list = list,
+	.list = list_machines,
 	.read_config = read_config,
-	.examine = examine,
+	.examine = inspect_machine,
 	.is_running = is_running,
-	.hold = hold,
+	.hold = lock_machine,
 	.shut_down = shut_down,
-	.rewrite = rewrite,
-	.release = define,
-	.start = start,
-	.resume = resume,
+	.rewrite = rewrite_config,
+	.release = define_domain,
+	.start = start_machine,
+	.resume = restore_autostart,
 };

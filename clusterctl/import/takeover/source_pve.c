@@ -17,9 +17,9 @@
 #define DIGITS "0123456789"
 #define MAC_CHARS 17
 
-static int get(struct source *s, const char *path, json_t **ret)
+static int pvesh_get(struct source *s, const char *path, json_t **ret)
 {
-	return source_run_json(s, WORDS("pvesh", "get", path, "--output-format", "json"), ret);
+	return source_run_json(s, ARGV("pvesh", "get", path, "--output-format", "json"), ret);
 }
 
 /* Owner: caller. */
@@ -37,60 +37,60 @@ static int read_config(struct source *s, const struct machine *m, char **ret)
 {
 	_cleanup_free_ char *path = config_path(m);
 
-	return source_run(s, WORDS("cat", path), ret);
+	return source_run(s, ARGV("cat", path), ret);
 }
 
 /* Returns the object whose member `key` is `value`, or NULL. */
-static json_t *find(const json_t *list, const char *key, const char *value)
+static json_t *find_json_object(const json_t *list, const char *key, const char *value)
 {
 	json_t *item;
 	size_t i;
 
 	json_array_foreach (list, i, item)
-		if (strcmp(source_text(item, key), value) == 0)
+		if (strcmp(source_json_string(item, key), value) == 0)
 			return item;
 	return NULL;
 }
 
 static int add_guest(struct source *s, const json_t *guest, const json_t *ha)
 {
-	const char *type = source_text(guest, "type"), *status = source_text(guest, "status");
+	const char *type = source_json_string(guest, "type"), *status = source_json_string(guest, "status");
 	_cleanup_free_ char *id = str_printf("%lld", json_integer_value(json_object_get(guest, "vmid"))),
 			    *sid = str_printf("vm:%s", id);
-	const json_t *resource = find(ha, "sid", sid);
+	const json_t *resource = find_json_object(ha, "sid", sid);
 	struct machine *m;
 
 	if (strcmp(type, "qemu") != 0 && strcmp(type, "lxc") != 0)
 		return 0;
-	int rc = source_add(s, id, source_text(guest, "node"), &m);
+	int rc = source_add_machine(s, id, source_json_string(guest, "node"), &m);
 	if (rc < 0)
 		return rc;
 	if (strcmp(type, "lxc") == 0) {
-		machine_block(m, "it is a container, and Gantry runs only virtual machines");
+		machine_add_blocker(m, "it is a container, and Gantry runs only virtual machines");
 		return 0;
 	}
 	m->running = strcmp(status, "stopped") != 0;
 	if (strcmp(status, "unknown") == 0)
-		machine_block(m, "its node %s does not answer, so the machine may run there", m->place);
+		machine_add_blocker(m, "its node %s does not answer, so the machine may run there", m->place);
 	if (resource)
-		json_object_set_new(m->facts, "ha", json_string(source_text(resource, "state")));
+		json_object_set_new(m->facts, "ha", json_string(source_json_string(resource, "state")));
 	rc = read_config(s, m, &m->config);
 	m->held = rc == 0 && strstr(m->config, "#" MARK);
-	return machine_block_if(s, m, rc);
+	return machine_block_on_error(s, m, rc);
 }
 
-static int list(struct source *s)
+static int list_machines(struct source *s)
 {
 	json_auto_t *resources = NULL, *ha = NULL, *storages = NULL;
 	_cleanup_free_ char *node = NULL;
-	int rc = get(s, "/cluster/resources", &resources);
+	int rc = pvesh_get(s, "/cluster/resources", &resources);
 
 	if (rc == 0)
-		rc = get(s, "/cluster/ha/resources", &ha);
+		rc = pvesh_get(s, "/cluster/ha/resources", &ha);
 	if (rc == 0)
-		rc = get(s, "/storage", &storages);
+		rc = pvesh_get(s, "/storage", &storages);
 	if (rc == 0)
-		rc = source_run(s, WORDS("uname", "-n"), &node);
+		rc = source_run(s, ARGV("uname", "-n"), &node);
 	if (rc == 0)
 		s->facts = json_pack("{s:O, s:s%}", "storages", storages, "node", node, strcspn(node, ".\n"));
 	for (size_t i = 0; rc == 0 && i < json_array_size(resources); i++)
@@ -101,19 +101,20 @@ static int list(struct source *s)
 /* ---- what a machine has ---- */
 
 /* Returns whether the line has this key with a number: "scsi0: ...". */
-static bool is_numbered(const char *line, const char *key)
+static bool is_numbered_key(const char *line, const char *key)
 {
 	size_t len = strlen(key);
 
-	return source_begins(line, key) && strspn(line + len, DIGITS) > 0 &&
+	return source_has_prefix(line, key) && strspn(line + len, DIGITS) > 0 &&
 	       line[len + strspn(line + len, DIGITS)] == ':';
 }
 
 /* Notes how rbd reaches a Ceph cluster that is not that of the nodes. */
-static void note_ceph(struct machine *m, const json_t *storage, const char *address)
+static void record_ceph_options(struct machine *m, const json_t *storage, const char *address)
 {
-	const char *monitors = source_text(storage, "monhost"), *user = source_text(storage, "username");
-	_cleanup_free_ char *keyring = str_printf("/etc/pve/priv/ceph/%s.keyring", source_text(storage, "storage"));
+	const char *monitors = source_json_string(storage, "monhost"), *user = source_json_string(storage, "username");
+	_cleanup_free_ char *keyring =
+		str_printf("/etc/pve/priv/ceph/%s.keyring", source_json_string(storage, "storage"));
 
 	if (monitors[0] != '\0')
 		json_object_set_new(m->facts, address,
@@ -122,12 +123,12 @@ static void note_ceph(struct machine *m, const json_t *storage, const char *addr
 }
 
 /* Returns the volume in the line of a disk, such as "nas:100/vm-100-disk-0.qcow2". Owner: caller. */
-static char *volume_of(const char *line)
+static char *parse_volume_id(const char *line)
 {
 	const char *value = line + strcspn(line, ":") + 1;
 
 	value += strspn(value, " \t");
-	value += source_begins(value, "file=") ? strlen("file=") : 0;
+	value += source_has_prefix(value, "file=") ? strlen("file=") : 0;
 	return str_printf("%.*s", (int)strcspn(value, ","), value);
 }
 
@@ -139,12 +140,13 @@ static bool has_extension(const char *name, const char *extension)
 }
 
 /* Finds the address of a volume. stays: it is only read, so its storage need not be a pool. Owner of *ret: caller. */
-static int address_of(struct source *s, struct machine *m, const char *volume, bool stays, char **ret)
+static int resolve_volume_address(struct source *s, struct machine *m, const char *volume, bool stays, char **ret)
 {
 	_cleanup_free_ char *id = str_printf("%.*s", (int)strcspn(volume, ":"), volume);
-	const json_t *storage = find(json_object_get(s->facts, "storages"), "storage", id);
-	const char *type = source_text(storage, "type"), *name = volume + strlen(id) + (volume[strlen(id)] == ':'),
-		   *pool = source_text(storage, "pool");
+	const json_t *storage = find_json_object(json_object_get(s->facts, "storages"), "storage", id);
+	const char *type = source_json_string(storage, "type"),
+		   *name = volume + strlen(id) + (volume[strlen(id)] == ':'),
+		   *pool = source_json_string(storage, "pool");
 	bool is_ceph = strcmp(type, "rbd") == 0;
 
 	if (!storage)
@@ -153,89 +155,90 @@ static int address_of(struct source *s, struct machine *m, const char *volume, b
 	if (strstr(name, "base-"))
 		return err_set(s->err, EINVAL, "%s belongs to a template or a linked clone: make a full clone", volume);
 	if (!is_ceph && strcmp(type, "nfs") != 0 && !json_integer_value(json_object_get(storage, "shared")) &&
-	    strcmp(m->place, source_text(s->facts, "node")) != 0)
+	    strcmp(m->place, source_json_string(s->facts, "node")) != 0)
 		return err_set(s->err, EINVAL,
 			       "%s is on a local disk of %s: move it to shared storage ('qm disk move')", volume,
 			       m->place);
-	if (is_ceph && source_text(storage, "namespace")[0] == '\0')
+	if (is_ceph && source_json_string(storage, "namespace")[0] == '\0')
 		*ret = str_printf("rbd:%s/%s", pool[0] != '\0' ? pool : "rbd", name);
-	else if (source_begins(type, "lvm"))
-		*ret = str_printf("/dev/%s/%s", source_text(storage, "vgname"), name);
+	else if (source_has_prefix(type, "lvm"))
+		*ret = str_printf("/dev/%s/%s", source_json_string(storage, "vgname"), name);
 	else if (stays && strcmp(type, "zfspool") == 0)
 		*ret = str_printf("/dev/zvol/%s/%s", pool, name);
-	else if (source_text(storage, "path")[0] == '/')
-		*ret = str_printf("%s/images/%s", source_text(storage, "path"), name);
+	else if (source_json_string(storage, "path")[0] == '/')
+		*ret = str_printf("%s/images/%s", source_json_string(storage, "path"), name);
 	else
 		return err_set(s->err, EINVAL,
 			       "%s is in a storage of type %s, which cannot be a pool: move it ('qm disk move')",
 			       volume, type);
 	if (is_ceph)
-		note_ceph(m, storage, *ret);
+		record_ceph_options(m, storage, *ret);
 	return 0;
 }
 
 /* Appends "scsi0=ADDRESS" if the line is a disk. */
 static void examine_disk(struct source *s, struct machine *m, const char *line, char ***disks, size_t *n)
 {
-	_cleanup_free_ char *volume = volume_of(line), *address = NULL;
+	_cleanup_free_ char *volume = parse_volume_id(line), *address = NULL;
 
 	if (strstr(line, "media=cdrom"))
 		return;
-	machine_block_if(s, m, address_of(s, m, volume, false, &address));
+	machine_block_on_error(s, m, resolve_volume_address(s, m, volume, false, &address));
 	if (strstr(line, ",shared=1"))
-		machine_block(m, "%s may be shared with other machines, but a volume has one writer", volume);
+		machine_add_blocker(m, "%s may be shared with other machines, but a volume has one writer", volume);
 	_cleanup_free_ char *disk = str_printf("%.*s=%s", (int)strcspn(line, ":"), line, address ? address : "");
 	pb_string_append(disks, n, disk);
 }
 
 static void examine_firmware(struct source *s, struct machine *m, const char *line, const char *part)
 {
-	_cleanup_free_ char *volume = volume_of(line), *address = NULL;
+	_cleanup_free_ char *volume = parse_volume_id(line), *address = NULL;
 
-	if (address_of(s, m, volume, true, &address) == 0)
-		machine_has_firmware(m, part, address, has_extension(volume, ".qcow2"));
+	if (resolve_volume_address(s, m, volume, true, &address) == 0)
+		machine_set_firmware_location(m, part, address, has_extension(volume, ".qcow2"));
 	else
-		machine_lose_firmware(m, part, s->err->text);
+		machine_warn_firmware_lost(m, part, s->err->text);
 	*s->err = (struct err){0};
 }
 
 static void examine_line(struct machine *m, const char *line)
 {
-	if (source_begins(line, "lock:"))
-		machine_block(m, "it is locked (%s): wait for that task, or resume the machine", line);
-	else if (source_begins(line, "template: 1"))
-		machine_block(m, "it is a template: copy it with 'clusterctl import'");
-	else if (is_numbered(line, "hostpci") || is_numbered(line, "virtiofs") ||
-		 (is_numbered(line, "usb") && !strstr(line, "spice")))
-		machine_block(m, "it uses a device or folder of its host (%s): remove that, and add it again here",
-			      line);
-	else if (is_numbered(line, "net") && strstr(line, "firewall=1"))
-		machine_lose(m, "the rules of Proxmox's firewall");
-	else if (source_begins(line, "vga: none") || source_begins(line, "vga: serial"))
+	if (source_has_prefix(line, "lock:"))
+		machine_add_blocker(m, "it is locked (%s): wait for that task, or resume the machine", line);
+	else if (source_has_prefix(line, "template: 1"))
+		machine_add_blocker(m, "it is a template: copy it with 'clusterctl import'");
+	else if (is_numbered_key(line, "hostpci") || is_numbered_key(line, "virtiofs") ||
+		 (is_numbered_key(line, "usb") && !strstr(line, "spice")))
+		machine_add_blocker(
+			m, "it uses a device or directory of its host (%s): remove that, and add it again here", line);
+	else if (is_numbered_key(line, "net") && strstr(line, "firewall=1"))
+		machine_add_loss_warning(m, "the rules of Proxmox's firewall");
+	else if (source_has_prefix(line, "vga: none") || source_has_prefix(line, "vga: serial"))
 		json_object_set_new(m->facts, "headless", json_true());
 }
 
-/* Proxmox tells the format by the name, and gives each machine a screen. */
-static void complete(struct machine *m)
+/* Proxmox tells the format by the name, and gives each machine a display. */
+static void apply_proxmox_defaults(struct machine *m)
 {
 	for (size_t i = 0; i < m->spec->n_disks; i++) {
 		if (has_extension(m->spec->disks[i]->path, ".qcow2"))
 			m->spec->disks[i]->format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 		else if (has_extension(m->spec->disks[i]->path, ".vmdk"))
-			machine_block(m, "%s is a vmdk image: convert it ('qm disk move --format qcow2')",
-				      m->spec->disks[i]->path);
+			machine_add_blocker(m, "%s is a vmdk image: convert it ('qm disk move --format qcow2')",
+					    m->spec->disks[i]->path);
 	}
-	machine_keep(m, " efidisk0: ");
+	machine_remove_loss_warning(m, " efidisk0: ");
 	if (m->spec->cloud_init)
-		machine_lose(m, "its cloud-init instance: cloud-init runs again, and renews the SSH host keys");
+		machine_add_loss_warning(
+			m, "its cloud-init instance: cloud-init runs again, and renews the SSH host keys");
 	if (json_object_get(m->facts, "headless"))
 		return;
-	Gantry__Display *screen = PB_NEW(Gantry__Display, gantry__display__init);
-	screen->vnc = screen->vnc_unused = true;
-	PB_APPEND(m->spec, displays, screen);
+	Gantry__Display *display = PB_NEW(Gantry__Display, gantry__display__init);
+	display->vnc = display->vnc_unused = true;
+	PB_APPEND(m->spec, displays, display);
 }
 
-static int examine(struct source *s, struct machine *m)
+static int inspect_machine(struct source *s, struct machine *m)
 {
 	_cleanup_free_ char *copy = str_dup(m->config), *file = str_printf("%s.conf", m->id);
 	const char *sections = strstr(m->config, "\n[");
@@ -243,16 +246,16 @@ static int examine(struct source *s, struct machine *m)
 	char **disks = NULL;
 
 	FOR_LINES (line, copy) {
-		if (source_begins(line, "[PENDING]"))
-			machine_block(m, "it has pending changes: restart it, or revert them");
-		else if (line[0] == '[' && !source_begins(line, "[special:"))
-			machine_block(m, "it has the snapshot %s: delete it ('qm delsnapshot')", line);
+		if (source_has_prefix(line, "[PENDING]"))
+			machine_add_blocker(m, "it has pending changes: restart it, or revert them");
+		else if (line[0] == '[' && !source_has_prefix(line, "[special:"))
+			machine_add_blocker(m, "it has the snapshot %s: delete it ('qm delsnapshot')", line);
 		else if ((size_t)(line - copy) >= len)
 			continue;
-		else if (is_numbered(line, "scsi") || is_numbered(line, "virtio") || is_numbered(line, "sata") ||
-			 is_numbered(line, "ide"))
+		else if (is_numbered_key(line, "scsi") || is_numbered_key(line, "virtio") ||
+			 is_numbered_key(line, "sata") || is_numbered_key(line, "ide"))
 			examine_disk(s, m, line, &disks, &n_disks);
-		else if (is_numbered(line, "efidisk") || is_numbered(line, "tpmstate"))
+		else if (is_numbered_key(line, "efidisk") || is_numbered_key(line, "tpmstate"))
 			examine_firmware(s, m, line, line[0] == 'e' ? MACHINE_UEFI_VARS : MACHINE_TPM);
 		else
 			examine_line(m, line);
@@ -260,8 +263,8 @@ static int examine(struct source *s, struct machine *m)
 	int rc = qm_config_read(file, m->config, len, disks, n_disks, &m->spec, &m->losses, s->err);
 	pb_strings_set(&disks, &n_disks, NULL, 0);
 	if (rc == 0)
-		complete(m);
-	return machine_block_if(s, m, rc);
+		apply_proxmox_defaults(m);
+	return machine_block_on_error(s, m, rc);
 }
 
 /* ---- taking it, and giving it back ---- */
@@ -270,9 +273,9 @@ static int is_running(struct source *s, const struct machine *m, bool *ret)
 {
 	_cleanup_free_ char *path = api_path(m, "status/current");
 	json_auto_t *status = NULL;
-	int rc = get(s, path, &status);
+	int rc = pvesh_get(s, path, &status);
 
-	*ret = strcmp(source_text(status, "status"), "stopped") != 0;
+	*ret = strcmp(source_json_string(status, "status"), "stopped") != 0;
 	return rc;
 }
 
@@ -282,18 +285,18 @@ static int set_ha(struct source *s, const struct machine *m, const char *state)
 
 	if (!json_object_get(m->facts, "ha"))
 		return 0;
-	return source_run(s, WORDS("pvesh", "set", path, "--state", state), NULL);
+	return source_run(s, ARGV("pvesh", "set", path, "--state", state), NULL);
 }
 
 /* With the lock Proxmox refuses to start, migrate, change, back up or destroy the machine. */
-static int hold(struct source *s, const struct machine *m)
+static int lock_machine(struct source *s, const struct machine *m)
 {
 	_cleanup_free_ char *path = api_path(m, "config");
 	const char *note = MARK ", which has its disks now. Use clusterctl hand-back to return it.";
 	/* Only the own lock may be skipped: a backup that has just begun has one, too. */
 	int rc = source_run(s,
-			    WORDS("pvesh", "set", path, "--lock", "migrate", "--onboot", "0", "--description", note,
-				  "--skiplock", m->held ? "1" : "0"),
+			    ARGV("pvesh", "set", path, "--lock", "migrate", "--onboot", "0", "--description", note,
+				 "--skiplock", m->held ? "1" : "0"),
 			    NULL);
 
 	return rc == 0 ? set_ha(s, m, "ignored") : rc;
@@ -303,8 +306,8 @@ static int shut_down(struct source *s, const struct machine *m, uint32_t timeout
 {
 	_cleanup_free_ char *path = api_path(m, "status/shutdown"), *timeout = str_printf("%u", timeout_s);
 
-	return source_run_long(s, WORDS("pvesh", "create", path, "--skiplock", "1", "--timeout", timeout),
-			       timeout_s + SOURCE_TIMEOUT_S);
+	return source_run_with_timeout(s, ARGV("pvesh", "create", path, "--skiplock", "1", "--timeout", timeout),
+				       timeout_s + SOURCE_TIMEOUT_S);
 }
 
 /* Returns the MAC address in "net0: virtio=BC:24:11:00:00:01,bridge=vmbr0". Owner: caller. */
@@ -315,8 +318,8 @@ static char *mac_of(const char *line)
 	return str_printf("%.*s", MAC_CHARS, equals ? equals + 1 : "");
 }
 
-/* Returns the lowest number that no network card has in either text. */
-static unsigned free_card(const char *a, const char *b)
+/* Returns the lowest number that no NIC has in either text. */
+static unsigned unused_nic_index(const char *a, const char *b)
 {
 	for (unsigned i = 0;; i++) {
 		_cleanup_free_ char *key = str_printf("net%u:", i);
@@ -325,34 +328,33 @@ static unsigned free_card(const char *a, const char *b)
 	}
 }
 
-/* Appends the value of a network card's line. old: its former line, or "". */
-static void write_card(struct buf *out, const Gantry__DomainSpec *spec, const Gantry__Nic *nic, const char *old)
+/* Appends the value of a NIC's line. old: its former line, or "". */
+static void write_nic(struct buf *out, const Gantry__DomainSpec *spec, const Gantry__Nic *nic, const char *old)
 {
 	buf_printf(out, " %s=%s", spec_nic_model(spec, nic), nic->mac);
 	if (nic->bridge[0] != '\0')
 		buf_printf(out, ",bridge=%s", nic->bridge);
-	if (vlan_without_tags(nic->vlan) != 0)
-		buf_printf(out, ",tag=%u", vlan_without_tags(nic->vlan));
+	if (vlan_parse_untagged(nic->vlan) != 0)
+		buf_printf(out, ",tag=%u", vlan_parse_untagged(nic->vlan));
 	for (const char *p = strchr(old, ','); p; p = strchr(p + 1, ','))
-		if (!source_begins(p, ",bridge=") && !source_begins(p, ",tag="))
+		if (!source_has_prefix(p, ",bridge=") && !source_has_prefix(p, ",tag="))
 			buf_append(out, p, 1 + strcspn(p + 1, ","));
 	buf_printf(out, "\n");
 }
 
-static void rewrite_card(struct buf *out, const char *line, const Gantry__DomainSpec *was,
-			 const Gantry__DomainSpec *now)
+static void rewrite_nic(struct buf *out, const char *line, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
 {
 	_cleanup_free_ char *mac = mac_of(line);
 
-	if (!machine_card(was, mac) || machine_card_stays(was, now, mac)) {
+	if (!machine_find_nic(was, mac) || machine_is_nic_unchanged(was, now, mac)) {
 		buf_printf(out, "%s\n", line);
-	} else if (machine_card(now, mac)) {
+	} else if (machine_find_nic(now, mac)) {
 		buf_append(out, line, strcspn(line, ":") + 1);
-		write_card(out, now, machine_card(now, mac), line);
+		write_nic(out, now, machine_find_nic(now, mac), line);
 	}
 }
 
-static char *rewrite(const struct machine *m, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
+static char *rewrite_config(const struct machine *m, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
 {
 	const char *sections = strstr(m->config, "\n[") ?: m->config + strlen(m->config);
 	_cleanup_free_ char *copy = str_printf("%.*s", (int)(sections - m->config), m->config);
@@ -362,13 +364,13 @@ static char *rewrite(const struct machine *m, const Gantry__DomainSpec *was, con
 
 	FOR_LINES (line, copy) {
 		if (line[0] == '\0' ||
-		    (memory && (source_begins(line, "memory:") || source_begins(line, "balloon:"))) ||
-		    (onboot && source_begins(line, "onboot:")) ||
-		    (cpus && (source_begins(line, "cores:") || source_begins(line, "sockets:") ||
-			      source_begins(line, "vcpus:"))))
+		    (memory && (source_has_prefix(line, "memory:") || source_has_prefix(line, "balloon:"))) ||
+		    (onboot && source_has_prefix(line, "onboot:")) ||
+		    (cpus && (source_has_prefix(line, "cores:") || source_has_prefix(line, "sockets:") ||
+			      source_has_prefix(line, "vcpus:"))))
 			continue;
-		if (is_numbered(line, "net"))
-			rewrite_card(&out, line, was, now);
+		if (is_numbered_key(line, "net"))
+			rewrite_nic(&out, line, was, now);
 		else
 			buf_printf(&out, "%s\n", line);
 	}
@@ -379,32 +381,32 @@ static char *rewrite(const struct machine *m, const Gantry__DomainSpec *was, con
 	if (cpus)
 		buf_printf(&out, "cores: %u\nsockets: 1\nvcpus: %u\n", now->max_vcpus, now->vcpus);
 	for (size_t i = 0; i < now->n_nics; i++) {
-		if (machine_card(was, now->nics[i]->mac))
+		if (machine_find_nic(was, now->nics[i]->mac))
 			continue;
-		buf_printf(&out, "net%u:", free_card(m->config, buf_str(&out)));
-		write_card(&out, now, now->nics[i], "");
+		buf_printf(&out, "net%u:", unused_nic_index(m->config, buf_str(&out)));
+		write_nic(&out, now, now->nics[i], "");
 	}
 	buf_printf(&out, "%s", sections);
-	return source_take(&out);
+	return source_buf_to_string(&out);
 }
 
-static int release(struct source *s, const struct machine *m, const char *config)
+static int unlock_machine(struct source *s, const struct machine *m, const char *config)
 {
 	_cleanup_free_ char *path = config_path(m);
 
-	return source_write(s, m, path, config);
+	return source_write_file(s, m, path, config);
 }
 
-static int start(struct source *s, const struct machine *m)
+static int start_machine(struct source *s, const struct machine *m)
 {
 	_cleanup_free_ char *path = api_path(m, "status/start");
 
-	return source_run(s, WORDS("pvesh", "create", path), NULL);
+	return source_run(s, ARGV("pvesh", "create", path), NULL);
 }
 
-static int resume(struct source *s, const struct machine *m, bool autostart, bool running)
+static int restore_ha_state(struct source *s, const struct machine *m, bool autostart, bool running)
 {
-	const char *state = source_text(m->facts, "ha");
+	const char *state = source_json_string(m->facts, "ha");
 
 	if (strcmp(state, "ignored") == 0 || (strcmp(state, "disabled") == 0 && !running))
 		return set_ha(s, m, state);
@@ -415,14 +417,14 @@ const struct source_kind source_pve = {
 	.scheme = "pve://",
 	.records = "/etc/pve/priv/gantry-takeover",
 	.is_cluster = true,
-	.list = list,
+	.list = list_machines,
 	.read_config = read_config,
-	.examine = examine,
+	.examine = inspect_machine,
 	.is_running = is_running,
-	.hold = hold,
+	.hold = lock_machine,
 	.shut_down = shut_down,
-	.rewrite = rewrite,
-	.release = release,
-	.start = start,
-	.resume = resume,
+	.rewrite = rewrite_config,
+	.release = unlock_machine,
+	.start = start_machine,
+	.resume = restore_ha_state,
 };

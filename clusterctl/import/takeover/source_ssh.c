@@ -13,7 +13,7 @@
 
 #define SSH_FAILED 255
 #define CONNECT_TIMEOUT_MS 30000
-#define LOOK_EVERY_MS 2
+#define POLL_MS 2
 #define KEY_ALIAS "gantry-source"
 #define NAME_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 
@@ -30,29 +30,29 @@ struct job {
 struct source_ssh {
 	struct ctl_client *client;
 	char *user, *host, *port;
-	char *folder, *socket, *known_hosts;
-	char **words; /* of ssh, without the host and the command */
-	size_t n_words;
+	char *directory, *socket, *known_hosts;
+	char **args; /* of ssh, without the host and the command */
+	size_t n_args;
 	struct job master; /* holds the connection; it ends with its input, so also when clusterctl is killed */
 };
 
-static void on_end(void *data, const struct subprocess_result *result)
+static void on_process_exit(void *data, const struct subprocess_result *result)
 {
 	struct job *job = data;
-	const char *said = result->err_out ? result->err_out : "";
-	size_t end = strlen(said), begin;
+	const char *output = result->err_out ? result->err_out : "";
+	size_t end = strlen(output), begin;
 
 	job->process = NULL;
 	job->out = str_dup(result->out ? result->out : "");
-	job->rc = subprocess_check(result, "ssh", &job->err);
+	job->rc = subprocess_check_exit(result, "ssh", &job->err);
 	job->unreached = result->rc < 0 || result->exit_status == SSH_FAILED;
 	/* The reason is in the last line, after warnings and banners. */
-	while (end > 0 && strchr(" \r\n", said[end - 1]))
+	while (end > 0 && strchr(" \r\n", output[end - 1]))
 		end--;
-	for (begin = end; begin > 0 && said[begin - 1] != '\n'; begin--)
+	for (begin = end; begin > 0 && output[begin - 1] != '\n'; begin--)
 		;
 	if (job->rc < 0 && result->rc == 0 && end > 0)
-		err_set(&job->err, EIO, "%.*s", (int)(end - begin), said + begin);
+		err_set(&job->err, EIO, "%.*s", (int)(end - begin), output + begin);
 }
 
 static void on_ready(void *data, const char *text, size_t len)
@@ -60,7 +60,7 @@ static void on_ready(void *data, const char *text, size_t len)
 	((struct job *)data)->ready = true;
 }
 
-static void cancel(struct source_ssh *s, struct job *job)
+static void cancel_process(struct source_ssh *s, struct job *job)
 {
 	if (job->process)
 		subprocess_cancel(job->process);
@@ -69,14 +69,15 @@ static void cancel(struct source_ssh *s, struct job *job)
 }
 
 /* Starts a program and waits until it has ended or is ready. */
-static int run_here(struct source_ssh *s, const struct subprocess_options *options, struct job *job, struct err *err)
+static int run_local_program(struct source_ssh *s, const struct subprocess_options *options, struct job *job,
+			     struct err *err)
 {
-	int rc = subprocess_run(ctl_client_loop(s->client), options, on_end, job, &job->process, err);
+	int rc = subprocess_run(ctl_client_loop(s->client), options, on_process_exit, job, &job->process, err);
 
 	while (rc == 0 && job->process && !job->ready)
-		rc = ctl_pause(s->client, LOOK_EVERY_MS, err);
+		rc = ctl_sleep(s->client, POLL_MS, err);
 	if (rc < 0)
-		cancel(s, job);
+		cancel_process(s, job);
 	return rc;
 }
 
@@ -84,18 +85,18 @@ static int run_here(struct source_ssh *s, const struct subprocess_options *optio
 static const char **ssh_argv(const struct source_ssh *s, const char *master, const char *command)
 {
 	const char *const last[] = {master, "--", s->host, command, NULL};
-	const char **argv = mem_alloc(s->n_words * sizeof(*argv) + sizeof(last));
+	const char **argv = mem_alloc(s->n_args * sizeof(*argv) + sizeof(last));
 
-	memcpy(argv, s->words, s->n_words * sizeof(*argv));
-	memcpy(argv + s->n_words, last, sizeof(last));
+	memcpy(argv, s->args, s->n_args * sizeof(*argv));
+	memcpy(argv + s->n_args, last, sizeof(last));
 	return argv;
 }
 
-static void add_word(struct source_ssh *s, const char *begin, const char *value)
+static void add_ssh_argument(struct source_ssh *s, const char *begin, const char *value)
 {
-	_cleanup_free_ char *word = str_printf("%s%s", begin, value);
+	_cleanup_free_ char *arg = str_printf("%s%s", begin, value);
 
-	pb_string_append(&s->words, &s->n_words, word);
+	pb_string_append(&s->args, &s->n_args, arg);
 }
 
 static bool consists_of(const char *text, const char *chars)
@@ -103,7 +104,7 @@ static bool consists_of(const char *text, const char *chars)
 	return text[0] != '\0' && text[0] != '-' && text[strspn(text, chars)] == '\0';
 }
 
-static int take_address(struct source_ssh *s, const char *address, struct err *err)
+static int parse_address(struct source_ssh *s, const char *address, struct err *err)
 {
 	const char *at = strchr(address, '@'), *host = at ? at + 1 : address;
 	bool bracket = host[0] == '[' && strchr(host, ']');
@@ -125,16 +126,16 @@ static int trust_key(struct source_ssh *s, const char *line, const char *fingerp
 	_cleanup_free_ char *key = str_printf(KEY_ALIAS "%s\n", line + strcspn(line, " ")),
 			    *wanted = str_printf(" %s ", fingerprint);
 	struct job job = {0};
-	int rc = run_here(s, &(struct subprocess_options){.argv = argv, .stdin_text = key}, &job, err);
+	int rc = run_local_program(s, &(struct subprocess_options){.argv = argv, .stdin_text = key}, &job, err);
 	_cleanup_free_ char *out = job.out;
 
 	/* "256 SHA256:... NAME (ED25519)" */
 	if (rc < 0 || job.rc < 0 || strncmp(out + strcspn(out, " "), wanted, strlen(wanted)) != 0)
 		return rc;
 	rc = atomic_file_write(s->known_hosts, key, strlen(key), 0600, err);
-	add_word(s, "-oUserKnownHostsFile=", s->known_hosts);
-	add_word(s, "-oGlobalKnownHostsFile=", "/dev/null");
-	add_word(s, "-oHostKeyAlias=", KEY_ALIAS);
+	add_ssh_argument(s, "-oUserKnownHostsFile=", s->known_hosts);
+	add_ssh_argument(s, "-oGlobalKnownHostsFile=", "/dev/null");
+	add_ssh_argument(s, "-oHostKeyAlias=", KEY_ALIAS);
 	return rc < 0 ? rc : 1;
 }
 
@@ -142,7 +143,8 @@ static int trust_fingerprint(struct source_ssh *s, const char *fingerprint, stru
 {
 	const char *argv[] = {"ssh-keyscan", "-p", s->port ? s->port : "22", s->host, NULL};
 	struct job job = {0};
-	int rc = run_here(s, &(struct subprocess_options){.argv = argv, .timeout_ms = CONNECT_TIMEOUT_MS}, &job, err);
+	int rc = run_local_program(s, &(struct subprocess_options){.argv = argv, .timeout_ms = CONNECT_TIMEOUT_MS},
+				   &job, err);
 	_cleanup_free_ char *keys = job.out;
 	char *rest = keys;
 
@@ -161,8 +163,9 @@ static int trust_fingerprint(struct source_ssh *s, const char *fingerprint, stru
 static int connect_master(struct source_ssh *s, struct err *err)
 {
 	_cleanup_free_ const char **argv = ssh_argv(s, "-oControlMaster=yes", "echo ready; exec cat");
-	struct subprocess_options options = {.argv = argv, .stdin_text = "", .stdin_stays = true, .said = on_ready};
-	int rc = run_here(s, &options, &s->master, err);
+	struct subprocess_options options = {
+		.argv = argv, .stdin_text = "", .stdin_stays = true, .on_output = on_ready};
+	int rc = run_local_program(s, &options, &s->master, err);
 
 	if (rc < 0 || s->master.process)
 		return rc;
@@ -181,7 +184,7 @@ static int connect_master(struct source_ssh *s, struct err *err)
 }
 
 /* What the shell's start-up files print would become part of every file that is read. */
-static int check_silence(struct source_ssh *s, struct err *err)
+static int check_shell_is_quiet(struct source_ssh *s, struct err *err)
 {
 	_cleanup_free_ char *out = NULL;
 	int rc = source_ssh_run(s, (const char *const[]){"true", NULL}, NULL, CONNECT_TIMEOUT_MS / 1000, &out, err);
@@ -208,45 +211,45 @@ int source_ssh_open(struct ctl_client *client, const struct source_ssh_options *
 					     "-oConnectTimeout=15",
 					     "-oServerAliveInterval=5"};
 	struct source_ssh *s = *ret = mem_alloc(sizeof(*s));
-	_cleanup_free_ char *folder = str_printf("%s/gantry-ssh-XXXXXX", geteuid() == 0 ? "/run" : "/tmp");
-	int rc = take_address(s, options->address, err);
+	_cleanup_free_ char *directory = str_printf("%s/gantry-ssh-XXXXXX", geteuid() == 0 ? "/run" : "/tmp");
+	int rc = parse_address(s, options->address, err);
 
 	s->client = client;
 	if (rc < 0)
 		return rc;
-	if (!mkdtemp(folder))
-		return err_set(err, errno, "cannot create %s: %s", folder, strerror(errno));
-	s->folder = str_dup(folder);
-	s->socket = str_printf("%s/socket", folder);
-	s->known_hosts = str_printf("%s/known_hosts", folder);
+	if (!mkdtemp(directory))
+		return err_set(err, errno, "cannot create %s: %s", directory, strerror(errno));
+	s->directory = str_dup(directory);
+	s->socket = str_printf("%s/socket", directory);
+	s->known_hosts = str_printf("%s/known_hosts", directory);
 	for (size_t i = 0; i < ARRAY_SIZE(always); i++)
-		add_word(s, always[i], "");
-	add_word(s, "-S", s->socket);
-	add_word(s, "-l", s->user);
+		add_ssh_argument(s, always[i], "");
+	add_ssh_argument(s, "-S", s->socket);
+	add_ssh_argument(s, "-l", s->user);
 	if (s->port)
-		add_word(s, "-p", s->port);
+		add_ssh_argument(s, "-p", s->port);
 	if (options->identity) {
-		add_word(s, "-i", "");
-		add_word(s, options->identity, "");
+		add_ssh_argument(s, "-i", "");
+		add_ssh_argument(s, options->identity, "");
 	}
 	rc = options->fingerprint ? trust_fingerprint(s, options->fingerprint, err) : 0;
 	if (rc == 0)
 		rc = connect_master(s, err);
-	return rc == 0 ? check_silence(s, err) : rc;
+	return rc == 0 ? check_shell_is_quiet(s, err) : rc;
 }
 
 void source_ssh_close(struct source_ssh *s)
 {
 	if (!s)
 		return;
-	cancel(s, &s->master);
-	if (s->folder) {
+	cancel_process(s, &s->master);
+	if (s->directory) {
 		unlink(s->socket);
 		unlink(s->known_hosts);
-		rmdir(s->folder);
+		rmdir(s->directory);
 	}
-	pb_strings_set(&s->words, &s->n_words, NULL, 0);
-	char *const texts[] = {s->user, s->host, s->port, s->folder, s->socket, s->known_hosts, s->master.out};
+	pb_strings_set(&s->args, &s->n_args, NULL, 0);
+	char *const texts[] = {s->user, s->host, s->port, s->directory, s->socket, s->known_hosts, s->master.out};
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
 		free(texts[i]);
 	free(s);
@@ -254,7 +257,7 @@ void source_ssh_close(struct source_ssh *s)
 
 /* sshd hands a command to the user's shell, so each word is quoted. Failures become status 1: Perl programs exit with
  * 255, which ssh uses for its own errors. Owner: caller. */
-static char *command_line(const char *const *argv)
+static char *quote_command_line(const char *const *argv)
 {
 	struct buf line = {0};
 
@@ -274,14 +277,14 @@ int source_ssh_run(void *ssh, const char *const *argv, const char *input, uint32
 		   struct err *err)
 {
 	struct source_ssh *s = ssh;
-	_cleanup_free_ char *command = command_line(argv);
-	_cleanup_free_ const char **words = ssh_argv(s, "-oControlMaster=no", command);
-	struct subprocess_options options = {.argv = words,
+	_cleanup_free_ char *command = quote_command_line(argv);
+	_cleanup_free_ const char **args = ssh_argv(s, "-oControlMaster=no", command);
+	struct subprocess_options options = {.argv = args,
 					     .stdin_text = input,
 					     .output_bytes = LIMIT_XLCFG_BYTES + 1,
 					     .timeout_ms = timeout_s * 1000};
 	struct job job = {0};
-	int rc = run_here(s, &options, &job, err);
+	int rc = run_local_program(s, &options, &job, err);
 	_cleanup_free_ char *out = job.out;
 
 	if (rc < 0)

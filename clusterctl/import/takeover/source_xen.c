@@ -9,8 +9,8 @@
 #include "lib/pb/pb.h"
 #include "lib/spec/xlcfg.h"
 
-#define FOLDER "/etc/xen"
-#define AUTO FOLDER "/auto"
+#define XEN_CONFIG_DIR "/etc/xen"
+#define AUTO XEN_CONFIG_DIR "/auto"
 #define SAVED "/var/lib/xen/save"
 #define DEFAULT_BRIDGE "xenbr0"
 
@@ -23,14 +23,14 @@ static const char *base_name(const char *path)
 
 static int read_config(struct source *s, const struct machine *m, char **ret)
 {
-	return source_run(s, WORDS("cat", "--", m->place), ret);
+	return source_run(s, ARGV("cat", "--", m->place), ret);
 }
 
 /* Returns the names of the running domains as the keys of an object. *ret: a new reference. */
 static int running_domains(struct source *s, json_t **ret)
 {
 	_cleanup_free_ char *table = NULL;
-	int rc = source_run(s, WORDS("xl", "list"), &table);
+	int rc = source_run(s, ARGV("xl", "list"), &table);
 
 	*ret = json_object();
 	FOR_LINES (line, table) {
@@ -56,12 +56,12 @@ static int add_file(struct source *s, const char *path)
 	struct xlcfg_warnings losses = {0};
 	Gantry__DomainSpec *spec = NULL;
 	struct machine *m;
-	int read = source_run(s, WORDS("cat", "--", path), &config);
+	int read = source_run(s, ARGV("cat", "--", path), &config);
 
 	if (read == 0)
 		read = xlcfg_parse(base_name(path), config, strlen(config), NULL, 0, &spec, &losses, s->err);
-	struct machine *same = spec ? source_find(s, spec->name) : NULL;
-	int rc = source_add(s, spec && !same ? spec->name : base_name(path), path, &m);
+	struct machine *same = spec ? source_find_machine(s, spec->name) : NULL;
+	int rc = source_add_machine(s, spec && !same ? spec->name : base_name(path), path, &m);
 	if (rc < 0) {
 		xlcfg_warnings_free(&losses);
 		if (spec)
@@ -72,14 +72,14 @@ static int add_file(struct source *s, const char *path)
 	m->spec = spec;
 	m->losses = losses;
 	if (same) {
-		machine_block(same, "%s describes the same domain: remove one of the files", path);
-		machine_block(m, "%s describes the same domain: remove one of the files", same->place);
+		machine_add_blocker(same, "%s describes the same domain: remove one of the files", path);
+		machine_add_blocker(m, "%s describes the same domain: remove one of the files", same->place);
 	}
-	return machine_block_if(s, m, read);
+	return machine_block_on_error(s, m, read);
 }
 
 /* links: lines of "LINK\tTARGET". */
-static void note_links(struct source *s, char *links)
+static void record_autostart_links(struct source *s, char *links)
 {
 	FOR_LINES (line, links) {
 		const char *link = strsep(&line, "\t");
@@ -89,7 +89,7 @@ static void note_links(struct source *s, char *links)
 	}
 }
 
-static int list(struct source *s)
+static int list_machines(struct source *s)
 {
 	_cleanup_free_ char *files = NULL, *links = NULL;
 	json_auto_t *running = NULL;
@@ -100,20 +100,23 @@ static int list(struct source *s)
 
 	if (rc == 0)
 		rc = source_run(s,
-				WORDS("find", FOLDER, "-type", "f", "-regex", FOLDER "/\\([^/]*\\.cfg\\|auto/[^/]*\\)"),
+				ARGV("find", XEN_CONFIG_DIR, "-type", "f", "-regex",
+				     XEN_CONFIG_DIR "/\\([^/]*\\.cfg\\|auto/[^/]*\\)"),
 				&files);
 	if (rc == 0)
-		rc = source_run(s, WORDS("find", FOLDER, "-type", "l", "-path", AUTO "/*", "-printf", "%p\\t%l\\n"),
+		rc = source_run(s,
+				ARGV("find", XEN_CONFIG_DIR, "-type", "l", "-path", AUTO "/*", "-printf", "%p\\t%l\\n"),
 				&links);
 	FOR_LINES (path, files) {
 		if (rc == 0 && path[0] != '\0')
 			rc = add_file(s, path);
 	}
-	note_links(s, links);
+	record_autostart_links(s, links);
 	json_object_foreach (running, name, value) {
-		if (rc == 0 && !(m = source_find(s, name)) && (rc = source_add(s, name, "", &m)) == 0) {
+		if (rc == 0 && !(m = source_find_machine(s, name)) && (rc = source_add_machine(s, name, "", &m)) == 0) {
 			m->held = true;
-			machine_block(m, "it runs, but has no file in " FOLDER ": copy its file there as NAME.cfg");
+			machine_add_blocker(m, "it runs, but has no file in " XEN_CONFIG_DIR
+					       ": copy its file there as NAME.cfg");
 		}
 		if (rc == 0)
 			m->running = true;
@@ -121,22 +124,23 @@ static int list(struct source *s)
 	return rc;
 }
 
-static int examine(struct source *s, struct machine *m)
+static int inspect_machine(struct source *s, struct machine *m)
 {
 	_cleanup_free_ char *image = str_printf(SAVED "/%s", m->id);
 	bool saved;
 	int rc = source_has_file(s, image, &saved);
 
 	if (saved)
-		machine_block(m, "it is saved in %s, and would continue from there: restore it first", image);
+		machine_add_blocker(m, "it is saved in %s, and would continue from there: restore it first", image);
 	if (!m->spec)
 		return rc;
-	m->spec->autostart = json_object_get(m->facts, "link") || source_begins(m->place, AUTO "/");
+	m->spec->autostart = json_object_get(m->facts, "link") || source_has_prefix(m->place, AUTO "/");
 	for (size_t i = 0; i < m->spec->n_nics; i++)
 		if (m->spec->nics[i]->bridge[0] == '\0')
 			pb_set_string(&m->spec->nics[i]->bridge, DEFAULT_BRIDGE);
 	if (m->spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM)
-		machine_lose(m, "Xen's paravirtual devices: the guest needs virtio drivers, and xvda becomes vda");
+		machine_add_loss_warning(
+			m, "Xen's paravirtual devices: the guest needs virtio drivers, and xvda becomes vda");
 	return rc;
 }
 
@@ -150,32 +154,32 @@ static int is_running(struct source *s, const struct machine *m, bool *ret)
 }
 
 /* Owner: caller. */
-static char *held_file(const struct machine *m)
+static char *locked_config_path(const struct machine *m)
 {
-	return str_printf(FOLDER "/%s.taken-over", base_name(m->place));
+	return str_printf(XEN_CONFIG_DIR "/%s.taken-over", base_name(m->place));
 }
 
-static int hold(struct source *s, const struct machine *m)
+static int lock_machine(struct source *s, const struct machine *m)
 {
-	_cleanup_free_ char *away = held_file(m);
-	const char *link = source_text(m->facts, "link");
-	int rc = m->held ? 0 : source_run(s, WORDS("mv", "-T", "--", m->place, away), NULL);
+	_cleanup_free_ char *away = locked_config_path(m);
+	const char *link = source_json_string(m->facts, "link");
+	int rc = m->held ? 0 : source_run(s, ARGV("mv", "-T", "--", m->place, away), NULL);
 
-	return rc == 0 && link[0] != '\0' ? source_run(s, WORDS("rm", "-f", "--", link), NULL) : rc;
+	return rc == 0 && link[0] != '\0' ? source_run(s, ARGV("rm", "-f", "--", link), NULL) : rc;
 }
 
 /* -F: a guest without Xen's drivers gets the ACPI power button. */
 static int shut_down(struct source *s, const struct machine *m, uint32_t timeout_s)
 {
-	return source_run(s, WORDS("xl", "shutdown", "-F", m->id), NULL);
+	return source_run(s, ARGV("xl", "shutdown", "-F", m->id), NULL);
 }
 
 /* In xl.cfg the last assignment of a key counts, so the file keeps its lines and its comments. */
-static char *rewrite(const struct machine *m, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
+static char *rewrite_config(const struct machine *m, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
 {
 	_cleanup_free_ char *whole = xlcfg_write(now), *changes = NULL;
-	const char *cards = strstr(whole, "\nvif = [\n"), *end = cards ? strstr(cards, "\n]\n") : NULL;
-	bool same_cards = was->n_nics == now->n_nics;
+	const char *nics = strstr(whole, "\nvif = [\n"), *end = nics ? strstr(nics, "\n]\n") : NULL;
+	bool same_nics = was->n_nics == now->n_nics;
 	struct buf out = {0};
 
 	if (was->memory_bytes != now->memory_bytes || was->max_memory_bytes != now->max_memory_bytes)
@@ -184,56 +188,56 @@ static char *rewrite(const struct machine *m, const Gantry__DomainSpec *was, con
 	if (was->vcpus != now->vcpus || was->max_vcpus != now->max_vcpus)
 		buf_printf(&out, "vcpus = %u\nmaxvcpus = %u\n", now->vcpus, now->max_vcpus);
 	for (size_t i = 0; i < now->n_nics; i++)
-		same_cards = same_cards && machine_card_stays(was, now, now->nics[i]->mac);
-	if (!same_cards && end)
-		buf_printf(&out, "%.*s\n]\n", (int)(end - cards - 1), cards + 1);
-	else if (!same_cards)
+		same_nics = same_nics && machine_is_nic_unchanged(was, now, now->nics[i]->mac);
+	if (!same_nics && end)
+		buf_printf(&out, "%.*s\n]\n", (int)(end - nics - 1), nics + 1);
+	else if (!same_nics)
 		buf_printf(&out, "vif = []\n");
-	changes = source_take(&out);
+	changes = source_buf_to_string(&out);
 	return changes[0] == '\0' ? str_dup(m->config)
 				  : str_printf("%s\n# Changed while it ran on Gantry:\n%s", m->config, changes);
 }
 
-static int release(struct source *s, const struct machine *m, const char *config)
+static int unlock_machine(struct source *s, const struct machine *m, const char *config)
 {
-	_cleanup_free_ char *away = held_file(m);
+	_cleanup_free_ char *away = locked_config_path(m);
 	bool taken;
 	int rc = source_has_file(s, m->place, &taken);
 
 	if (rc == 0 && taken)
 		return err_set(s->err, EEXIST, "the source has a new %s: rename that", m->place);
 	if (rc == 0)
-		rc = source_write(s, m, away, config);
-	return rc == 0 ? source_run(s, WORDS("mv", "-T", "--", away, m->place), NULL) : rc;
+		rc = source_write_file(s, m, away, config);
+	return rc == 0 ? source_run(s, ARGV("mv", "-T", "--", away, m->place), NULL) : rc;
 }
 
-static int start(struct source *s, const struct machine *m)
+static int start_machine(struct source *s, const struct machine *m)
 {
-	return source_run(s, WORDS("xl", "create", m->place), NULL);
+	return source_run(s, ARGV("xl", "create", m->place), NULL);
 }
 
-static int resume(struct source *s, const struct machine *m, bool autostart, bool running)
+static int restore_autostart(struct source *s, const struct machine *m, bool autostart, bool running)
 {
 	_cleanup_free_ char *usual = str_printf(AUTO "/%s", base_name(m->place));
-	const char *link = source_text(m->facts, "link");
+	const char *link = source_json_string(m->facts, "link");
 
-	if (!autostart || source_begins(m->place, AUTO "/"))
+	if (!autostart || source_has_prefix(m->place, AUTO "/"))
 		return 0;
-	int rc = source_run(s, WORDS("mkdir", "-p", AUTO), NULL);
-	return rc == 0 ? source_run(s, WORDS("ln", "-sfT", "--", m->place, link[0] != '\0' ? link : usual), NULL) : rc;
+	int rc = source_run(s, ARGV("mkdir", "-p", AUTO), NULL);
+	return rc == 0 ? source_run(s, ARGV("ln", "-sfT", "--", m->place, link[0] != '\0' ? link : usual), NULL) : rc;
 }
 
 const struct source_kind source_xen = {
 	.scheme = "xen://",
 	.records = "/var/lib/gantry-takeover",
-	.list = list,
+	.list = list_machines,
 	.read_config = read_config,
-	.examine = examine,
+	.examine = inspect_machine,
 	.is_running = is_running,
-	.hold = hold,
+	.hold = lock_machine,
 	.shut_down = shut_down,
-	.rewrite = rewrite,
-	.release = release,
-	.start = start,
-	.resume = resume,
+	.rewrite = rewrite_config,
+	.release = unlock_machine,
+	.start = start_machine,
+	.resume = restore_autostart,
 };

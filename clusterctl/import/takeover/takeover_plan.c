@@ -7,7 +7,7 @@
 #include "lib/view/view_find.h"
 #include "lib/cluster/volume_name.h"
 #include "clusterctl/import/takeover/disk_location.h"
-#include "clusterctl/import/takeover/firmware_carry.h"
+#include "clusterctl/import/takeover/firmware_import.h"
 #include "clusterctl/import/takeover/takeover_record.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/key_value.h"
@@ -22,7 +22,7 @@
 
 /* ---- the source as a whole ---- */
 
-static int by_host(const void *a, const void *b)
+static int compare_by_host(const void *a, const void *b)
 {
 	const struct machine *x = *(struct machine *const *)a, *y = *(struct machine *const *)b;
 
@@ -43,15 +43,15 @@ static void check_shared_disks(struct source *s)
 				continue;
 			if (user) {
 				struct machine *other = s->machines[json_integer_value(user)];
-				machine_block(m, "%s is also a disk of %s", path, machine_name(other));
-				machine_block(other, "%s is also a disk of %s", path, machine_name(m));
+				machine_add_blocker(m, "%s is also a disk of %s", path, machine_name(other));
+				machine_add_blocker(other, "%s is also a disk of %s", path, machine_name(m));
 			}
 			json_object_set_new(users, path, json_integer((json_int_t)i));
 		}
 	}
 }
 
-int takeover_read(struct source *s, const Gantry__CtlModel *model)
+int takeover_read_machines(struct source *s, const Gantry__CtlModel *model)
 {
 	s->listing = true;
 	int rc = s->kind->list(s);
@@ -62,39 +62,39 @@ int takeover_read(struct source *s, const Gantry__CtlModel *model)
 			rc = s->kind->examine(s, s->machines[i]);
 	s->listing = false;
 	if (s->n_machines > 0)
-		qsort(s->machines, s->n_machines, sizeof(*s->machines), by_host);
+		qsort(s->machines, s->n_machines, sizeof(*s->machines), compare_by_host);
 	check_shared_disks(s);
 	return rc;
 }
 
-bool takeover_is_called(const Gantry__CtlModel *model, const struct machine *m, const char *name)
+bool takeover_machine_has_name(const Gantry__CtlModel *model, const struct machine *m, const char *name)
 {
-	const Gantry__Domain *d = m->record ? view_domain(model, m->spec->uuid) : NULL;
+	const Gantry__Domain *d = m->record ? view_find_domain(model, m->spec->uuid) : NULL;
 
 	return strcmp(m->id, name) == 0 || strcmp(machine_name(m), name) == 0 ||
-	       strcmp(source_text(m->facts, "name"), name) == 0 || (d && strcmp(d->spec->name, name) == 0);
+	       strcmp(source_json_string(m->facts, "name"), name) == 0 || (d && strcmp(d->spec->name, name) == 0);
 }
 
 /* ---- one machine ---- */
 
 static void check_kernel(struct machine *m, const char *path)
 {
-	if (path[0] != '\0' && (!source_begins(path, KERNELS) || strstr(path, "/../")))
-		machine_block(m, "it boots %s, a file of its host: only those in " KERNELS " are accepted", path);
+	if (path[0] != '\0' && (!source_has_prefix(path, KERNELS) || strstr(path, "/../")))
+		machine_add_blocker(m, "it boots %s, a file of its host: only those in " KERNELS " are accepted", path);
 	else if (path[0] != '\0' && access(path, F_OK) < 0)
-		machine_block(m, "it boots %s, a file of its host: copy that to each host of the cluster", path);
+		machine_add_blocker(m, "it boots %s, a file of its host: copy that to each host of the cluster", path);
 }
 
 /* The source must not choose what a host of the cluster opens, runs or listens on. */
-static void leave_host(struct machine *m)
+static void strip_host_specific_settings(struct machine *m)
 {
 	Gantry__DomainSpec *spec = m->spec;
 
 	if (spec->n_shares > 0 || spec->n_pci > 0 || spec->n_usb > 0)
-		machine_block(m, "it uses a device or folder of its host: remove that, and add it again here");
+		machine_add_blocker(m, "it uses a device or directory of its host: remove that, and add it again here");
 	if (strchr(spec->firmware, '/'))
-		machine_block(m, "its firmware %s is a file of its host: use the standard one", spec->firmware);
-	if (spec_boots_kernel(spec)) {
+		machine_add_blocker(m, "its firmware %s is a file of its host: use the standard one", spec->firmware);
+	if (spec_is_direct_kernel_boot(spec)) {
 		check_kernel(m, spec->kernel);
 		check_kernel(m, spec->ramdisk);
 	}
@@ -109,22 +109,23 @@ static void leave_host(struct machine *m)
 		Gantry__Nic *nic = spec->nics[i];
 		char **const texts[] = {&nic->script, &nic->backend, &nic->gatewaydev, &nic->ifname};
 		if (nic->script[0] != '\0')
-			machine_lose(m, "the script %s of a network card", nic->script);
+			machine_add_loss_warning(m, "the script %s of a NIC", nic->script);
 		if (nic->mac[0] == '\0')
-			machine_lose(m, "the MAC address of card %zu, which its configuration does not have", i + 1);
+			machine_add_loss_warning(m, "the MAC address of NIC %zu, which its configuration does not have",
+						 i + 1);
 		for (size_t k = 0; k < ARRAY_SIZE(texts); k++)
 			pb_set_string(texts[k], NULL);
 	}
 }
 
 /* Returns the user's choice, or the cluster's network with this name or on this bridge; NULL: there is none. */
-static const char *network_for(const char *theirs, const Gantry__CtlModel *model, const struct takeover_choices *c)
+static const char *map_network(const char *theirs, const Gantry__CtlModel *model, const struct takeover_choices *c)
 {
 	const char *chosen = key_value_find(c->networks, c->n_networks, theirs);
 
 	if (chosen)
 		return chosen;
-	if (view_network(model, theirs))
+	if (view_find_network(model, theirs))
 		return theirs;
 	for (size_t i = 0; i < model->model->n_networks; i++) {
 		const Gantry__Network *n = model->model->networks[i];
@@ -139,22 +140,23 @@ static void plan_networks(struct machine *m, const Gantry__CtlModel *model, cons
 	for (size_t i = 0; i < m->spec->n_nics; i++) {
 		Gantry__Nic *nic = m->spec->nics[i];
 		_cleanup_free_ char *theirs = str_dup(nic->bridge[0] != '\0' ? nic->bridge : "none");
-		const char *ours = network_for(theirs, model, c);
+		const char *ours = map_network(theirs, model, c);
 		if (!ours)
-			machine_block(m,
-				      "the cluster has no network for '%s': add one of that name ('clusterctl net "
-				      "create'), or choose one with --network %s=NAME",
-				      theirs, theirs);
+			machine_add_blocker(
+				m,
+				"the cluster has no network for '%s': add one of that name ('clusterctl net "
+				"create'), or choose one with --network %s=NAME",
+				theirs, theirs);
 		else
 			json_object_set_new(m->networks, ours, json_string(nic->bridge));
 		pb_set_string(&nic->bridge, ours);
 	}
 }
 
-static void empty_drive(struct machine *m, Gantry__Disk *disk)
+static void eject_cdrom(struct machine *m, Gantry__Disk *disk)
 {
 	if (!disk->empty)
-		machine_lose(m, "the medium in drive %s", disk->vdev);
+		machine_add_loss_warning(m, "the medium in drive %s", disk->vdev);
 	pb_set_string(&disk->pool, NULL);
 	pb_set_string(&disk->volume, NULL);
 	disk->empty = true;
@@ -172,32 +174,32 @@ static int plan_disk(struct source *s, struct machine *m, Gantry__Disk *disk, co
 	/* The address of a disk with an obstacle may be unknown. */
 	if (disk->path[0] == '\0' && m->obstacles.n > 0)
 		return 0;
-	if (!volume_name_ok(volume)) {
-		machine_block(m, "invalid volume name '%s': choose another name with --name", volume);
+	if (!volume_name_is_valid(volume)) {
+		machine_add_blocker(m, "invalid volume name '%s': choose another name with --name", volume);
 		return 0;
 	}
 	if (disk->script[0] != '\0' || disk->backend[0] != '\0') {
-		machine_block(m, "disk %s comes from a script or a driver domain", disk->vdev);
+		machine_add_blocker(m, "disk %s comes from a script or a driver domain", disk->vdev);
 		return 0;
 	}
 	int rc = disk_location_plan(s, m, disk, volume, model, c->pools, c->n_pools, &planned);
 	if (rc < 0)
-		return machine_block_if(s, m, rc);
+		return machine_block_on_error(s, m, rc);
 	json_array_append_new(m->disks, planned);
-	pb_set_string(&disk->pool, source_text(planned, "pool"));
-	pb_set_string(&disk->volume, source_text(planned, "volume"));
+	pb_set_string(&disk->pool, source_json_string(planned, "pool"));
+	pb_set_string(&disk->volume, source_json_string(planned, "volume"));
 	rc = disk_location_exists(s, planned, "to", &taken);
 	if (taken)
-		machine_block(m, "%s exists: choose another name with --name", source_text(planned, "to"));
-	return machine_block_if(s, m, rc);
+		machine_add_blocker(m, "%s exists: choose another name with --name", source_json_string(planned, "to"));
+	return machine_block_on_error(s, m, rc);
 }
 
-const Gantry__Volume *takeover_volume(const Gantry__CtlModel *model, const json_t *disk)
+const Gantry__Volume *takeover_find_volume(const Gantry__CtlModel *model, const json_t *disk)
 {
 	for (size_t i = 0; i < model->model->n_volumes; i++) {
 		const Gantry__Volume *v = model->model->volumes[i];
-		if (strcmp(v->name, source_text(disk, "volume")) == 0 &&
-		    strcmp(v->pool, source_text(disk, "pool")) == 0)
+		if (strcmp(v->name, source_json_string(disk, "volume")) == 0 &&
+		    strcmp(v->pool, source_json_string(disk, "pool")) == 0)
 			return v;
 	}
 	return NULL;
@@ -212,18 +214,19 @@ void takeover_check_names(struct machine *m, const Gantry__CtlModel *model)
 		if (model->model->domains[i] == rehearsal || (m->old_uuid && strcmp(other->uuid, m->old_uuid) == 0))
 			continue;
 		if (strcmp(other->name, m->spec->name) == 0)
-			machine_block(m, "domain '%s' exists: choose another name with --name", other->name);
+			machine_add_blocker(m, "domain '%s' exists: choose another name with --name", other->name);
 		if (strcmp(other->uuid, m->spec->uuid) == 0)
-			machine_block(m, "domain '%s' has the same UUID", other->name);
+			machine_add_blocker(m, "domain '%s' has the same UUID", other->name);
 		for (size_t k = 0; k < m->spec->n_nics; k++)
-			if (machine_card(other, m->spec->nics[k]->mac))
-				machine_block(m, "domain '%s' has the same MAC address, %s", other->name,
-					      m->spec->nics[k]->mac);
+			if (machine_find_nic(other, m->spec->nics[k]->mac))
+				machine_add_blocker(m, "domain '%s' has the same MAC address, %s", other->name,
+						    m->spec->nics[k]->mac);
 	}
 	for (size_t i = 0; i < json_array_size(m->disks); i++) {
-		const Gantry__Volume *v = takeover_volume(model, json_array_get(m->disks, i));
+		const Gantry__Volume *v = takeover_find_volume(model, json_array_get(m->disks, i));
 		if (v)
-			machine_block(m, "volume '%s/%s' exists: choose another name with --name", v->pool, v->name);
+			machine_add_blocker(m, "volume '%s/%s' exists: choose another name with --name", v->pool,
+					    v->name);
 	}
 }
 
@@ -232,12 +235,12 @@ static void check_uuid(const struct source *s, struct machine *m, const Gantry__
 {
 	for (size_t i = 0; i < s->n_machines; i++)
 		if (s->machines[i]->record && strcmp(s->machines[i]->spec->uuid, m->spec->uuid) == 0)
-			machine_block(m, "%s, which was taken over, has the same UUID: change it at the source",
-				      s->machines[i]->id);
+			machine_add_blocker(m, "%s, which was taken over, has the same UUID: change it at the source",
+					    s->machines[i]->id);
 	for (size_t i = 0; i < model->model->n_images; i++) {
 		const Gantry__SavedImage *image = model->model->images[i];
 		if (!image->firmware && strcmp(image->domain_uuid, m->spec->uuid) == 0)
-			machine_block(m, "the saved image %s has the same UUID: delete it", image->place);
+			machine_add_blocker(m, "the saved image %s has the same UUID: delete it", image->place);
 	}
 }
 
@@ -253,18 +256,18 @@ int takeover_plan(struct source *s, struct machine *m, const Gantry__CtlModel *m
 	for (size_t i = 0; rc == 0 && i < m->spec->n_disks; i++) {
 		Gantry__Disk *disk = m->spec->disks[i];
 		if (disk->cdrom)
-			empty_drive(m, disk);
+			eject_cdrom(m, disk);
 		else
 			rc = plan_disk(s, m, disk, model, c);
 		pb_set_string(&disk->path, NULL);
 		pb_set_string(&disk->script, NULL);
 	}
-	leave_host(m);
+	strip_host_specific_settings(m);
 	plan_networks(m, model, c);
 	if (rc == 0 && m->obstacles.n == 0)
-		rc = firmware_carry_plan(s, m);
+		rc = firmware_import_plan(s, m);
 	if (rc == 0 && m->obstacles.n == 0)
-		rc = machine_block_if(s, m, domain_finish(m->spec, NULL, s->err));
+		rc = machine_block_on_error(s, m, domain_finish_spec(m->spec, NULL, s->err));
 	check_uuid(s, m, model);
 	takeover_check_names(m, model);
 	return rc;
@@ -273,18 +276,18 @@ int takeover_plan(struct source *s, struct machine *m, const Gantry__CtlModel *m
 /* ---- the way back ---- */
 
 /* Returns a copy with the source's names of the networks. Owner: caller. */
-static Gantry__DomainSpec *with_their_networks(const struct machine *m, const Gantry__DomainSpec *spec)
+static Gantry__DomainSpec *spec_with_source_networks(const struct machine *m, const Gantry__DomainSpec *spec)
 {
 	Gantry__DomainSpec *copy = pb_clone(spec);
 
-	secrets_hide(copy);
+	secrets_redact(copy);
 	for (size_t i = 0; i < copy->n_nics; i++)
 		if (json_object_get(m->networks, copy->nics[i]->bridge))
-			pb_set_string(&copy->nics[i]->bridge, source_text(m->networks, copy->nics[i]->bridge));
+			pb_set_string(&copy->nics[i]->bridge, source_json_string(m->networks, copy->nics[i]->bridge));
 	return copy;
 }
 
-char *takeover_config_back(const struct source *s, struct machine *m, const Gantry__DomainSpec *spec)
+char *takeover_hand_back_config(const struct source *s, struct machine *m, const Gantry__DomainSpec *spec)
 {
 	/* What the source gets, and what the takeover or the cluster has set. */
 	static char *const known[] = {"memory",		  "maxmem",	  "vcpus",
@@ -293,22 +296,23 @@ char *takeover_config_back(const struct source *s, struct machine *m, const Gant
 				      "gantry_isolated",  "gantry_accel", "gantry_machine",
 				      "gantry_cpu",	  "tpm"};
 	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
-	Gantry__DomainSpec *was = with_their_networks(m, m->spec), *now = with_their_networks(m, spec);
+	Gantry__DomainSpec *was = spec_with_source_networks(m, m->spec), *now = spec_with_source_networks(m, spec);
 	char *config = s->kind->rewrite(m, was, now);
 
 	for (unsigned i = 0; i < kind->n_fields; i++) {
 		const struct spec_field *f = spec_field_of(kind, kind->fields[i].offset);
-		if (f && !pb_string_among(known, ARRAY_SIZE(known), f->key) &&
+		if (f && !pb_strings_contain(known, ARRAY_SIZE(known), f->key) &&
 		    !pb_field_equal(was, now, &kind->fields[i]))
-			machine_lose(m, "the change of '%s'", f->key);
+			machine_add_loss_warning(m, "the change of '%s'", f->key);
 	}
 	if (firmware_has_store(spec))
-		machine_lose(m, "what the guest has written to its UEFI variables and its TPM here: the source has the "
-				"old ones");
+		machine_add_loss_warning(
+			m, "what the guest has written to its UEFI variables and its TPM here: the source has the "
+			   "old ones");
 	for (size_t i = 0; i < spec->n_nics; i++)
 		if (!json_object_get(m->networks, spec->nics[i]->bridge))
-			machine_lose(m, "the network of card %s: the source needs a bridge '%s'", spec->nics[i]->mac,
-				     spec->nics[i]->bridge);
+			machine_add_loss_warning(m, "the network of NIC %s: the source needs a bridge '%s'",
+						 spec->nics[i]->mac, spec->nics[i]->bridge);
 	gantry__domain_spec__free_unpacked(was, NULL);
 	gantry__domain_spec__free_unpacked(now, NULL);
 	return config;

@@ -31,7 +31,7 @@ enum takeover_stage takeover_stage_of(const Gantry__Domain *d)
 	return STAGE_NONE;
 }
 
-const char *takeover_stage_word(enum takeover_stage stage)
+const char *takeover_stage_to_string(enum takeover_stage stage)
 {
 	return stages[stage];
 }
@@ -41,15 +41,15 @@ bool takeover_is_placeholder(const Gantry__Domain *d)
 	for (size_t i = 0; i < d->spec->n_disks; i++)
 		if (!d->spec->disks[i]->empty)
 			return false;
-	return d->spec->isolated && source_begins(d->spec->notes, TAKEOVER_NOTES);
+	return d->spec->isolated && source_has_prefix(d->spec->notes, TAKEOVER_NOTES);
 }
 
 const Gantry__Domain *takeover_rehearsal_of(const Gantry__CtlModel *model, const struct machine *m)
 {
 	_cleanup_free_ char *name = str_printf("%s" TAKEOVER_REHEARSAL, machine_name(m));
-	const Gantry__Domain *d = view_domain(model, name);
+	const Gantry__Domain *d = view_find_domain(model, name);
 
-	return d && d->spec->isolated && source_begins(d->spec->notes, TAKEOVER_REHEARSAL_NOTES) ? d : NULL;
+	return d && d->spec->isolated && source_has_prefix(d->spec->notes, TAKEOVER_REHEARSAL_NOTES) ? d : NULL;
 }
 
 /* Owner: caller. */
@@ -61,10 +61,10 @@ static char *digest_of(const char *text)
 	SHA256((const uint8_t *)text, strlen(text), sum);
 	for (size_t i = 0; i < DIGEST_BYTES; i++)
 		buf_printf(&digits, "%02x", sum[i]);
-	return source_take(&digits);
+	return source_buf_to_string(&digits);
 }
 
-static char *path_of(const struct source *s, const char *uuid)
+static char *record_path(const struct source *s, const char *uuid)
 {
 	return str_printf("%s/%s.json", s->kind->records, uuid);
 }
@@ -76,13 +76,13 @@ int takeover_record_write(struct source *s, const Gantry__CtlModel *model, struc
 			  model->model->cluster_uuid, "id", m->id, "place", m->place, "running", m->running, "config",
 			  m->config, "facts", m->facts, "disks", m->disks, "networks", m->networks, "spec",
 			  pbjson_from_message(&m->spec->base, false));
-	_cleanup_free_ char *text = json_dumps(record, JSON_INDENT(1)), *path = path_of(s, m->spec->uuid);
+	_cleanup_free_ char *text = json_dumps(record, JSON_INDENT(1)), *path = record_path(s, m->spec->uuid);
 
 	if (!text || strlen(text) > LIMIT_XLCFG_BYTES)
 		return err_set_status(s->err, EFBIG, STATUS(BAD_DATA), "its configuration is too large");
-	int rc = source_run(s, WORDS("mkdir", "-p", s->kind->records), NULL);
+	int rc = source_run(s, ARGV("mkdir", "-p", s->kind->records), NULL);
 	if (rc == 0)
-		rc = source_write(s, m, path, text);
+		rc = source_write_file(s, m, path, text);
 	if (rc == 0)
 		m->record = digest_of(text);
 	return rc;
@@ -90,52 +90,53 @@ int takeover_record_write(struct source *s, const Gantry__CtlModel *model, struc
 
 int takeover_record_delete(struct source *s, const char *uuid)
 {
-	_cleanup_free_ char *path = path_of(s, uuid);
+	_cleanup_free_ char *path = record_path(s, uuid);
 
-	return source_run(s, WORDS("rm", "-f", path), NULL);
+	return source_run(s, ARGV("rm", "-f", path), NULL);
 }
 
-static void replace(json_t **field, const json_t *record, const char *key)
+static void replace_json_ref(json_t **field, const json_t *record, const char *key)
 {
 	json_decref(*field);
 	*field = json_incref(json_object_get(record, key));
 }
 
 /* Takes spec over. */
-static void take_record(struct machine *m, const json_t *record, Gantry__DomainSpec *spec)
+static void apply_record(struct machine *m, const json_t *record, Gantry__DomainSpec *spec)
 {
 	if (m->spec)
 		gantry__domain_spec__free_unpacked(m->spec, NULL);
 	m->spec = spec;
 	m->running = json_is_true(json_object_get(record, "running"));
 	if (m->place[0] == '\0')
-		str_set(&m->place, source_text(record, "place"));
-	str_set(&m->config, source_text(record, "config"));
-	replace(&m->facts, record, "facts");
-	replace(&m->disks, record, "disks");
-	replace(&m->networks, record, "networks");
+		str_set(&m->place, source_json_string(record, "place"));
+	str_set(&m->config, source_json_string(record, "config"));
+	replace_json_ref(&m->facts, record, "facts");
+	replace_json_ref(&m->disks, record, "disks");
+	replace_json_ref(&m->networks, record, "networks");
 	xlcfg_warnings_free(&m->losses);
 	xlcfg_warnings_free(&m->obstacles);
 }
 
 static void check_record(struct machine *m, const json_t *record, const Gantry__CtlModel *model)
 {
-	const Gantry__Domain *d = view_domain(model, m->spec->uuid);
+	const Gantry__Domain *d = view_find_domain(model, m->spec->uuid);
 	enum takeover_stage stage = takeover_stage_of(d);
 
-	if (strcmp(source_text(record, "cluster"), model->model->cluster_uuid) != 0)
-		machine_block(m, "another cluster has taken it over (%s)", source_text(record, "cluster"));
+	if (strcmp(source_json_string(record, "cluster"), model->model->cluster_uuid) != 0)
+		machine_add_blocker(m, "another cluster has taken it over (%s)", source_json_string(record, "cluster"));
 	else if (d && (stage == STAGE_NONE || strcmp(label_of(d, TAKEOVER_RECORD_LABEL), m->record) != 0))
-		machine_block(m,
-			      "its record at the source or the labels of domain '%s' were changed: if you trust the "
-			      "record, set the labels " TAKEOVER_LABEL "=done and " TAKEOVER_RECORD_LABEL "=%s",
-			      d->spec->name, m->record);
+		machine_add_blocker(
+			m,
+			"its record at the source or the labels of domain '%s' were changed: if you trust the "
+			"record, set the labels " TAKEOVER_LABEL "=done and " TAKEOVER_RECORD_LABEL "=%s",
+			d->spec->name, m->record);
 	else if (!m->held && stage < STAGE_LEAVING)
-		machine_block(m, "the source has a machine '%s' again: remove that one first", m->id);
+		machine_add_blocker(m, "the source has a machine '%s' again: remove that one first", m->id);
 }
 
 /* Returns the specification if the record has everything, else NULL. Owner: caller. */
-static Gantry__DomainSpec *spec_of(const json_t *record)
+static Gantry__DomainSpec *spec_from_record(const json_t *record)
 {
 	const json_t *disks = json_object_get(record, "disks");
 	ProtobufCMessage *spec = NULL;
@@ -145,18 +146,18 @@ static Gantry__DomainSpec *spec_of(const json_t *record)
 		     json_is_object(json_object_get(record, "spec"));
 
 	for (size_t i = 0; i < json_array_size(disks); i++)
-		whole = whole && volume_name_ok(source_text(json_array_get(disks, i), "volume"));
+		whole = whole && volume_name_is_valid(source_json_string(json_array_get(disks, i), "volume"));
 	if (!whole ||
 	    pbjson_to_message(json_object_get(record, "spec"), &gantry__domain_spec__descriptor, &spec, NULL) < 0)
 		return NULL;
-	if (uuid_is(((Gantry__DomainSpec *)spec)->uuid) && spec_check((Gantry__DomainSpec *)spec, NULL) == 0)
+	if (uuid_is_valid(((Gantry__DomainSpec *)spec)->uuid) && spec_check((Gantry__DomainSpec *)spec, NULL) == 0)
 		return (Gantry__DomainSpec *)spec;
 	protobuf_c_message_free_unpacked(spec, NULL);
 	return NULL;
 }
 
 /* Returns whether the domain is the empty one of an attempt with this record, and not that of another takeover. */
-static bool is_left_by(const Gantry__Domain *d, const char *digest)
+static bool is_placeholder_of_record(const Gantry__Domain *d, const char *digest)
 {
 	enum takeover_stage stage = takeover_stage_of(d);
 
@@ -167,29 +168,29 @@ static bool is_left_by(const Gantry__Domain *d, const char *digest)
 static int read_record(struct source *s, const Gantry__CtlModel *model, const char *path)
 {
 	_cleanup_free_ char *text = NULL;
-	int rc = source_run(s, WORDS("cat", "--", path), &text);
+	int rc = source_run(s, ARGV("cat", "--", path), &text);
 
 	if (rc < 0)
 		return rc;
 	json_auto_t *record = json_loads(text, 0, NULL);
-	Gantry__DomainSpec *spec = spec_of(record);
+	Gantry__DomainSpec *spec = spec_from_record(record);
 	if (!spec)
 		return err_set_status(s->err, EINVAL, STATUS(BAD_DATA),
 				      "a record in %s at the source is damaged, or of a newer release",
 				      s->kind->records);
-	const Gantry__Domain *d = view_domain(model, spec->uuid);
-	struct machine *m = source_find(s, source_text(record, "id"));
+	const Gantry__Domain *d = view_find_domain(model, spec->uuid);
+	struct machine *m = source_find_machine(s, source_json_string(record, "id"));
 	_cleanup_free_ char *digest = digest_of(text);
-	bool unused = m && !m->held && (!d || is_left_by(d, digest));
+	bool unused = m && !m->held && (!d || is_placeholder_of_record(d, digest));
 	if (unused)
 		str_set(&m->old_uuid, spec->uuid);
-	else if (!m && (rc = source_add(s, source_text(record, "id"), "", &m)) == 0)
+	else if (!m && (rc = source_add_machine(s, source_json_string(record, "id"), "", &m)) == 0)
 		m->held = true;
 	if (unused || rc < 0) {
 		gantry__domain_spec__free_unpacked(spec, NULL);
 		return rc;
 	}
-	take_record(m, record, spec);
+	apply_record(m, record, spec);
 	str_set(&m->record, digest);
 	check_record(m, record, model);
 	return 0;
@@ -202,7 +203,7 @@ int takeover_records_read(struct source *s, const Gantry__CtlModel *model)
 	int rc = source_has_file(s, s->kind->records, &any);
 
 	if (rc == 0 && any)
-		rc = source_run(s, WORDS("find", s->kind->records, "-name", "*.json"), &paths);
+		rc = source_run(s, ARGV("find", s->kind->records, "-name", "*.json"), &paths);
 	FOR_LINES (path, paths)
 		if (rc == 0 && path[0] != '\0')
 			rc = read_record(s, model, path);

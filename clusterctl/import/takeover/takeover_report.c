@@ -4,7 +4,7 @@
 
 #include "lib/base/cleanup.h"
 
-static json_t *lines_json(const struct xlcfg_warnings *lines)
+static json_t *lines_to_json(const struct xlcfg_warnings *lines)
 {
 	json_t *list = json_array();
 
@@ -13,20 +13,20 @@ static json_t *lines_json(const struct xlcfg_warnings *lines)
 	return list;
 }
 
-static json_t *seconds_json(uint64_t ms)
+static json_t *seconds_to_json(uint64_t ms)
 {
 	return ms != 0 ? json_real((double)ms / 1000) : json_null();
 }
 
-static json_t *result_json(const struct source *s, const struct takeover_result *r)
+static json_t *result_to_json(const struct source *s, const struct takeover_result *r)
 {
 	const struct machine *m = r->machine;
 
 	return json_pack("{s:s, s:s, s:s?, s:b, s:s, s:o, s:o, s:O, s:O, s:o, s:o}", "name", machine_name(m), "id",
-			 m->id, "node", s->kind->is_cluster ? m->place : NULL, "running", m->running, "result", r->word,
-			 "seconds", seconds_json(r->ms), "down_s", seconds_json(r->down_ms), "disks", m->disks,
-			 "networks", m->networks, "losses", lines_json(&m->losses), "obstacles",
-			 lines_json(&m->obstacles));
+			 m->id, "node", s->kind->is_cluster ? m->place : NULL, "running", m->running, "result",
+			 r->status, "seconds", seconds_to_json(r->ms), "down_s", seconds_to_json(r->down_ms), "disks",
+			 m->disks, "networks", m->networks, "losses", lines_to_json(&m->losses), "obstacles",
+			 lines_to_json(&m->obstacles));
 }
 
 /* Names come from the source. */
@@ -34,7 +34,7 @@ static void print_line(const char *kind, const char *a, const char *b)
 {
 	_cleanup_free_ char *line = str_printf("  %-8s %s%s%s", kind, a, b ? " -> " : "", b ? b : "");
 
-	puts(source_printable(line));
+	puts(source_sanitize_text(line));
 }
 
 static void print_details(const struct machine *m)
@@ -44,21 +44,21 @@ static void print_details(const struct machine *m)
 	json_t *item;
 	size_t i;
 
-	printf("\n%s\n", source_printable(name));
+	printf("\n%s\n", source_sanitize_text(name));
 	json_array_foreach (m->disks, i, item) {
 		_cleanup_free_ char *volume =
-			str_printf("%s/%s", source_text(item, "pool"), source_text(item, "volume"));
-		print_line("disk", source_text(item, "from"), volume);
+			str_printf("%s/%s", source_json_string(item, "pool"), source_json_string(item, "volume"));
+		print_line("disk", source_json_string(item, "from"), volume);
 	}
 	json_object_foreach (m->networks, ours, item)
-		print_line("network", source_text(m->networks, ours), ours);
+		print_line("network", source_json_string(m->networks, ours), ours);
 	for (i = 0; i < m->losses.n; i++)
 		print_line("lost", m->losses.lines[i], NULL);
 	for (i = 0; i < m->obstacles.n; i++)
 		print_line("blocked", m->obstacles.lines[i], NULL);
 }
 
-static char *seconds_text(uint64_t ms)
+static char *seconds_to_string(uint64_t ms)
 {
 	return ms != 0 ? str_printf("%.1f s", (double)ms / 1000) : str_dup("-");
 }
@@ -72,14 +72,15 @@ int takeover_report(struct invocation *inv, const struct source *s, const struct
 
 	for (const struct takeover_result *r = results; r < results + n; r++) {
 		const struct machine *m = r->machine;
-		char *const cells[] = {source_printable(str_dup(machine_name(m))),
-				       source_printable(s->kind->is_cluster ? str_printf("%s on %s", m->id, m->place)
-									    : str_dup(m->id)),
+		char *const cells[] = {source_sanitize_text(str_dup(machine_name(m))),
+				       source_sanitize_text(s->kind->is_cluster
+								    ? str_printf("%s on %s", m->id, m->place)
+								    : str_dup(m->id)),
 				       str_dup(m->running ? "running" : "stopped"),
-				       str_dup(r->word),
-				       timed ? seconds_text(r->ms) : NULL,
-				       timed ? seconds_text(r->down_ms) : NULL};
-		output_table_row(t, cells, result_json(s, r));
+				       str_dup(r->status),
+				       timed ? seconds_to_string(r->ms) : NULL,
+				       timed ? seconds_to_string(r->down_ms) : NULL};
+		output_table_row(t, cells, result_to_json(s, r));
 	}
 	int rc = output_table_finish(t, &inv->err);
 	for (size_t i = 0; inv->format == OUTPUT_TABLE && i < n; i++)

@@ -6,7 +6,7 @@
 
 struct takeover_result {
 	struct machine *machine;
-	const char *word;     /* "ready", "taken over" */
+	const char *status;   /* "ready", "taken over" */
 	bool refused;	      /* it has obstacles, or has failed */
 	uint64_t ms, down_ms; /* 0: not measured */
 };

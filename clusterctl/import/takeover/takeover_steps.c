@@ -3,12 +3,12 @@
 #include <errno.h>
 #include <string.h>
 
-#include "lib/cluster/domain_tag.h"
+#include "lib/cluster/domain_etag.h"
 #include "lib/cluster/next_spec.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/import/takeover/disk_location.h"
-#include "clusterctl/import/takeover/firmware_carry.h"
+#include "clusterctl/import/takeover/firmware_import.h"
 #include "clusterctl/import/takeover/takeover_plan.h"
 #include "clusterctl/import/takeover/takeover_record.h"
 #include "clusterctl/task_wait.h"
@@ -18,7 +18,7 @@
 #include "lib/pb/pb.h"
 #include "lib/spec/domain_finish.h"
 
-#define LOOK_EVERY_MS 200
+#define POLL_MS 200
 #define RUNS GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING
 
 static void free_spec(Gantry__DomainSpec **spec)
@@ -28,7 +28,7 @@ static void free_spec(Gantry__DomainSpec **spec)
 }
 #define _cleanup_spec_ __attribute__((cleanup(free_spec)))
 
-static void say(const struct takeover *t, const struct machine *m, const char *step)
+static void print_step(const struct takeover *t, const struct machine *m, const char *step)
 {
 	if (t->verbose)
 		fprintf(stderr, "%s: %s\n", machine_name(m), step);
@@ -36,10 +36,10 @@ static void say(const struct takeover *t, const struct machine *m, const char *s
 
 /* ---- commands of the cluster ---- */
 
-int takeover_refresh(struct takeover *t)
+int takeover_refresh_model(struct takeover *t)
 {
 	Gantry__CtlModel *model = NULL;
-	int rc = cmd_model_lists(t->inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(SNAPSHOT) | NEEDS(IMAGE),
+	int rc = cmd_fetch_lists(t->inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(SNAPSHOT) | NEEDS(IMAGE),
 				 &model);
 
 	if (rc < 0)
@@ -51,28 +51,28 @@ int takeover_refresh(struct takeover *t)
 }
 
 /* Carries a command out. Nothing that was borrowed from the model is valid afterwards. */
-static int propose(struct takeover *t, ProtobufCMessage *body)
+static int run_cluster_command(struct takeover *t, ProtobufCMessage *body)
 {
 	int rc = task_run(t->inv, body, NULL);
 
 	fault_point(body->descriptor->short_name); /* such as "CmdVolumeAdopt" */
-	return rc == 0 ? takeover_refresh(t) : rc;
+	return rc == 0 ? takeover_refresh_model(t) : rc;
 }
 
 /* Waits for a task that an interrupted call has left. The model shows its result. */
-static int wait_for(struct takeover *t, uint64_t task)
+static int wait_for_task(struct takeover *t, uint64_t task)
 {
 	Gantry__CtlTask *end = NULL;
 	int rc = task != 0 ? task_wait(t->inv, task, &end) : 0;
 
 	if (end)
 		gantry__ctl_task__free_unpacked(end, NULL);
-	return rc > 0 || task == 0 ? rc : takeover_refresh(t);
+	return rc > 0 || task == 0 ? rc : takeover_refresh_model(t);
 }
 
-static const Gantry__Domain *domain(const struct takeover *t, const char *uuid)
+static const Gantry__Domain *find_domain(const struct takeover *t, const char *uuid)
 {
-	return view_domain(t->model, uuid);
+	return view_find_domain(t->model, uuid);
 }
 
 /* Removes the disks and the network, so that the domain does no harm if somebody starts it. A TPM needs a disk. */
@@ -91,24 +91,24 @@ static int create_placeholder(struct takeover *t, const Gantry__DomainSpec *whol
 
 	make_placeholder(spec);
 	body.spec = spec;
-	return propose(t, &body.base);
+	return run_cluster_command(t, &body.base);
 }
 
 enum edit { EDIT_NOTHING, EDIT_FILL, EDIT_EMPTY };
 
 /* Changes the domain of `whole` and its labels in one command. The cluster refuses it if the domain is no longer as the
  * model has it, so of a takeover and a hand-back at the same time only one goes on. record NULL: no labels. */
-static int edit(struct takeover *t, const Gantry__DomainSpec *whole, enum edit what, enum takeover_stage stage,
-		const char *record)
+static int edit_domain(struct takeover *t, const Gantry__DomainSpec *whole, enum edit what, enum takeover_stage stage,
+		       const char *record)
 {
 	Gantry__CmdDomainEdit body = GANTRY__CMD_DOMAIN_EDIT__INIT;
-	const Gantry__Domain *d = domain(t, whole->uuid);
+	const Gantry__Domain *d = find_domain(t, whole->uuid);
 	char tag[DOMAIN_TAG_CHARS];
 
 	if (!d)
 		return err_set_status(&t->inv->err, ENOENT, STATUS(RETRY), "somebody has deleted its domain meanwhile");
-	_cleanup_spec_ Gantry__DomainSpec *seen = next_spec_of(d), *spec = next_spec_of(d);
-	_cleanup_free_ char *first = str_printf(TAKEOVER_LABEL "=%s", takeover_stage_word(stage)),
+	_cleanup_spec_ Gantry__DomainSpec *seen = next_spec_of_domain(d), *spec = next_spec_of_domain(d);
+	_cleanup_free_ char *first = str_printf(TAKEOVER_LABEL "=%s", takeover_stage_to_string(stage)),
 			    *second = str_printf(TAKEOVER_RECORD_LABEL "=%s", record ? record : "");
 	if (what != EDIT_NOTHING)
 		make_placeholder(spec);
@@ -119,32 +119,32 @@ static int edit(struct takeover *t, const Gantry__DomainSpec *whole, enum edit w
 		spec->protected_ = whole->protected_;
 		spec->tpm = whole->tpm;
 	}
-	domain_tag(d, tag);
+	domain_etag(d, tag);
 	body.domain = whole->uuid;
 	body.seen = seen;
 	body.spec = spec;
 	body.tag = tag;
 	body.labels = (char *[]){first, second};
 	body.n_labels = record ? 2 : 0;
-	return propose(t, &body.base);
+	return run_cluster_command(t, &body.base);
 }
 
-static int start_here(struct takeover *t, const char *uuid)
+static int start_in_cluster(struct takeover *t, const char *uuid)
 {
 	Gantry__CmdDomainStart body = GANTRY__CMD_DOMAIN_START__INIT;
-	const Gantry__Domain *d = domain(t, uuid);
-	int rc = wait_for(t, d ? d->task_id : 0);
+	const Gantry__Domain *d = find_domain(t, uuid);
+	int rc = wait_for_task(t, d ? d->task_id : 0);
 
-	d = domain(t, uuid);
+	d = find_domain(t, uuid);
 	body.domain = (char *)uuid;
-	return rc != 0 || (d && d->host[0] != '\0') ? rc : propose(t, &body.base);
+	return rc != 0 || (d && d->host[0] != '\0') ? rc : run_cluster_command(t, &body.base);
 }
 
 /* how: "shutdown" or "destroy". */
-static int stop_here(struct takeover *t, const char *uuid, const char *how)
+static int stop_in_cluster(struct takeover *t, const char *uuid, const char *how)
 {
 	Gantry__CmdDomainGoal body = GANTRY__CMD_DOMAIN_GOAL__INIT;
-	const Gantry__Domain *d = domain(t, uuid);
+	const Gantry__Domain *d = find_domain(t, uuid);
 	uint32_t timeout_s = t->inv->timeout_s;
 
 	if (!d || (d->host[0] == '\0' && d->goal != RUNS))
@@ -153,10 +153,11 @@ static int stop_here(struct takeover *t, const char *uuid, const char *how)
 	body.goal = GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED;
 	body.how = d->host[0] != '\0' ? (char *)how : "destroy";
 	t->inv->timeout_s = t->shutdown_s;
-	int rc = d->goal != RUNS && d->task_id != 0 && strcmp(d->stop_how, how) == 0 ? wait_for(t, d->task_id)
-										     : propose(t, &body.base);
+	int rc = d->goal != RUNS && d->task_id != 0 && strcmp(d->stop_how, how) == 0
+			 ? wait_for_task(t, d->task_id)
+			 : run_cluster_command(t, &body.base);
 	t->inv->timeout_s = timeout_s;
-	d = domain(t, uuid);
+	d = find_domain(t, uuid);
 	if (rc == STATUS(TIMEOUT) || (rc == 0 && d && d->host[0] != '\0'))
 		return err_set_status(&t->inv->err, ETIMEDOUT, STATUS(TIMEOUT),
 				      "the guest did not shut down within %u s: stop it ('clusterctl destroy')",
@@ -164,30 +165,30 @@ static int stop_here(struct takeover *t, const char *uuid, const char *how)
 	return rc;
 }
 
-static int undefine(struct takeover *t, const char *uuid)
+static int undefine_domain(struct takeover *t, const char *uuid)
 {
 	Gantry__CmdDomainUndefine body = GANTRY__CMD_DOMAIN_UNDEFINE__INIT;
-	int rc = stop_here(t, uuid, "destroy");
+	int rc = stop_in_cluster(t, uuid, "destroy");
 
 	body.domain = (char *)uuid;
-	return rc == 0 && domain(t, uuid) ? propose(t, &body.base) : rc;
+	return rc == 0 && find_domain(t, uuid) ? run_cluster_command(t, &body.base) : rc;
 }
 
 static int wait_for_volume(struct takeover *t, const json_t *disk)
 {
-	const Gantry__Volume *v = takeover_volume(t->model, disk);
+	const Gantry__Volume *v = takeover_find_volume(t->model, disk);
 
-	return wait_for(t, v ? v->task_id : 0);
+	return wait_for_task(t, v ? v->task_id : 0);
 }
 
-static int adopt(struct takeover *t, const json_t *disk)
+static int adopt_volume(struct takeover *t, const json_t *disk)
 {
 	Gantry__CmdVolumeAdopt body = GANTRY__CMD_VOLUME_ADOPT__INIT;
 	int rc = wait_for_volume(t, disk);
 
-	body.pool = (char *)source_text(disk, "pool");
-	body.name = (char *)source_text(disk, "volume");
-	return rc != 0 || takeover_volume(t->model, disk) ? rc : propose(t, &body.base);
+	body.pool = (char *)source_json_string(disk, "pool");
+	body.name = (char *)source_json_string(disk, "volume");
+	return rc != 0 || takeover_find_volume(t->model, disk) ? rc : run_cluster_command(t, &body.base);
 }
 
 /* The cluster refuses this while a domain has the volume. forget: the data stay. */
@@ -196,16 +197,16 @@ static int drop_volume(struct takeover *t, const json_t *disk, bool forget)
 	Gantry__CmdVolumeDelete body = GANTRY__CMD_VOLUME_DELETE__INIT;
 	int rc = wait_for_volume(t, disk);
 
-	body.pool = (char *)source_text(disk, "pool");
-	body.name = (char *)source_text(disk, "volume");
+	body.pool = (char *)source_json_string(disk, "pool");
+	body.name = (char *)source_json_string(disk, "volume");
 	body.forget = forget;
-	return rc == 0 && takeover_volume(t->model, disk) ? propose(t, &body.base) : rc;
+	return rc == 0 && takeover_find_volume(t->model, disk) ? run_cluster_command(t, &body.base) : rc;
 }
 
 /* Removes what an attempt has left that ended before it changed the source. */
 static int drop_old_attempt(struct takeover *t, struct machine *m)
 {
-	int rc = m->old_uuid ? undefine(t, m->old_uuid) : 0;
+	int rc = m->old_uuid ? undefine_domain(t, m->old_uuid) : 0;
 
 	return rc == 0 && m->old_uuid ? takeover_record_delete(&t->source, m->old_uuid) : rc;
 }
@@ -213,14 +214,15 @@ static int drop_old_attempt(struct takeover *t, struct machine *m)
 /* ---- the rehearsal ---- */
 
 /* Returns the planned disks with the names of their copies. New reference. */
-static json_t *replicas_of(const struct machine *m)
+static json_t *rehearsal_disks(const struct machine *m)
 {
 	json_t *copies = json_deep_copy(m->disks), *disk;
 	size_t i;
 
 	json_array_foreach (copies, i, disk) {
-		const char *to = source_text(disk, "to"), *format = strrchr(to, '.');
-		json_object_set_new(disk, "volume", json_sprintf("%s" TAKEOVER_REHEARSAL, source_text(disk, "volume")));
+		const char *to = source_json_string(disk, "to"), *format = strrchr(to, '.');
+		json_object_set_new(disk, "volume",
+				    json_sprintf("%s" TAKEOVER_REHEARSAL, source_json_string(disk, "volume")));
 		json_object_set_new(disk, "to",
 				    json_sprintf("%.*s" TAKEOVER_REHEARSAL "%s", (int)(format - to), to, format));
 	}
@@ -234,20 +236,20 @@ int takeover_end_rehearsal(struct takeover *t, struct machine *m)
 	if (!d)
 		return 0;
 	_cleanup_spec_ Gantry__DomainSpec *spec = pb_clone(d->spec);
-	json_auto_t *copies = replicas_of(m);
-	say(t, m, "deleting its rehearsal");
-	int rc = stop_here(t, spec->uuid, "destroy");
+	json_auto_t *copies = rehearsal_disks(m);
+	print_step(t, m, "deleting its rehearsal");
+	int rc = stop_in_cluster(t, spec->uuid, "destroy");
 	if (rc == 0)
-		rc = edit(t, spec, EDIT_EMPTY, STAGE_NONE, NULL);
+		rc = edit_domain(t, spec, EDIT_EMPTY, STAGE_NONE, NULL);
 	for (size_t i = 0; rc == 0 && i < json_array_size(copies); i++) {
-		bool adopted = takeover_volume(t->model, json_array_get(copies, i)) != NULL;
+		bool adopted = takeover_find_volume(t->model, json_array_get(copies, i)) != NULL;
 		rc = adopted ? drop_volume(t, json_array_get(copies, i), false)
 			     : disk_location_drop_copy(&t->source, json_array_get(copies, i));
 	}
 	if (rc == 0)
-		rc = firmware_carry_drop(&t->source, m, spec->uuid);
+		rc = firmware_import_delete(&t->source, m, spec->uuid);
 	/* The domain goes last: it is the proof that the copies are a rehearsal's. */
-	return rc == 0 ? undefine(t, spec->uuid) : rc;
+	return rc == 0 ? undefine_domain(t, spec->uuid) : rc;
 }
 
 static void append_text(char **field, const char *end)
@@ -257,7 +259,7 @@ static void append_text(char **field, const char *end)
 	pb_set_string(field, text);
 }
 
-/* The copy keeps the MAC addresses, by which a guest knows its network cards. Owner: caller. */
+/* The copy keeps the MAC addresses, by which a guest knows its NICs. Owner: caller. */
 static Gantry__DomainSpec *rehearsal_spec(const struct machine *m)
 {
 	Gantry__DomainSpec *spec = pb_clone(m->spec);
@@ -276,7 +278,7 @@ static Gantry__DomainSpec *rehearsal_spec(const struct machine *m)
 int takeover_rehearse(struct takeover *t, struct machine *m)
 {
 	_cleanup_spec_ Gantry__DomainSpec *spec = rehearsal_spec(m);
-	json_auto_t *copies = replicas_of(m);
+	json_auto_t *copies = rehearsal_disks(m);
 	bool exists = false;
 	int rc = takeover_end_rehearsal(t, m);
 
@@ -285,24 +287,25 @@ int takeover_rehearse(struct takeover *t, struct machine *m)
 	for (size_t i = 0; rc == 0 && i < json_array_size(copies); i++) {
 		const json_t *copy = json_array_get(copies, i);
 		rc = disk_location_exists(&t->source, copy, "to", &exists);
-		if (rc == 0 && (exists || takeover_volume(t->model, copy)))
-			return err_set(&t->inv->err, EEXIST, "%s exists: delete or rename it", source_text(copy, "to"));
+		if (rc == 0 && (exists || takeover_find_volume(t->model, copy)))
+			return err_set(&t->inv->err, EEXIST, "%s exists: delete or rename it",
+				       source_json_string(copy, "to"));
 	}
 	if (rc == 0)
-		rc = domain_finish(spec, NULL, &t->inv->err);
+		rc = domain_finish_spec(spec, NULL, &t->inv->err);
 	if (rc == 0)
 		rc = create_placeholder(t, spec);
 	for (size_t i = 0; rc == 0 && i < json_array_size(copies); i++) {
-		say(t, m, "copying a disk");
+		print_step(t, m, "copying a disk");
 		rc = disk_location_copy(&t->source, json_array_get(copies, i));
 		if (rc == 0)
-			rc = adopt(t, json_array_get(copies, i));
+			rc = adopt_volume(t, json_array_get(copies, i));
 	}
 	if (rc == 0)
-		rc = firmware_carry(&t->source, m, spec->uuid);
+		rc = firmware_import_run(&t->source, m, spec->uuid);
 	if (rc == 0)
-		rc = edit(t, spec, EDIT_FILL, STAGE_NONE, NULL);
-	return rc == 0 ? start_here(t, spec->uuid) : rc;
+		rc = edit_domain(t, spec, EDIT_FILL, STAGE_NONE, NULL);
+	return rc == 0 ? start_in_cluster(t, spec->uuid) : rc;
 }
 
 /* ---- the takeover ---- */
@@ -317,7 +320,7 @@ static int check_plan(struct takeover *t, struct machine *m)
 	if (rc == 0 && strcmp(config, m->config) != 0)
 		return err_set(s->err, EAGAIN, "it was changed at the source after the plan was made");
 	if (rc == 0)
-		rc = takeover_refresh(t);
+		rc = takeover_refresh_model(t);
 	takeover_check_names(m, t->model);
 	if (rc == 0 && m->obstacles.n > 0)
 		return err_set_status(s->err, EEXIST, STATUS(EXISTS), "%s", m->obstacles.lines[0]);
@@ -325,7 +328,7 @@ static int check_plan(struct takeover *t, struct machine *m)
 }
 
 /* The cluster checks the domain before the machine is shut down. */
-static int begin(struct takeover *t, struct machine *m)
+static int begin_takeover(struct takeover *t, struct machine *m)
 {
 	_cleanup_free_ char *notes = str_printf(TAKEOVER_NOTES "%s (%s). Its volumes are the machine's only disks. "
 							       "'clusterctl hand-back' returns them.",
@@ -342,20 +345,20 @@ static int begin(struct takeover *t, struct machine *m)
 		rc = takeover_record_write(&t->source, t->model, m);
 	if (rc == 0)
 		rc = create_placeholder(t, m->spec);
-	return rc == 0 ? edit(t, m->spec, EDIT_NOTHING, STAGE_ARRIVING, m->record) : rc;
+	return rc == 0 ? edit_domain(t, m->spec, EDIT_NOTHING, STAGE_ARRIVING, m->record) : rc;
 }
 
 static int expect_stage(struct takeover *t, const struct machine *m, enum takeover_stage stage)
 {
-	int rc = takeover_refresh(t);
+	int rc = takeover_refresh_model(t);
 
-	if (rc == 0 && takeover_stage_of(domain(t, m->spec->uuid)) != stage)
+	if (rc == 0 && takeover_stage_of(find_domain(t, m->spec->uuid)) != stage)
 		return err_set_status(&t->inv->err, EBUSY, STATUS(RETRY),
 				      "another command is moving it at the same time");
 	return rc;
 }
 
-static int shut_down_there(struct takeover *t, struct machine *m, uint64_t *ret_asked_ms)
+static int shut_down_at_source(struct takeover *t, struct machine *m, uint64_t *ret_requested_ms)
 {
 	struct source *s = &t->source;
 	uint64_t deadline = clock_monotonic_ms() + t->shutdown_s * 1000ull;
@@ -364,8 +367,8 @@ static int shut_down_there(struct takeover *t, struct machine *m, uint64_t *ret_
 
 	if (rc < 0 || !running)
 		return rc;
-	say(t, m, "shutting down at the source");
-	*ret_asked_ms = clock_monotonic_ms();
+	print_step(t, m, "shutting down at the source");
+	*ret_requested_ms = clock_monotonic_ms();
 	rc = s->kind->shut_down(s, m, t->shutdown_s);
 	/* The request fails if the machine has just ended, or is paused. */
 	struct err refusal = rc == -EIO ? *s->err : (struct err){0};
@@ -379,7 +382,7 @@ static int shut_down_there(struct takeover *t, struct machine *m, uint64_t *ret_
 				"the guest did not shut down within %u s: shut it down yourself, or raise "
 				"--shutdown-timeout%s%s",
 				t->shutdown_s, refusal.text[0] != '\0' ? "; " : "", refusal.text);
-		rc = ctl_pause(t->inv->client, LOOK_EVERY_MS, s->err);
+		rc = ctl_sleep(t->inv->client, POLL_MS, s->err);
 	}
 	return rc;
 }
@@ -394,59 +397,59 @@ static int check_still_stopped(struct source *s, const struct machine *m)
 	return rc == 0 && running ? err_set(s->err, EIO, "the source has started it again after its shutdown") : rc;
 }
 
-static int arrive(struct takeover *t, struct machine *m, uint64_t *ret_asked_ms)
+static int move_into_cluster(struct takeover *t, struct machine *m, uint64_t *ret_requested_ms)
 {
 	int rc = t->source.kind->hold(&t->source, m);
 
 	if (rc == 0)
-		rc = shut_down_there(t, m, ret_asked_ms);
+		rc = shut_down_at_source(t, m, ret_requested_ms);
 	if (rc == 0)
-		say(t, m, "adopting its disks");
+		print_step(t, m, "adopting its disks");
 	for (size_t i = 0; rc == 0 && i < json_array_size(m->disks); i++) {
 		rc = expect_stage(t, m, STAGE_ARRIVING);
 		if (rc == 0)
 			rc = disk_location_move(&t->source, json_array_get(m->disks, i), false);
 		if (rc == 0)
-			rc = adopt(t, json_array_get(m->disks, i));
+			rc = adopt_volume(t, json_array_get(m->disks, i));
 	}
 	if (rc == 0)
 		rc = check_still_stopped(&t->source, m);
 	if (rc == 0)
-		rc = stop_here(t, m->spec->uuid, "destroy");
+		rc = stop_in_cluster(t, m->spec->uuid, "destroy");
 	if (rc == 0)
 		rc = expect_stage(t, m, STAGE_ARRIVING);
 	if (rc == 0)
-		rc = firmware_carry(&t->source, m, m->spec->uuid);
-	return rc == 0 ? edit(t, m->spec, EDIT_FILL, STAGE_STARTING, m->record) : rc;
+		rc = firmware_import_run(&t->source, m, m->spec->uuid);
+	return rc == 0 ? edit_domain(t, m->spec, EDIT_FILL, STAGE_STARTING, m->record) : rc;
 }
 
-int takeover_take(struct takeover *t, struct machine *m)
+int takeover_run(struct takeover *t, struct machine *m)
 {
-	uint64_t asked_ms = 0;
-	int rc = m->record ? takeover_refresh(t) : begin(t, m);
+	uint64_t requested_ms = 0;
+	int rc = m->record ? takeover_refresh_model(t) : begin_takeover(t, m);
 
-	if (rc == 0 && takeover_stage_of(domain(t, m->spec->uuid)) == STAGE_ARRIVING)
-		rc = arrive(t, m, &asked_ms);
-	if (rc != 0 || takeover_stage_of(domain(t, m->spec->uuid)) == STAGE_DONE)
+	if (rc == 0 && takeover_stage_of(find_domain(t, m->spec->uuid)) == STAGE_ARRIVING)
+		rc = move_into_cluster(t, m, &requested_ms);
+	if (rc != 0 || takeover_stage_of(find_domain(t, m->spec->uuid)) == STAGE_DONE)
 		return rc;
 	rc = expect_stage(t, m, STAGE_STARTING);
 	if (rc == 0 && m->running) {
-		say(t, m, "starting");
-		rc = start_here(t, m->spec->uuid);
-		t->down_ms = rc == 0 && asked_ms != 0 ? clock_monotonic_ms() - asked_ms : 0;
+		print_step(t, m, "starting");
+		rc = start_in_cluster(t, m->spec->uuid);
+		t->down_ms = rc == 0 && requested_ms != 0 ? clock_monotonic_ms() - requested_ms : 0;
 	}
 	if (rc == 0)
 		rc = expect_stage(t, m, STAGE_STARTING);
-	return rc == 0 ? edit(t, m->spec, EDIT_NOTHING, STAGE_DONE, m->record) : rc;
+	return rc == 0 ? edit_domain(t, m->spec, EDIT_NOTHING, STAGE_DONE, m->record) : rc;
 }
 
 /* ---- the hand-back ---- */
 
-static bool came_along(const struct machine *m, const char *pool, const char *volume)
+static bool is_imported_volume(const struct machine *m, const char *pool, const char *volume)
 {
 	for (size_t i = 0; i < json_array_size(m->disks); i++)
-		if (strcmp(source_text(json_array_get(m->disks, i), "pool"), pool) == 0 &&
-		    strcmp(source_text(json_array_get(m->disks, i), "volume"), volume) == 0)
+		if (strcmp(source_json_string(json_array_get(m->disks, i), "pool"), pool) == 0 &&
+		    strcmp(source_json_string(json_array_get(m->disks, i), "volume"), volume) == 0)
 			return true;
 	return false;
 }
@@ -457,32 +460,34 @@ static void check_domains(struct machine *m, const Gantry__CtlModel *model, cons
 		const Gantry__Domain *d = model->model->domains[i];
 		for (size_t k = 0; k < d->spec->n_disks; k++) {
 			const Gantry__Disk *disk = d->spec->disks[k];
-			bool returns = came_along(m, disk->pool, disk->volume);
+			bool returns = is_imported_volume(m, disk->pool, disk->volume);
 			if (d != own && returns)
-				machine_block(m, "domain '%s' has its volume %s/%s: detach it", d->spec->name,
-					      disk->pool, disk->volume);
+				machine_add_blocker(m, "domain '%s' has its volume %s/%s: detach it", d->spec->name,
+						    disk->pool, disk->volume);
 			else if (d == own && !returns && !disk->cdrom)
-				machine_block(m,
-					      "its disk %s did not come from the source, or was moved: detach it "
-					      "('clusterctl vol detach'), or move it back ('clusterctl vol move')",
-					      disk->vdev);
+				machine_add_blocker(
+					m,
+					"its disk %s did not come from the source, or was moved: detach it "
+					"('clusterctl vol detach'), or move it back ('clusterctl vol move')",
+					disk->vdev);
 		}
 	}
 	for (size_t i = 0; i < model->model->n_volumes; i++)
-		if (came_along(m, model->model->volumes[i]->pool, model->model->volumes[i]->stands_on))
-			machine_block(m, "the volume %s is a linked clone of its disk", model->model->volumes[i]->name);
+		if (is_imported_volume(m, model->model->volumes[i]->pool, model->model->volumes[i]->stands_on))
+			machine_add_blocker(m, "the volume %s is a linked clone of its disk",
+					    model->model->volumes[i]->name);
 	for (size_t i = 0; i < model->model->n_snapshots; i++)
 		if (strcmp(model->model->snapshots[i]->domain_uuid, m->spec->uuid) == 0)
-			machine_block(m, "it has snapshots: delete them ('clusterctl snapshot delete')");
-	if (own && (view_image_of_domain(model, own) || own->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_PAUSED))
-		machine_block(m, "it is saved or paused: let it continue, so that it can shut down");
+			machine_add_blocker(m, "it has snapshots: delete them ('clusterctl snapshot delete')");
+	if (own && (view_find_saved_image(model, own) || own->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_PAUSED))
+		machine_add_blocker(m, "it is saved or paused: let it continue, so that it can shut down");
 }
 
-int takeover_check_back(struct takeover *t, struct machine *m)
+int takeover_check_hand_back(struct takeover *t, struct machine *m)
 {
 	int rc = 0;
 
-	check_domains(m, t->model, domain(t, m->spec->uuid));
+	check_domains(m, t->model, find_domain(t, m->spec->uuid));
 	for (size_t i = 0; rc == 0 && i < json_array_size(m->disks); i++) {
 		const json_t *disk = json_array_get(m->disks, i);
 		bool here = false, there = false;
@@ -490,42 +495,43 @@ int takeover_check_back(struct takeover *t, struct machine *m)
 		if (rc == 0)
 			rc = disk_location_exists(&t->source, disk, "from", &there);
 		if (rc == 0 && here && there)
-			machine_block(m, "the source has a new %s: rename that", source_text(disk, "from"));
+			machine_add_blocker(m, "the source has a new %s: rename that",
+					    source_json_string(disk, "from"));
 		else if (rc == 0 && !here && !there)
-			machine_block(m, "the source does not find %s: was the volume deleted?",
-				      source_text(disk, "to"));
+			machine_add_blocker(m, "the source does not find %s: was the volume deleted?",
+					    source_json_string(disk, "to"));
 	}
-	return machine_block_if(&t->source, m, rc);
+	return machine_block_on_error(&t->source, m, rc);
 }
 
 /* Takes the disks from the domain. *ret_start: the machine has to run afterwards. */
-static int leave(struct takeover *t, struct machine *m, bool *ret_start)
+static int detach_from_cluster(struct takeover *t, struct machine *m, bool *ret_start)
 {
-	const Gantry__Domain *d = domain(t, m->spec->uuid);
+	const Gantry__Domain *d = find_domain(t, m->spec->uuid);
 	enum takeover_stage stage = takeover_stage_of(d);
 	const char *how = takeover_is_placeholder(d) ? "destroy" : "shutdown";
 
 	*ret_start = stage < STAGE_DONE ? m->running : stage == STAGE_DONE ? d->goal == RUNS : stage == STAGE_LEAVING;
 	stage = *ret_start ? STAGE_LEAVING : STAGE_LEAVING_STOPPED;
 	if (d->host[0] != '\0')
-		say(t, m, "shutting down");
-	int rc = stage != takeover_stage_of(d) ? edit(t, m->spec, EDIT_NOTHING, stage, m->record) : 0;
+		print_step(t, m, "shutting down");
+	int rc = stage != takeover_stage_of(d) ? edit_domain(t, m->spec, EDIT_NOTHING, stage, m->record) : 0;
 	if (rc == 0)
-		rc = stop_here(t, m->spec->uuid, how);
-	return rc == 0 ? edit(t, m->spec, EDIT_EMPTY, stage, m->record) : rc;
+		rc = stop_in_cluster(t, m->spec->uuid, how);
+	return rc == 0 ? edit_domain(t, m->spec, EDIT_EMPTY, stage, m->record) : rc;
 }
 
-static int return_there(struct takeover *t, struct machine *m, const Gantry__DomainSpec *now, bool start)
+static int restore_at_source(struct takeover *t, struct machine *m, const Gantry__DomainSpec *now, bool start)
 {
 	struct source *s = &t->source;
-	_cleanup_free_ char *config = takeover_config_back(s, m, now);
+	_cleanup_free_ char *config = takeover_hand_back_config(s, m, now);
 	bool running = false;
 	int rc = m->held ? s->kind->release(s, m, config) : 0;
 
 	if (rc == 0)
 		rc = s->kind->is_running(s, m, &running);
 	if (rc == 0 && start && !running) {
-		say(t, m, "starting at the source");
+		print_step(t, m, "starting at the source");
 		rc = s->kind->start(s, m) ?: s->kind->is_running(s, m, &running);
 	}
 	/* pvesh succeeds even if the task that it has started fails. */
@@ -539,28 +545,28 @@ int takeover_hand_back(struct takeover *t, struct machine *m)
 {
 	uint64_t began_ms = clock_monotonic_ms();
 	bool start = false;
-	int rc = takeover_refresh(t);
+	int rc = takeover_refresh_model(t);
 
 	if (rc < 0 || !m->record)
 		return rc < 0 ? rc : drop_old_attempt(t, m);
-	const Gantry__Domain *d = domain(t, m->spec->uuid);
-	_cleanup_spec_ Gantry__DomainSpec *now = d ? next_spec_of(d) : pb_clone(m->spec);
+	const Gantry__Domain *d = find_domain(t, m->spec->uuid);
+	_cleanup_spec_ Gantry__DomainSpec *now = d ? next_spec_of_domain(d) : pb_clone(m->spec);
 	bool ran = d && d->host[0] != '\0';
 	if (d)
-		rc = leave(t, m, &start);
+		rc = detach_from_cluster(t, m, &start);
 	if (rc == 0)
-		say(t, m, "returning its disks");
+		print_step(t, m, "returning its disks");
 	for (size_t i = 0; rc == 0 && i < json_array_size(m->disks); i++) {
 		rc = drop_volume(t, json_array_get(m->disks, i), true);
 		if (rc == 0)
 			rc = disk_location_move(&t->source, json_array_get(m->disks, i), true);
 	}
 	if (rc == 0)
-		rc = return_there(t, m, now, start);
+		rc = restore_at_source(t, m, now, start);
 	t->down_ms = rc == 0 && ran && start ? clock_monotonic_ms() - began_ms : 0;
 	if (rc == 0)
-		rc = firmware_carry_drop(&t->source, m, m->spec->uuid);
+		rc = firmware_import_delete(&t->source, m, m->spec->uuid);
 	if (rc == 0)
-		rc = undefine(t, m->spec->uuid);
+		rc = undefine_domain(t, m->spec->uuid);
 	return rc == 0 ? takeover_record_delete(&t->source, m->spec->uuid) : rc;
 }

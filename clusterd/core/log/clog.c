@@ -11,12 +11,12 @@
 static void *arena_alloc(void *data, size_t size)
 {
 	struct clog_arena *a = data;
-	size_t words = (size + sizeof(uint64_t) - 1) / sizeof(uint64_t);
-	void *p = a->room + a->used;
+	size_t n_qwords = (size + sizeof(uint64_t) - 1) / sizeof(uint64_t);
+	void *p = a->buffer + a->used;
 
-	if (words > CLOG_ARENA_WORDS - a->used)
+	if (n_qwords > CLOG_ARENA_QWORDS - a->used)
 		return mem_alloc(size);
-	a->used += words;
+	a->used += n_qwords;
 	return p;
 }
 
@@ -24,7 +24,7 @@ static void arena_free(void *data, void *p)
 {
 	struct clog_arena *a = data;
 
-	if (p && ((uint64_t *)p < a->room || (uint64_t *)p >= a->room + CLOG_ARENA_WORDS))
+	if (p && ((uint64_t *)p < a->buffer || (uint64_t *)p >= a->buffer + CLOG_ARENA_QWORDS))
 		free(p);
 }
 
@@ -62,8 +62,8 @@ void clog_free(struct clog *c)
 		free(c->garbage[i]);
 	for (size_t i = 0; i < c->n_dropped; i++)
 		gantry__log_entry__free_unpacked(c->dropped_entries[i], NULL);
-	clog__adopt_reset(c);
-	clog__direct_reset(c);
+	clog__catchup_reset(c);
+	clog__reset_direct_links(c);
 	free(c->early);
 	free(c->links);
 	for (size_t i = 0; i < c->n_log; i++)
@@ -106,14 +106,14 @@ static void on_disk_done(struct clog *c, uint64_t serial, int rc)
 	assert(c->n_batches && c->batches[0].serial == serial);
 	note = c->batches[0];
 	memmove(c->batches, c->batches + 1, --c->n_batches * sizeof(*c->batches));
-	clog__keep(c, note.snapshot.data);
+	clog__keep_until_next_step(c, note.snapshot.data);
 	if (rc < 0) {
 		clog__fail(c, "the log could not be written to this host's disk");
 		return;
 	}
 	c->durable = note.last_index;
 	if (note.install) {
-		struct clog_action *a = clog__action(c, CLOG_ACTION_INSTALL, "the snapshot is durable");
+		struct clog_action *a = clog__add_action(c, CLOG_ACTION_INSTALL, "the snapshot is durable");
 
 		a->u.install.index = note.snapshot_index;
 		a->u.install.epoch = note.snapshot_epoch;
@@ -127,12 +127,12 @@ static void on_disk_done(struct clog *c, uint64_t serial, int rc)
 		clog__apply_committed(c);
 	}
 	if (note.adopt && c->phase == CLOG_ADOPT && note.view == c->view && note.round == c->round)
-		clog__adopt_durable(c);
-	clog__normal_durable(c);
+		clog__on_catchup_durable(c);
+	clog__on_entries_durable(c);
 }
 
 /* All other messages need the group's order. */
-static bool may_come_directly(const Gantry__ClogMessage *m)
+static bool is_allowed_on_direct_link(const Gantry__ClogMessage *m)
 {
 	return m->body_case == GANTRY__CLOG_MESSAGE__BODY_PROPOSE ||
 	       m->body_case == GANTRY__CLOG_MESSAGE__BODY_APPEND || m->body_case == GANTRY__CLOG_MESSAGE__BODY_ACK ||
@@ -167,11 +167,11 @@ static void handle_message(struct clog *c, uint32_t sender, const Gantry__ClogMe
 		clog__on_snapshot(c, sender, m->snapshot);
 		break;
 	case GANTRY__CLOG_MESSAGE__BODY_SOFT: {
-		struct clog_action *a = clog__action(c, CLOG_ACTION_SOFT, "gossip");
+		struct clog_action *a = clog__add_action(c, CLOG_ACTION_SOFT, "gossip");
 
 		a->u.soft.sender = sender;
 		a->u.soft.kind = m->soft->kind;
-		a->u.soft.data = clog__keep(c, mem_dup(m->soft->data.data, m->soft->data.len));
+		a->u.soft.data = clog__keep_until_next_step(c, mem_dup(m->soft->data.data, m->soft->data.len));
 		a->u.soft.len = m->soft->data.len;
 		break;
 	}
@@ -183,7 +183,7 @@ static void handle_message(struct clog *c, uint32_t sender, const Gantry__ClogMe
 static void on_message(struct clog *c, const struct clog_event *event)
 {
 	uint32_t sender = event->u.message.sender;
-	struct clog_peer *p = clog__peer(c, sender);
+	struct clog_peer *p = clog__find_peer(c, sender);
 	const Gantry__ClogMessage *m = event->u.message.read;
 	Gantry__ClogMessage *own = NULL;
 
@@ -202,13 +202,13 @@ static void on_message(struct clog *c, const struct clog_event *event)
 	if (m->version > CLOG_PROTOCOL)
 		clog__fail(c, "the cluster's log uses a newer protocol than this program: install the cluster's "
 			      "release on this host");
-	else if (m->sender == sender && (!event->u.message.direct || may_come_directly(m)))
+	else if (m->sender == sender && (!event->u.message.direct || is_allowed_on_direct_link(m)))
 		handle_message(c, sender, m, event->u.message.direct);
 	if (own)
 		gantry__clog_message__free_unpacked(own, &c->arena.allocator);
 }
 
-static void on_soft(struct clog *c, uint32_t kind, const uint8_t *data, size_t len, bool direct)
+static void on_gossip(struct clog *c, uint32_t kind, const uint8_t *data, size_t len, bool direct)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 	Gantry__ClogSoft soft = GANTRY__CLOG_SOFT__INIT;
@@ -236,7 +236,7 @@ static void begin_step(struct clog *c, uint64_t now_ms)
 	if (now_ms > c->now_ms + CLOG_LEADER_SILENT_MS / 2) {
 		for (size_t i = 0; i < c->n_members; i++)
 			c->peers[i].heard_ms = now_ms;
-		c->asked_ms = now_ms;
+		c->requested_ms = now_ms;
 	}
 	c->now_ms = now_ms;
 }
@@ -246,7 +246,7 @@ void clog_step(struct clog *c, const struct clog_event *event, const struct clog
 	begin_step(c, event->now_ms);
 	if (c->phase == CLOG_FAULTY) {
 		if (event->type == CLOG_EVENT_PROPOSE)
-			clog__dropped(c, event->u.propose.cookie, -EIO, "this host's log is faulty");
+			clog__report_dropped(c, event->u.propose.cookie, -EIO, "this host's log is faulty");
 		*ret = c->actions;
 		*ret_n = c->n_actions;
 		return;
@@ -254,16 +254,16 @@ void clog_step(struct clog *c, const struct clog_event *event, const struct clog
 	clog__apply_committed(c);
 	switch (event->type) {
 	case CLOG_EVENT_VIEW:
-		clog__view(c, event->u.view.id, event->u.view.members, event->u.view.n_members);
+		clog__on_view_change(c, event->u.view.id, event->u.view.members, event->u.view.n_members);
 		break;
 	case CLOG_EVENT_DISCONNECTED:
-		clog__view(c, 0, NULL, 0);
+		clog__on_view_change(c, 0, NULL, 0);
 		break;
 	case CLOG_EVENT_MESSAGE:
 		on_message(c, event);
 		break;
 	case CLOG_EVENT_LINK:
-		clog__link(c, event->u.link.node, event->u.link.up);
+		clog__on_link_change(c, event->u.link.node, event->u.link.up);
 		break;
 	case CLOG_EVENT_DISK_DONE:
 		on_disk_done(c, event->u.disk_done.serial, event->u.disk_done.rc);
@@ -272,22 +272,22 @@ void clog_step(struct clog *c, const struct clog_event *event, const struct clog
 		clog__propose(c, event->u.propose.command, event->u.propose.len, event->u.propose.cookie);
 		break;
 	case CLOG_EVENT_SNAPSHOT:
-		clog__snapshot_given(c, event->u.snapshot.index, event->u.snapshot.epoch, event->u.snapshot.data,
-				     event->u.snapshot.len);
+		clog__start_snapshot_send(c, event->u.snapshot.index, event->u.snapshot.epoch, event->u.snapshot.data,
+					  event->u.snapshot.len);
 		break;
 	case CLOG_EVENT_COMPACT:
 		clog__log_compact(c, event->u.compact.index);
 		break;
 	case CLOG_EVENT_SOFT:
-		on_soft(c, event->u.soft.kind, event->u.soft.data, event->u.soft.len, event->u.soft.direct);
+		on_gossip(c, event->u.soft.kind, event->u.soft.data, event->u.soft.len, event->u.soft.direct);
 		break;
 	case CLOG_EVENT_FENCED:
-		clog__fenced(c, event->u.fenced.nodes, event->u.fenced.n, event->u.fenced.recovery_ms);
+		clog__on_fenced(c, event->u.fenced.nodes, event->u.fenced.n, event->u.fenced.recovery_ms);
 		break;
 	case CLOG_EVENT_TICK:
 		clog__sync_tick(c);
-		clog__adopt_tick(c);
-		clog__normal_tick(c);
+		clog__catchup_tick(c);
+		clog__replication_tick(c);
 		break;
 	}
 	clog__send_commit(c);
@@ -302,7 +302,7 @@ void clog_set_level(struct clog *c, uint32_t level)
 
 uint32_t clog_member_level(struct clog *c, uint32_t node)
 {
-	const struct clog_peer *p = clog__peer(c, node);
+	const struct clog_peer *p = clog__find_peer(c, node);
 
 	return p ? p->level : 0;
 }

@@ -128,7 +128,7 @@ enum clog_action_type {
 				committed; retry with the same request id */
 	CLOG_ACTION_NEED_SNAPSHOT, /* a member needs the state after the last commit: answer with CLOG_EVENT_SNAPSHOT */
 	CLOG_ACTION_INSTALL,	   /* replace the model by this snapshot, which is durable */
-	CLOG_ACTION_PHASE,	   /* phase, leader, epoch or synced set has changed: see clog_status() */
+	CLOG_ACTION_PHASE,	   /* phase, leader, epoch or synced set has changed: see clog_get_status() */
 	CLOG_ACTION_SOFT,	   /* gossip received */
 };
 
@@ -221,4 +221,4 @@ uint32_t clog_member_level(struct clog *clog, uint32_t node);
  * host that has entries which both acknowledged. */
 void clog_mute(struct clog *clog, bool mute);
 /* Returns whether there is no quorum, but these members could decide if all other voters were confirmed dead. */
-bool clog_is_half(struct clog *clog);
+bool clog_is_even_split(struct clog *clog);

@@ -2,7 +2,7 @@
 #include "clusterd/core/log/clog.h"
 #include "clusterd/core/log/clog_internal.h"
 
-struct clog_action *clog__action(struct clog *c, enum clog_action_type type, const char *reason)
+struct clog_action *clog__add_action(struct clog *c, enum clog_action_type type, const char *reason)
 {
 	struct clog_action *a;
 
@@ -15,7 +15,7 @@ struct clog_action *clog__action(struct clog *c, enum clog_action_type type, con
 	return a;
 }
 
-void *clog__keep(struct clog *c, void *p)
+void *clog__keep_until_next_step(struct clog *c, void *p)
 {
 	if (c->n_garbage == c->cap_garbage) {
 		c->cap_garbage = c->cap_garbage ? 2 * c->cap_garbage : 32;
@@ -24,15 +24,15 @@ void *clog__keep(struct clog *c, void *p)
 	return c->garbage[c->n_garbage++] = p;
 }
 
-void clog__dropped(struct clog *c, uint64_t cookie, int rc, const char *reason)
+void clog__report_dropped(struct clog *c, uint64_t cookie, int rc, const char *reason)
 {
-	struct clog_action *a = clog__action(c, CLOG_ACTION_DROPPED, reason);
+	struct clog_action *a = clog__add_action(c, CLOG_ACTION_DROPPED, reason);
 
 	a->u.dropped.cookie = cookie;
 	a->u.dropped.rc = rc;
 }
 
-static struct buf pack(struct clog *c, Gantry__ClogMessage *message)
+static struct buf pack_message(struct clog *c, Gantry__ClogMessage *message)
 {
 	struct buf packed = {0};
 
@@ -40,13 +40,13 @@ static struct buf pack(struct clog *c, Gantry__ClogMessage *message)
 	message->sender = c->node;
 	message->level = c->level;
 	pb_pack(message, &packed);
-	clog__keep(c, packed.data);
+	clog__keep_until_next_step(c, packed.data);
 	return packed;
 }
 
 static void send_to(struct clog *c, uint32_t to, const struct buf *packed, const char *reason)
 {
-	struct clog_action *a = clog__action(c, CLOG_ACTION_SEND, reason);
+	struct clog_action *a = clog__add_action(c, CLOG_ACTION_SEND, reason);
 
 	a->u.send.to = to;
 	a->u.send.data = packed->data;
@@ -55,14 +55,14 @@ static void send_to(struct clog *c, uint32_t to, const struct buf *packed, const
 
 void clog__send(struct clog *c, Gantry__ClogMessage *message, const char *reason)
 {
-	struct buf packed = pack(c, message);
+	struct buf packed = pack_message(c, message);
 
 	send_to(c, 0, &packed, reason);
 }
 
 void clog__send_direct(struct clog *c, uint32_t to, Gantry__ClogMessage *message, const char *reason)
 {
-	struct buf packed = pack(c, message);
+	struct buf packed = pack_message(c, message);
 
 	for (size_t i = 0; i < c->n_members; i++)
 		if (c->members[i] != c->node && (!to || c->members[i] == to))
@@ -72,10 +72,10 @@ void clog__send_direct(struct clog *c, uint32_t to, Gantry__ClogMessage *message
 void clog__set_phase(struct clog *c, enum clog_phase phase, const char *reason)
 {
 	c->phase = phase;
-	clog__action(c, CLOG_ACTION_PHASE, reason);
+	clog__add_action(c, CLOG_ACTION_PHASE, reason);
 }
 
-struct clog_peer *clog__peer(struct clog *c, uint32_t node)
+struct clog_peer *clog__find_peer(struct clog *c, uint32_t node)
 {
 	/* Each message asks, and most clusters have the nodes 1 to n. */
 	if (node - 1 < c->n_members && c->peers[node - 1].node == node)

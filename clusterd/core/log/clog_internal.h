@@ -1,7 +1,7 @@
 /* Shared by the files of the replicated log:
  *   clog_log.c      the entries in memory, epochs of entries, voters
  *   clog_sync.c     SYNC: statements, the decision, status
- *   clog_adopt.c    ADOPT: make the own log equal to the winner's; send entries to late members
+ *   clog_catchup.c    ADOPT: make the own log equal to the winner's; send entries to late members
  *   clog_normal.c   NORMAL: propose, append, ack, commit
  *   clog_round.c    begins a round
  *   clog_actions.c  the actions of a step
@@ -26,9 +26,9 @@
 #define CLOG_RECOVERY_EPOCHS 1000000 /* skipped when an administrator has given up most hosts */
 #define CLOG_CHUNK_BYTES (700u << 10)
 #define CLOG_CHUNKS_PER_REQUEST 4
-#define CLOG_PACED_CHUNK_BYTES (32u << 10) /* see is_paced() in clog_adopt.c */
+#define CLOG_PACED_CHUNK_BYTES (32u << 10) /* see is_paced() in clog_catchup.c */
 #define CLOG_ALONE_VOTERS_MAX 4		   /* half of the voters may decide alone if there are at most this many */
-#define CLOG_ARENA_WORDS 2048		   /* small messages are unpacked here; parts that do not fit, on the heap */
+#define CLOG_ARENA_QWORDS 2048		   /* small messages are unpacked here; parts that do not fit, on the heap */
 #define CLOG_TAIL_MAX 50000		   /* entries that a late member buffers while it catches up */
 #define CLOG_EARLY_MAX 4096		   /* APPENDs that arrived before their predecessors */
 #define CLOG_EARLY_MS 3000		   /* after which the predecessors count as lost */
@@ -149,10 +149,10 @@ struct clog {
 	size_t n_deciding_old;
 
 	/* ADOPT */
-	bool caught_up;	  /* the log in memory has all of the epoch: delivered entries are appended */
-	bool own_durable; /* the log on disk has it, too; ADOPTED was sent */
-	uint32_t asking;  /* the member that sends us missing entries; 0: none */
-	uint64_t asked_ms;
+	bool caught_up;	   /* the log in memory has all of the epoch: delivered entries are appended */
+	bool own_durable;  /* the log on disk has it, too; ADOPTED was sent */
+	uint32_t querying; /* the member that sends us missing entries; 0: none */
+	uint64_t requested_ms;
 	struct clog_incoming in;
 	struct clog_entry *tail; /* entries of this epoch that arrived before we had caught up */
 	size_t n_tail, cap_tail;
@@ -199,7 +199,7 @@ struct clog {
 	struct clog_arena {
 		ProtobufCAllocator allocator;
 		size_t used;
-		uint64_t room[CLOG_ARENA_WORDS];
+		uint64_t buffer[CLOG_ARENA_QWORDS];
 	} arena; /* for the current message */
 	uint64_t now_ms;
 	struct clog_action *actions;
@@ -233,63 +233,63 @@ bool clog__is_voter(const uint32_t *voters, size_t n, uint32_t node);
 Gantry__LogEntry *clog__entry_new(uint64_t index, uint64_t epoch, const uint8_t *command, size_t len);
 void clog__entries_push(struct clog_entry **array, size_t *n, size_t *cap, struct clog_entry entry);
 /* Adds a disk batch; the caller fills in its changes. */
-struct clog_disk_batch *clog__batch(struct clog *c, const char *reason);
+struct clog_disk_batch *clog__add_disk_batch(struct clog *c, const char *reason);
 /* The same; the batch appends the log's entries [from, last]. */
-struct clog_disk_batch *clog__batch_from(struct clog *c, uint64_t from, const char *reason);
-struct clog_batch_note *clog__batch_note(struct clog *c); /* of the newest batch */
-void clog__tail_push(struct clog *c, struct clog_entry entry);
+struct clog_disk_batch *clog__persist_entries_from(struct clog *c, uint64_t from, const char *reason);
+struct clog_batch_note *clog__track_disk_batch(struct clog *c); /* of the newest batch */
+void clog__buffer_entry(struct clog *c, struct clog_entry entry);
 
 /* ---- clog_sync.c */
-void clog__view(struct clog *c, uint64_t id, const uint32_t *members, size_t n);
+void clog__on_view_change(struct clog *c, uint64_t id, const uint32_t *members, size_t n);
 void clog__on_sync(struct clog *c, uint32_t sender, const Gantry__ClogSync *sync);
 void clog__sync_tick(struct clog *c);
-void clog__fenced(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms);
+void clog__on_fenced(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms);
 
-/* ---- clog_adopt.c */
-void clog__adopt_begin(struct clog *c);
-void clog__adopt_durable(struct clog *c);
-void clog__adopt_tick(struct clog *c);
+/* ---- clog_catchup.c */
+void clog__catchup_begin(struct clog *c);
+void clog__on_catchup_durable(struct clog *c);
+void clog__catchup_tick(struct clog *c);
 void clog__on_catchup(struct clog *c, uint32_t sender, const Gantry__ClogCatchup *m);
 void clog__on_entries(struct clog *c, uint32_t sender, const Gantry__ClogEntries *m);
 void clog__on_snapshot(struct clog *c, uint32_t sender, const Gantry__ClogSnapshot *m);
-void clog__snapshot_given(struct clog *c, uint64_t index, uint64_t epoch, const uint8_t *data, size_t len);
+void clog__start_snapshot_send(struct clog *c, uint64_t index, uint64_t epoch, const uint8_t *data, size_t len);
 
 /* ---- clog_normal.c */
 void clog__on_adopted(struct clog *c, uint32_t sender, const Gantry__ClogAdopted *m);
-void clog__normal_enter(struct clog *c);
+void clog__enter_normal_phase(struct clog *c);
 void clog__propose(struct clog *c, const uint8_t *command, size_t len, uint64_t cookie);
 void clog__on_propose(struct clog *c, uint32_t sender, const Gantry__ClogPropose *m);
 void clog__on_append(struct clog *c, uint32_t sender, const Gantry__ClogAppend *m, bool direct);
 void clog__on_ack(struct clog *c, uint32_t sender, const Gantry__ClogAck *m, bool direct);
-void clog__normal_durable(struct clog *c);
-void clog__normal_tick(struct clog *c);
+void clog__on_entries_durable(struct clog *c);
+void clog__replication_tick(struct clog *c);
 void clog__apply_committed(struct clog *c);
-void clog__link(struct clog *c, uint32_t node, bool up);
+void clog__on_link_change(struct clog *c, uint32_t node, bool up);
 /* Announces commits that the leader has not announced yet. */
 void clog__send_commit(struct clog *c);
 
 /* ---- clog_actions.c */
-struct clog_action *clog__action(struct clog *c, enum clog_action_type type, const char *reason);
-void *clog__keep(struct clog *c, void *p); /* frees p at the next step; returns it */
+struct clog_action *clog__add_action(struct clog *c, enum clog_action_type type, const char *reason);
+void *clog__keep_until_next_step(struct clog *c, void *p); /* frees p at the next step; returns it */
 /* Sends to the group. */
 void clog__send(struct clog *c, Gantry__ClogMessage *message, const char *reason);
 /* Sends over the direct connection to one member; 0: to each. */
 void clog__send_direct(struct clog *c, uint32_t to, Gantry__ClogMessage *message, const char *reason);
 void clog__set_phase(struct clog *c, enum clog_phase phase, const char *reason);
-void clog__dropped(struct clog *c, uint64_t cookie, int rc, const char *reason);
+void clog__report_dropped(struct clog *c, uint64_t cookie, int rc, const char *reason);
 /* Returns the member with this node id, or NULL. */
-struct clog_peer *clog__peer(struct clog *c, uint32_t node);
+struct clog_peer *clog__find_peer(struct clog *c, uint32_t node);
 
 /* ---- clog_round.c */
-void clog__round(struct clog *c, uint32_t round, const char *reason);
-void clog__next_round(struct clog *c, const char *reason);
+void clog__begin_election_round(struct clog *c, uint32_t round, const char *reason);
+void clog__restart_election(struct clog *c, const char *reason);
 /* Appends the first entry of a new cluster. Returns false if a member has a log already, or if the command does not
  * make this node the only voter. */
 bool clog__bootstrap(struct clog *c, const uint8_t *command, size_t len, uint64_t cookie);
 void clog__send_sync(struct clog *c);
-void clog__adopt_reset(struct clog *c);
-void clog__outgoing_end(struct clog_outgoing **at);
+void clog__catchup_reset(struct clog *c);
+void clog__end_snapshot_send(struct clog_outgoing **at);
 void clog__drop_proposals(struct clog *c);
-void clog__direct_reset(struct clog *c); /* in a new view or round */
+void clog__reset_direct_links(struct clog *c); /* in a new view or round */
 bool clog__has_link(const struct clog *c, uint32_t node);
 void clog__fail(struct clog *c, const char *why);

@@ -118,10 +118,10 @@ void clog__log_append(struct clog *c, struct clog_entry entry)
 		clog__voters_add(c, entry.e->index, ids, n);
 }
 
-static void entry_gone(struct clog *c, struct clog_entry *entry)
+static void discard_entry(struct clog *c, struct clog_entry *entry)
 {
 	if (entry->own)
-		clog__dropped(c, entry->cookie, -EAGAIN, "cut from the log");
+		clog__report_dropped(c, entry->cookie, -EAGAIN, "cut from the log");
 	if (c->n_dropped == c->cap_dropped) {
 		c->cap_dropped = c->cap_dropped ? 2 * c->cap_dropped : 64;
 		c->dropped_entries = mem_realloc(c->dropped_entries, c->cap_dropped * sizeof(*c->dropped_entries));
@@ -134,7 +134,7 @@ void clog__log_truncate(struct clog *c, uint64_t from)
 {
 	assert(from > c->commit && from >= c->first_index);
 	while (c->n_log && clog__last_index(c) >= from)
-		entry_gone(c, &c->log[--c->n_log]);
+		discard_entry(c, &c->log[--c->n_log]);
 	while (c->n_voters > 1 && clog__voters(c)->index >= from)
 		free(c->voters[--c->n_voters].ids);
 }
@@ -143,7 +143,7 @@ void clog__log_replace(struct clog *c, uint64_t snapshot_index, uint64_t snapsho
 		       size_t n, uint64_t voters_index)
 {
 	while (c->n_log)
-		entry_gone(c, &c->log[--c->n_log]);
+		discard_entry(c, &c->log[--c->n_log]);
 	while (c->n_voters)
 		free(c->voters[--c->n_voters].ids);
 	clog__voters_add(c, voters_index, n ? mem_dup(voters, n * sizeof(*voters)) : NULL, n);
@@ -178,9 +178,9 @@ void clog__log_compact(struct clog *c, uint64_t snapshot_index)
 	}
 }
 
-struct clog_disk_batch *clog__batch(struct clog *c, const char *reason)
+struct clog_disk_batch *clog__add_disk_batch(struct clog *c, const char *reason)
 {
-	struct clog_disk_batch *b = clog__keep(c, mem_alloc(sizeof(*b)));
+	struct clog_disk_batch *b = clog__keep_until_next_step(c, mem_alloc(sizeof(*b)));
 
 	if (c->n_batches == c->cap_batches) {
 		c->cap_batches = c->cap_batches ? 2 * c->cap_batches : 32;
@@ -191,31 +191,31 @@ struct clog_disk_batch *clog__batch(struct clog *c, const char *reason)
 	b->commit_index = c->commit;
 	c->batches[c->n_batches++] = (struct clog_batch_note){
 		.serial = b->serial, .last_index = clog__last_index(c), .view = c->view, .round = c->round};
-	clog__action(c, CLOG_ACTION_DISK, reason)->u.disk = b;
+	clog__add_action(c, CLOG_ACTION_DISK, reason)->u.disk = b;
 	return b;
 }
 
-struct clog_batch_note *clog__batch_note(struct clog *c)
+struct clog_batch_note *clog__track_disk_batch(struct clog *c)
 {
 	return &c->batches[c->n_batches - 1];
 }
 
-struct clog_disk_batch *clog__batch_from(struct clog *c, uint64_t from, const char *reason)
+struct clog_disk_batch *clog__persist_entries_from(struct clog *c, uint64_t from, const char *reason)
 {
-	struct clog_disk_batch *b = clog__batch(c, reason);
+	struct clog_disk_batch *b = clog__add_disk_batch(c, reason);
 	uint64_t last = clog__last_index(c);
 	Gantry__LogEntry **list;
 
 	if (from > last)
 		return b;
-	list = clog__keep(c, mem_alloc((last - from + 1) * sizeof(*list)));
+	list = clog__keep_until_next_step(c, mem_alloc((last - from + 1) * sizeof(*list)));
 	for (uint64_t i = from; i <= last; i++)
 		list[b->n_entries++] = clog__entry(c, i)->e;
 	b->entries = list;
 	return b;
 }
 
-void clog__tail_push(struct clog *c, struct clog_entry entry)
+void clog__buffer_entry(struct clog *c, struct clog_entry entry)
 {
 	if (c->n_tail >= CLOG_TAIL_MAX || (c->n_tail && c->tail[c->n_tail - 1].e->index + 1 != entry.e->index)) {
 		for (size_t i = 0; i < c->n_tail; i++)

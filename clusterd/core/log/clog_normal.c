@@ -30,10 +30,10 @@ static void send_ack(struct clog *c, uint32_t to)
 	c->ack_ms = c->now_ms;
 }
 
-static bool orders_directly(struct clog *c);
+static bool can_append_directly(struct clog *c);
 
 /* The leader assigns indices to the commands and sends them to all members, itself included. */
-static void order_commands(struct clog *c, ProtobufCBinaryData *commands, size_t n, uint32_t origin, uint64_t serial)
+static void sequence_commands(struct clog *c, ProtobufCBinaryData *commands, size_t n, uint32_t origin, uint64_t serial)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 	Gantry__ClogAppend append = GANTRY__CLOG_APPEND__INIT;
@@ -50,7 +50,7 @@ static void order_commands(struct clog *c, ProtobufCBinaryData *commands, size_t
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_APPEND;
 	m.append = &append;
 	c->next_index += n;
-	if (!orders_directly(c)) {
+	if (!can_append_directly(c)) {
 		clog__send(c, &m, "the leader orders commands");
 		return;
 	}
@@ -59,7 +59,7 @@ static void order_commands(struct clog *c, ProtobufCBinaryData *commands, size_t
 	clog__on_append(c, c->node, &append, true);
 }
 
-static int by_node(const void *a, const void *b)
+static int compare_by_node(const void *a, const void *b)
 {
 	uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
 
@@ -68,14 +68,14 @@ static int by_node(const void *a, const void *b)
 
 /* Appends the first entry of an epoch. Entries of older epochs are committed only together with it, never by counting
  * alone (Ongaro's dissertation, section 3.6.2). */
-static void order_epoch_start(struct clog *c)
+static void append_epoch_start(struct clog *c)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdEpochStart start = GANTRY__CMD_EPOCH_START__INIT;
 	uint32_t *synced = mem_dup(c->synced, c->n_synced * sizeof(*synced));
 	struct buf packed = {0};
 
-	qsort(synced, c->n_synced, sizeof(*synced), by_node);
+	qsort(synced, c->n_synced, sizeof(*synced), compare_by_node);
 	start.epoch = c->epoch;
 	start.leader = c->leader;
 	start.synced = synced;
@@ -91,20 +91,20 @@ static void order_epoch_start(struct clog *c)
 	command.body_case = GANTRY__COMMAND__BODY_EPOCH_START;
 	command.epoch_start = &start;
 	pb_pack(&command, &packed);
-	order_commands(c, &(ProtobufCBinaryData){.data = packed.data, .len = packed.len}, 1, c->node, 0);
+	sequence_commands(c, &(ProtobufCBinaryData){.data = packed.data, .len = packed.len}, 1, c->node, 0);
 	buf_free(&packed);
 	free(synced);
 }
 
-static void establish(struct clog *c)
+static void establish_epoch(struct clog *c)
 {
 	c->established = true;
 	c->leader = c->winner;
 	c->next_index = c->base_index + 1;
 	c->tail_from = c->next_index;
 	if (c->leader == c->node)
-		order_epoch_start(c);
-	clog__normal_enter(c);
+		append_epoch_start(c);
+	clog__enter_normal_phase(c);
 }
 
 static bool is_adopted_by(const struct clog *c, const uint32_t *voters, size_t n)
@@ -118,7 +118,7 @@ static bool is_adopted_by(const struct clog *c, const uint32_t *voters, size_t n
 
 void clog__on_adopted(struct clog *c, uint32_t sender, const Gantry__ClogAdopted *m)
 {
-	struct clog_peer *p = clog__peer(c, sender);
+	struct clog_peer *p = clog__find_peer(c, sender);
 
 	/* A member that adopted another winner in the same round does not count. */
 	if (!p || !c->decided || m->view != c->view || m->round != c->round || m->epoch != c->epoch ||
@@ -129,13 +129,13 @@ void clog__on_adopted(struct clog *c, uint32_t sender, const Gantry__ClogAdopted
 	/* The winner leads, so it must have adopted, too. */
 	if (!c->established && is_adopted_by(c, c->deciding_voters, c->n_deciding_voters) &&
 	    (!c->n_deciding_old || is_adopted_by(c, c->deciding_old, c->n_deciding_old)) &&
-	    clog__peer(c, c->winner)->adopted)
-		establish(c);
+	    clog__find_peer(c, c->winner)->adopted)
+		establish_epoch(c);
 	else if (c->established)
-		clog__action(c, CLOG_ACTION_PHASE, "a member has caught up");
+		clog__add_action(c, CLOG_ACTION_PHASE, "a member has caught up");
 }
 
-void clog__normal_enter(struct clog *c)
+void clog__enter_normal_phase(struct clog *c)
 {
 	if (c->phase != CLOG_ADOPT || !c->established || !c->caught_up || !c->own_durable)
 		return;
@@ -144,13 +144,13 @@ void clog__normal_enter(struct clog *c)
 	for (size_t i = 0; i < c->n_members; i++)
 		c->peers[i].heard_ms = c->now_ms;
 	clog__set_phase(c, CLOG_NORMAL, "a quorum has the log");
-	clog__normal_durable(c);
+	clog__on_entries_durable(c);
 }
 
-static bool proposes_directly(const struct clog *c);
+static bool can_propose_directly(const struct clog *c);
 
 /* Sends the first waiting commands, as many as fit, in one PROPOSE. */
-static void send_next(struct clog *c)
+static void send_next_proposal(struct clog *c)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 	Gantry__ClogPropose propose = GANTRY__CLOG_PROPOSE__INIT;
@@ -168,7 +168,7 @@ static void send_next(struct clog *c)
 	}
 	c->n_queue -= sent.n;
 	memmove(c->queue, c->queue + sent.n, c->n_queue * sizeof(*c->queue));
-	if (c->leader != c->node && proposes_directly(c))
+	if (c->leader != c->node && can_propose_directly(c))
 		sent.direct_ms = c->now_ms;
 	c->sent = mem_realloc(c->sent, (c->n_sent + 1) * sizeof(*c->sent));
 	c->sent[c->n_sent++] = sent;
@@ -177,7 +177,7 @@ static void send_next(struct clog *c)
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_PROPOSE;
 	m.propose = &propose;
 	if (c->leader == c->node)
-		order_commands(c, propose.commands, propose.n_commands, c->node, sent.serial);
+		sequence_commands(c, propose.commands, propose.n_commands, c->node, sent.serial);
 	else if (sent.direct_ms)
 		clog__send_direct(c, c->leader, &m, "commands of this node's clients");
 	else
@@ -187,10 +187,10 @@ static void send_next(struct clog *c)
 	free(propose.commands);
 }
 
-static void flush(struct clog *c)
+static void flush_proposals(struct clog *c)
 {
 	while (c->n_queue && c->n_sent < CLOG_WINDOW)
-		send_next(c);
+		send_next_proposal(c);
 }
 
 void clog__propose(struct clog *c, const uint8_t *command, size_t len, uint64_t cookie)
@@ -204,7 +204,7 @@ void clog__propose(struct clog *c, const uint8_t *command, size_t len, uint64_t 
 	if (c->phase != CLOG_NORMAL || len > LIMIT_CLOG_COMMAND_BYTES || pending >= LIMIT_CLOG_PENDING) {
 		int rc = c->phase != CLOG_NORMAL ? -ENOTCONN : len > LIMIT_CLOG_COMMAND_BYTES ? -E2BIG : -EBUSY;
 
-		clog__dropped(c, cookie, rc, "not accepted");
+		clog__report_dropped(c, cookie, rc, "not accepted");
 		return;
 	}
 	if (c->n_queue == c->cap_queue) {
@@ -212,17 +212,17 @@ void clog__propose(struct clog *c, const uint8_t *command, size_t len, uint64_t 
 		c->queue = mem_realloc(c->queue, c->cap_queue * sizeof(*c->queue));
 	}
 	c->queue[c->n_queue++] = (struct clog_proposal){.data = mem_dup(command, len), .len = len, .cookie = cookie};
-	flush(c);
+	flush_proposals(c);
 }
 
 void clog__on_propose(struct clog *c, uint32_t sender, const Gantry__ClogPropose *m)
 {
 	if (c->phase == CLOG_NORMAL && c->leader == c->node && (m->epoch == c->epoch || MUTANT(stale_epoch_obeyed)) &&
 	    m->n_commands)
-		order_commands(c, m->commands, m->n_commands, sender, m->serial);
+		sequence_commands(c, m->commands, m->n_commands, sender, m->serial);
 }
 
-static struct clog_sent take_sent(struct clog *c, const Gantry__ClogAppend *m)
+static struct clog_sent pop_sent_proposal(struct clog *c, const Gantry__ClogAppend *m)
 {
 	struct clog_sent mine = {0};
 	size_t at = 0;
@@ -240,7 +240,7 @@ static struct clog_sent take_sent(struct clog *c, const Gantry__ClogAppend *m)
 /* Appends the commands from `skip` on; the log has the previous ones. */
 static void append_commands(struct clog *c, const Gantry__ClogAppend *m, size_t skip)
 {
-	struct clog_sent mine = take_sent(c, m);
+	struct clog_sent mine = pop_sent_proposal(c, m);
 
 	for (size_t i = skip; i < m->n_commands; i++) {
 		struct clog_entry entry = {
@@ -253,15 +253,15 @@ static void append_commands(struct clog *c, const Gantry__ClogAppend *m, size_t 
 		if (c->caught_up)
 			clog__log_append(c, entry);
 		else
-			clog__tail_push(c, entry);
+			clog__buffer_entry(c, entry);
 	}
 	free(mine.cookies);
 	if (c->caught_up)
-		clog__batch_from(c, m->first_index + skip, "commands in their order");
+		clog__persist_entries_from(c, m->first_index + skip, "commands in their order");
 }
 
-static void keep_early(struct clog *c, const Gantry__ClogAppend *append);
-static void take_early(struct clog *c);
+static void buffer_early_append(struct clog *c, const Gantry__ClogAppend *append);
+static void apply_early_appends(struct clog *c);
 
 void clog__on_append(struct clog *c, uint32_t sender, const Gantry__ClogAppend *m, bool direct)
 {
@@ -273,7 +273,7 @@ void clog__on_append(struct clog *c, uint32_t sender, const Gantry__ClogAppend *
 		return;
 	/* The leader has seen a quorum adopt its log. */
 	if (!c->established)
-		establish(c);
+		establish_epoch(c);
 	/* The leader has changed between group and connections; late messages of an old connection do not count. */
 	if (c->leader != c->node && c->direct != direct && (!direct || end > clog__last_index(c) + 1)) {
 		c->direct = direct;
@@ -282,7 +282,7 @@ void clog__on_append(struct clog *c, uint32_t sender, const Gantry__ClogAppend *
 	if (m->commit_index > c->leader_commit)
 		c->leader_commit = m->commit_index;
 	if (c->caught_up && m->first_index > clog__last_index(c) + 1) {
-		keep_early(c, m);
+		buffer_early_append(c, m);
 		return;
 	}
 	/* It may have arrived over the other way before. */
@@ -292,10 +292,10 @@ void clog__on_append(struct clog *c, uint32_t sender, const Gantry__ClogAppend *
 		append_commands(c, m, skip);
 	if (MUTANT(ack_before_fsync) && c->phase == CLOG_NORMAL)
 		send_ack(c, c->direct ? c->leader : 0);
-	clog__normal_durable(c);
-	take_early(c);
+	clog__on_entries_durable(c);
+	apply_early_appends(c);
 	if (m->origin == c->node)
-		flush(c);
+		flush_proposals(c);
 }
 
 void clog__apply_committed(struct clog *c)
@@ -305,7 +305,7 @@ void clog__apply_committed(struct clog *c)
 		return;
 	while (c->applied < c->commit) {
 		struct clog_entry *entry = clog__entry(c, c->applied + 1);
-		struct clog_action *a = clog__action(c, CLOG_ACTION_COMMIT, "committed");
+		struct clog_action *a = clog__add_action(c, CLOG_ACTION_COMMIT, "committed");
 
 		a->u.commit.index = entry->e->index;
 		a->u.commit.epoch = entry->e->epoch;
@@ -320,7 +320,7 @@ void clog__apply_committed(struct clog *c)
 
 /* Returns the last index that a member has on its disk. common: as known to all members by the total order; otherwise
  * this member's own disk counts immediately. */
-static uint64_t has(const struct clog *c, const struct clog_peer *p, bool common)
+static uint64_t member_durable_index(const struct clog *c, const struct clog_peer *p, bool common)
 {
 	if (common)
 		return p->common;
@@ -330,14 +330,14 @@ static uint64_t has(const struct clog *c, const struct clog_peer *p, bool common
 }
 
 /* Returns the highest index above `least` that a majority of these voters has, or 0. */
-static uint64_t had_by(struct clog *c, const struct clog_voters *voters, uint64_t least, bool common)
+static uint64_t majority_durable_index(struct clog *c, const struct clog_voters *voters, uint64_t least, bool common)
 {
 	size_t n = 0, majority = voters->n / 2 + !MUTANT(commit_one_ack_short);
 
 	c->acked = mem_realloc(c->acked, (c->n_members + 1) * sizeof(*c->acked));
 	/* In descending order. */
 	for (size_t i = 0; i < c->n_members; i++) {
-		uint64_t index = has(c, &c->peers[i], common);
+		uint64_t index = member_durable_index(c, &c->peers[i], common);
 		size_t at = n;
 
 		if (index <= least || !clog__is_voter(voters->ids, voters->n, c->peers[i].node))
@@ -352,7 +352,7 @@ static uint64_t had_by(struct clog *c, const struct clog_voters *voters, uint64_
 }
 
 /* Returns the highest index above `least` that a quorum has, or 0. */
-static uint64_t quorum_has(struct clog *c, uint64_t least, bool common)
+static uint64_t quorum_durable_index(struct clog *c, uint64_t least, bool common)
 {
 	const struct clog_voters *now = clog__voters(c), *old;
 	uint64_t best, by_old;
@@ -360,12 +360,12 @@ static uint64_t quorum_has(struct clog *c, uint64_t least, bool common)
 
 	/* Most ACKs do not complete a majority. */
 	for (size_t i = 0; i < c->n_members; i++)
-		beyond += has(c, &c->peers[i], common) > least;
+		beyond += member_durable_index(c, &c->peers[i], common) > least;
 	if (beyond < now->n / 2 + !MUTANT(commit_one_ack_short))
 		return 0;
 	old = clog__old_voters(c);
-	best = had_by(c, now, least, common);
-	by_old = old ? had_by(c, old, least, common) : best;
+	best = majority_durable_index(c, now, least, common);
+	by_old = old ? majority_durable_index(c, old, least, common) : best;
 	best = by_old < best ? by_old : best;
 	if (best > clog__last_index(c))
 		best = clog__last_index(c);
@@ -374,7 +374,7 @@ static uint64_t quorum_has(struct clog *c, uint64_t least, bool common)
 
 static void advance_commit(struct clog *c)
 {
-	uint64_t best = quorum_has(c, c->commit, false), last = clog__last_index(c);
+	uint64_t best = quorum_durable_index(c, c->commit, false), last = clog__last_index(c);
 	uint64_t leader_commit = c->leader_commit < last ? c->leader_commit : last;
 
 	best = leader_commit > best ? leader_commit : best;
@@ -402,7 +402,7 @@ static void send_direct_acks(struct clog *c)
 	c->ack_sent = c->durable;
 }
 
-void clog__normal_durable(struct clog *c)
+void clog__on_entries_durable(struct clog *c)
 {
 	if (c->phase != CLOG_NORMAL)
 		return;
@@ -420,7 +420,7 @@ void clog__normal_durable(struct clog *c)
 
 void clog__on_ack(struct clog *c, uint32_t sender, const Gantry__ClogAck *m, bool direct)
 {
-	struct clog_peer *p = clog__peer(c, sender);
+	struct clog_peer *p = clog__find_peer(c, sender);
 
 	if (!p || !c->established || m->epoch != c->epoch)
 		return;
@@ -436,29 +436,29 @@ void clog__on_ack(struct clog *c, uint32_t sender, const Gantry__ClogAck *m, boo
 	if (c->phase != CLOG_NORMAL)
 		return;
 	if (!direct && m->index > c->common) {
-		uint64_t common = quorum_has(c, c->common, true);
+		uint64_t common = quorum_durable_index(c, c->common, true);
 
 		c->common = common ? common : c->common;
 	}
 	if (m->index > c->commit || c->leader_commit > c->commit)
 		advance_commit(c);
 	if (sender == c->node)
-		clog__normal_durable(c);
+		clog__on_entries_durable(c);
 }
 
-static void direct_tick(struct clog *c);
+static void check_direct_links(struct clog *c);
 
-void clog__normal_tick(struct clog *c)
+void clog__replication_tick(struct clog *c)
 {
-	struct clog_peer *leader = c->leader ? clog__peer(c, c->leader) : NULL;
+	struct clog_peer *leader = c->leader ? clog__find_peer(c, c->leader) : NULL;
 
 	if (c->phase != CLOG_NORMAL)
 		return;
 	if (c->now_ms - c->ack_ms >= CLOG_HEARTBEAT_MS && !c->ack_flying)
 		send_ack(c, 0);
-	direct_tick(c);
+	check_direct_links(c);
 	if (leader && c->leader != c->node && c->now_ms - leader->heard_ms >= CLOG_LEADER_SILENT_MS)
-		clog__next_round(c, "the leader is silent");
+		clog__restart_election(c, "the leader is silent");
 }
 
 /* ---- NORMAL with direct connections. Waiting for corosync's token is most of the cost of a commit, and within an
@@ -471,7 +471,7 @@ void clog__normal_tick(struct clog *c)
  * index) identifies one command. */
 
 /* Returns whether the leader sends its next APPEND over the direct connections. */
-static bool orders_directly(struct clog *c)
+static bool can_append_directly(struct clog *c)
 {
 	if (c->phase == CLOG_NORMAL && c->n_linked + 1 == c->n_members && c->n_synced == c->n_members &&
 	    c->now_ms >= c->direct_not_before_ms)
@@ -480,7 +480,7 @@ static bool orders_directly(struct clog *c)
 }
 
 /* Returns whether this member can send its PROPOSE to the leader alone. */
-static bool proposes_directly(const struct clog *c)
+static bool can_propose_directly(const struct clog *c)
 {
 	return clog__has_link(c, c->leader) && c->now_ms >= c->direct_not_before_ms;
 }
@@ -499,12 +499,12 @@ static bool has_proposed(const struct clog *c, uint32_t node, uint64_t after, ui
 /* ---- order of messages that arrive over two ways */
 
 /* Keeps an APPEND that arrived before its predecessors. */
-static void keep_early(struct clog *c, const Gantry__ClogAppend *append)
+static void buffer_early_append(struct clog *c, const Gantry__ClogAppend *append)
 {
 	if (!c->n_early)
 		c->early_ms = c->now_ms;
 	if (c->n_early == CLOG_EARLY_MAX) {
-		clog__next_round(c, "too many APPENDs came before what is ahead of them");
+		clog__restart_election(c, "too many APPENDs came before what is ahead of them");
 		return;
 	}
 	c->early = mem_realloc(c->early, (c->n_early + 1) * sizeof(*c->early));
@@ -512,7 +512,7 @@ static void keep_early(struct clog *c, const Gantry__ClogAppend *append)
 }
 
 /* Appends those kept APPENDs that follow the log's end. */
-static void take_early(struct clog *c)
+static void apply_early_appends(struct clog *c)
 {
 	for (size_t i = 0; i < c->n_early;) {
 		Gantry__ClogAppend *append = c->early[i];
@@ -543,7 +543,7 @@ static void send_append(struct clog *c, Gantry__ClogAppend *append)
 }
 
 /* Repeats the entries from `at` on that one APPEND contained. Returns the index after them. */
-static uint64_t send_again(struct clog *c, uint64_t at)
+static uint64_t resend_entries(struct clog *c, uint64_t at)
 {
 	const struct clog_entry *first = clog__entry(c, at), *e = first;
 	Gantry__ClogAppend append = GANTRY__CLOG_APPEND__INIT;
@@ -563,7 +563,7 @@ static uint64_t send_again(struct clog *c, uint64_t at)
 }
 
 /* Returns the highest index that every member has acked. */
-static uint64_t all_have(const struct clog *c)
+static uint64_t min_acked_index(const struct clog *c)
 {
 	uint64_t all = clog__last_index(c);
 
@@ -573,25 +573,25 @@ static uint64_t all_have(const struct clog *c)
 	return all > c->base_index ? all : c->base_index;
 }
 
-static void back_to_group(struct clog *c)
+static void fall_back_to_multicast(struct clog *c)
 {
-	uint64_t at = all_have(c) + 1;
+	uint64_t at = min_acked_index(c) + 1;
 
 	c->direct = false;
 	c->waits_for = 0;
 	/* A member that needs older entries finds the gap and requests a new round. */
 	at = at < c->first_index ? c->first_index : at;
 	while (at <= clog__last_index(c))
-		at = send_again(c, at);
+		at = resend_entries(c, at);
 	for (size_t i = 0; i < c->n_early; i++)
 		send_append(c, c->early[i]);
 	/* The ACK must be repeated, because the other members count it, too, from now on. */
 	c->ack_sent = 0;
-	clog__normal_durable(c);
+	clog__on_entries_durable(c);
 }
 
 /* Drops PROPOSEs that went over the lost connection to the leader, because they may not have arrived. */
-static void drop_sent(struct clog *c)
+static void drop_sent_proposals(struct clog *c)
 {
 	size_t kept = 0;
 
@@ -603,30 +603,31 @@ static void drop_sent(struct clog *c)
 			continue;
 		}
 		for (size_t k = 0; k < sent->n; k++)
-			clog__dropped(c, sent->cookies[k], -EAGAIN, "sent, but the connection to the leader ended");
+			clog__report_dropped(c, sent->cookies[k], -EAGAIN,
+					     "sent, but the connection to the leader ended");
 		free(sent->cookies);
 	}
 	c->n_sent = kept;
 }
 
-static void link_lost(struct clog *c, uint32_t node)
+static void on_link_lost(struct clog *c, uint32_t node)
 {
 	if (c->leader == c->node) {
 		if (c->direct)
-			back_to_group(c);
+			fall_back_to_multicast(c);
 		return;
 	}
 	if (c->leader != node)
 		return;
-	drop_sent(c);
+	drop_sent_proposals(c);
 	if (!c->direct)
 		return;
 	c->direct = false;
 	c->ack_sent = 0;
-	clog__normal_durable(c);
+	clog__on_entries_durable(c);
 }
 
-void clog__link(struct clog *c, uint32_t node, bool up)
+void clog__on_link_change(struct clog *c, uint32_t node, bool up)
 {
 	size_t at = 0;
 
@@ -640,11 +641,11 @@ void clog__link(struct clog *c, uint32_t node, bool up)
 	} else {
 		c->links[at] = c->links[--c->n_links];
 	}
-	if (!clog__peer(c, node))
+	if (!clog__find_peer(c, node))
 		return;
 	c->n_linked = up ? c->n_linked + 1 : c->n_linked - 1;
 	if (!up && c->established)
-		link_lost(c, node);
+		on_link_lost(c, node);
 }
 
 /* ---- commit announcements and timeouts */
@@ -671,7 +672,7 @@ void clog__send_commit(struct clog *c)
 }
 
 /* Detects a silent connection earlier than its own timeouts do. */
-static bool is_silent(struct clog *c)
+static bool is_link_stalled(struct clog *c)
 {
 	uint64_t all;
 
@@ -679,7 +680,7 @@ static bool is_silent(struct clog *c)
 		return c->n_sent && c->sent[0].direct_ms && c->now_ms - c->sent[0].direct_ms >= CLOG_DIRECT_WAIT_MS;
 	if (!c->direct)
 		return false;
-	all = all_have(c);
+	all = min_acked_index(c);
 	if (c->waits_for <= all) {
 		c->waits_for = all < clog__last_index(c) ? clog__last_index(c) : 0;
 		c->waits_since_ms = c->now_ms;
@@ -687,17 +688,17 @@ static bool is_silent(struct clog *c)
 	return c->waits_for && c->now_ms - c->waits_since_ms >= CLOG_DIRECT_WAIT_MS;
 }
 
-static void direct_tick(struct clog *c)
+static void check_direct_links(struct clog *c)
 {
 	if (c->n_early && c->now_ms - c->early_ms >= CLOG_EARLY_MS) {
-		clog__next_round(c, "an APPEND was missed");
+		clog__restart_election(c, "an APPEND was missed");
 		return;
 	}
-	if (!is_silent(c))
+	if (!is_link_stalled(c))
 		return;
 	c->direct_not_before_ms = c->now_ms + CLOG_DIRECT_AGAIN_MS;
 	if (c->leader == c->node)
-		back_to_group(c);
+		fall_back_to_multicast(c);
 	else
-		drop_sent(c);
+		drop_sent_proposals(c);
 }

@@ -26,7 +26,7 @@ void clog__send_sync(struct clog *c)
 	size_t n = 0;
 
 	c->sync_sent_ms = c->now_ms;
-	if (c->mute && !MUTANT(forgetful_speaks))
+	if (c->mute && !MUTANT(incomplete_log_votes))
 		return;
 	for (size_t i = 0; i < c->n_log; i = end_of_epoch(c, i)) {
 		marks = mem_realloc(marks, (n + 1) * sizeof(*marks));
@@ -65,7 +65,7 @@ void clog__send_sync(struct clog *c)
 }
 
 /* Discards the decision and begins round `round` of this view. */
-void clog__round(struct clog *c, uint32_t round, const char *reason)
+void clog__begin_election_round(struct clog *c, uint32_t round, const char *reason)
 {
 	c->round = round;
 	c->decided = c->established = false;
@@ -82,8 +82,8 @@ void clog__round(struct clog *c, uint32_t round, const char *reason)
 			gantry__clog_sync__free_unpacked(p->sync, NULL);
 		*p = (struct clog_peer){.node = p->node, .heard_ms = c->now_ms};
 	}
-	clog__direct_reset(c);
-	clog__adopt_reset(c);
+	clog__reset_direct_links(c);
+	clog__catchup_reset(c);
 	clog__drop_proposals(c);
 	clog__set_phase(c, CLOG_SYNC, reason);
 	c->sync_since_ms = c->now_ms;
@@ -92,10 +92,10 @@ void clog__round(struct clog *c, uint32_t round, const char *reason)
 
 /* Begins a new round on this member's initiative. A muted member cannot: the others would not receive its statement,
  * and it would ignore theirs. */
-void clog__next_round(struct clog *c, const char *reason)
+void clog__restart_election(struct clog *c, const char *reason)
 {
 	if (!c->mute)
-		clog__round(c, c->round + 1, reason);
+		clog__begin_election_round(c, c->round + 1, reason);
 }
 
 /* Makes the first command of a cluster. Only a host without a log accepts it, and becomes the only voter. */
@@ -108,7 +108,7 @@ bool clog__bootstrap(struct clog *c, const uint8_t *command, size_t len, uint64_
 	if (c->phase != CLOG_SYNC || clog__last_index(c) || c->accepted || clog__voters(c)->n)
 		return false;
 	for (size_t i = 0; i < c->n_statements; i++)
-		if (clog__peer(c, c->statements[i])->sync->last_index)
+		if (clog__find_peer(c, c->statements[i])->sync->last_index)
 			return false;
 	ok = c->voters_of(command, len, NULL, 0, &ids, &n) && n == 1 && ids[0] == c->node;
 	free(ids);
@@ -117,12 +117,12 @@ bool clog__bootstrap(struct clog *c, const uint8_t *command, size_t len, uint64_
 	c->accepted = 1;
 	clog__log_append(c,
 			 (struct clog_entry){.e = clog__entry_new(1, 1, command, len), .own = true, .cookie = cookie});
-	clog__batch_from(c, 1, "the first entry of a new cluster");
-	clog__round(c, c->round + 1, "a new cluster");
+	clog__persist_entries_from(c, 1, "the first entry of a new cluster");
+	clog__begin_election_round(c, c->round + 1, "a new cluster");
 	return true;
 }
 
-void clog__outgoing_end(struct clog_outgoing **at)
+void clog__end_snapshot_send(struct clog_outgoing **at)
 {
 	struct clog_outgoing *o = *at;
 
@@ -132,10 +132,10 @@ void clog__outgoing_end(struct clog_outgoing **at)
 	free(o);
 }
 
-void clog__adopt_reset(struct clog *c)
+void clog__catchup_reset(struct clog *c)
 {
 	while (c->outgoing)
-		clog__outgoing_end(&c->outgoing);
+		clog__end_snapshot_send(&c->outgoing);
 	for (size_t i = 0; i < c->n_tail; i++)
 		gantry__log_entry__free_unpacked(c->tail[i].e, NULL);
 	for (size_t i = 0; i < c->in.n_entries; i++)
@@ -146,7 +146,7 @@ void clog__adopt_reset(struct clog *c)
 	buf_free(&c->in.data);
 	c->in = (struct clog_incoming){0};
 	c->caught_up = c->own_durable = false;
-	c->asking = 0;
+	c->querying = 0;
 	c->snapshot_for = 0;
 }
 
@@ -154,11 +154,11 @@ void clog__drop_proposals(struct clog *c)
 {
 	for (size_t i = 0; i < c->n_sent; i++) {
 		for (size_t k = 0; k < c->sent[i].n; k++)
-			clog__dropped(c, c->sent[i].cookies[k], -EAGAIN, "sent, but the configuration changed");
+			clog__report_dropped(c, c->sent[i].cookies[k], -EAGAIN, "sent, but the configuration changed");
 		free(c->sent[i].cookies);
 	}
 	for (size_t i = 0; i < c->n_queue; i++) {
-		clog__dropped(c, c->queue[i].cookie, -ENOTCONN, "not sent before the configuration changed");
+		clog__report_dropped(c, c->queue[i].cookie, -ENOTCONN, "not sent before the configuration changed");
 		free(c->queue[i].data);
 	}
 	c->n_sent = c->n_queue = 0;
@@ -169,21 +169,21 @@ bool clog__has_link(const struct clog *c, uint32_t node)
 	return clog__is_voter(c->links, c->n_links, node);
 }
 
-static void early_drop(struct clog *c)
+static void drop_early_append(struct clog *c)
 {
 	for (size_t i = 0; i < c->n_early; i++)
 		gantry__clog_append__free_unpacked(c->early[i], NULL);
 	c->n_early = 0;
 }
 
-void clog__direct_reset(struct clog *c)
+void clog__reset_direct_links(struct clog *c)
 {
 	c->direct = false;
 	c->leader_commit = c->commit_sent = c->waits_for = 0;
 	c->n_linked = 0;
 	for (size_t i = 0; i < c->n_members; i++)
 		c->n_linked += clog__has_link(c, c->members[i]);
-	early_drop(c);
+	drop_early_append(c);
 }
 
 void clog__fail(struct clog *c, const char *why)

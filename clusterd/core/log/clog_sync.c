@@ -19,7 +19,7 @@ void clog_mute(struct clog *c, bool mute)
 	c->mute = mute;
 }
 
-void clog__view(struct clog *c, uint64_t id, const uint32_t *members, size_t n)
+void clog__on_view_change(struct clog *c, uint64_t id, const uint32_t *members, size_t n)
 {
 	for (size_t i = 0; i < c->n_members; i++)
 		if (c->peers[i].sync)
@@ -37,19 +37,19 @@ void clog__view(struct clog *c, uint64_t id, const uint32_t *members, size_t n)
 		c->peers[i] = (struct clog_peer){.node = members[i]};
 	}
 	if (n) {
-		clog__round(c, 1, "a new view");
+		clog__begin_election_round(c, 1, "a new view");
 		return;
 	}
 	c->decided = c->established = false;
 	c->leader = 0;
 	c->n_statements = c->n_synced = 0;
-	clog__direct_reset(c);
-	clog__adopt_reset(c);
+	clog__reset_direct_links(c);
+	clog__catchup_reset(c);
 	clog__drop_proposals(c);
 	clog__set_phase(c, CLOG_IDLE, "corosync is not connected");
 }
 
-static bool more_advanced(const Gantry__ClogSync *a, uint32_t a_node, const Gantry__ClogSync *b, uint32_t b_node)
+static bool is_log_newer(const Gantry__ClogSync *a, uint32_t a_node, const Gantry__ClogSync *b, uint32_t b_node)
 {
 	if (MUTANT(shortest_log_wins))
 		return a->last_index < b->last_index;
@@ -60,7 +60,7 @@ static bool more_advanced(const Gantry__ClogSync *a, uint32_t a_node, const Gant
 	return a_node < b_node;
 }
 
-static size_t stated(const struct clog *c, const uint32_t *voters, size_t n)
+static size_t count_sync_votes(const struct clog *c, const uint32_t *voters, size_t n)
 {
 	size_t votes = 0;
 
@@ -71,17 +71,18 @@ static size_t stated(const struct clog *c, const uint32_t *voters, size_t n)
 
 static bool is_majority(const struct clog *c, const uint32_t *voters, size_t n)
 {
-	return stated(c, voters, n) >= n / 2 + !MUTANT(sync_one_vote_short);
+	return count_sync_votes(c, voters, n) >= n / 2 + !MUTANT(sync_one_vote_short);
 }
 
 /* Returns whether at least half of the voters have stated. That is sufficient in a cluster this small. */
 static bool is_half_or_more(const struct clog *c, const uint32_t *voters, size_t n)
 {
-	return !n || is_majority(c, voters, n) || (n <= CLOG_ALONE_VOTERS_MAX && 2 * stated(c, voters, n) == n);
+	return !n || is_majority(c, voters, n) ||
+	       (n <= CLOG_ALONE_VOTERS_MAX && 2 * count_sync_votes(c, voters, n) == n);
 }
 
 /* Returns whether the other voters are confirmed dead. */
-static bool rest_is_fenced(const struct clog *c, const uint32_t *voters, size_t n)
+static bool are_other_voters_fenced(const struct clog *c, const uint32_t *voters, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		bool counts =
@@ -103,7 +104,7 @@ static bool rest_is_fenced(const struct clog *c, const uint32_t *voters, size_t 
  * of them, so each of their disks has what they commit. While a change of the voters is not known to be committed,
  * quorums of the previous voters count as well. After half of the voters continued alone, the previous ones do not
  * count (clog__old_voters), and this half waits until one of them has seen that change committed. */
-static bool is_half(const struct clog *c, const Gantry__ClogSync *best)
+static bool can_half_form_quorum(const struct clog *c, const Gantry__ClogSync *best)
 {
 	if (best->voters_index > best->commit_index && !best->n_old_voters)
 		return false;
@@ -113,7 +114,7 @@ static bool is_half(const struct clog *c, const Gantry__ClogSync *best)
 
 /* Returns the newest request of an administrator, among the statements, to continue without the missing voters; 0:
  * none. */
-static uint64_t recovery_wanted(const struct clog *c)
+static uint64_t newest_recovery_request(const struct clog *c)
 {
 	uint64_t newest = 0;
 
@@ -127,13 +128,14 @@ static uint64_t recovery_wanted(const struct clog *c)
  * be lost. Each voter must have stated its position or be confirmed as gone, so nobody else can decide with this log.
  * If no voter remains, all members that are present state their position first, because any of them may have the newest
  * log. */
-static bool may_decide_alone(const struct clog *c, const Gantry__ClogSync *best)
+static bool can_minority_recover(const struct clog *c, const Gantry__ClogSync *best)
 {
-	bool enough = recovery_wanted(c) ? stated(c, best->voters, best->n_voters) || c->n_statements == c->n_members
-					 : is_half(c, best);
+	bool enough = newest_recovery_request(c)
+			      ? count_sync_votes(c, best->voters, best->n_voters) || c->n_statements == c->n_members
+			      : can_half_form_quorum(c, best);
 
-	return enough && rest_is_fenced(c, best->voters, best->n_voters) &&
-	       rest_is_fenced(c, best->old_voters, best->n_old_voters);
+	return enough && are_other_voters_fenced(c, best->voters, best->n_voters) &&
+	       are_other_voters_fenced(c, best->old_voters, best->n_old_voters);
 }
 
 static void add_sorted(uint32_t *nodes, size_t n, uint32_t node)
@@ -143,10 +145,10 @@ static void add_sorted(uint32_t *nodes, size_t n, uint32_t node)
 	nodes[n] = node;
 }
 
-static void set_deciding(struct clog *c, const Gantry__ClogSync *best, bool alone)
+static void set_deciding_voters(struct clog *c, const Gantry__ClogSync *best, bool alone)
 {
 	c->alone = alone;
-	c->deciding_recovery_ms = alone ? recovery_wanted(c) : 0;
+	c->deciding_recovery_ms = alone ? newest_recovery_request(c) : 0;
 	c->n_deciding_voters = c->n_deciding_old = 0;
 	c->deciding_voters = mem_realloc(c->deciding_voters, (best->n_voters + c->n_statements) * sizeof(uint32_t));
 	c->deciding_old = mem_realloc(c->deciding_old, (best->n_old_voters + 1) * sizeof(uint32_t));
@@ -155,21 +157,21 @@ static void set_deciding(struct clog *c, const Gantry__ClogSync *best, bool alon
 			c->deciding_voters[c->n_deciding_voters++] = best->voters[i];
 	/* No voter is left: every member with a log becomes one. */
 	for (size_t i = 0, none = !c->n_deciding_voters; none && i < c->n_statements; i++)
-		if (clog__peer(c, c->statements[i])->sync->last_index)
+		if (clog__find_peer(c, c->statements[i])->sync->last_index)
 			add_sorted(c->deciding_voters, c->n_deciding_voters++, c->statements[i]);
 	for (size_t i = 0; i < best->n_old_voters && !alone; i++)
 		c->deciding_old[c->n_deciding_old++] = best->old_voters[i];
 }
 
 /* Returns the most advanced statement so far, or NULL. */
-static const Gantry__ClogSync *best_statement(struct clog *c, uint32_t *ret_node)
+static const Gantry__ClogSync *most_advanced_sync(struct clog *c, uint32_t *ret_node)
 {
 	const Gantry__ClogSync *best = NULL;
 
 	for (size_t i = 0; i < c->n_statements; i++) {
-		const Gantry__ClogSync *s = clog__peer(c, c->statements[i])->sync;
+		const Gantry__ClogSync *s = clog__find_peer(c, c->statements[i])->sync;
 
-		if (best && !more_advanced(s, c->statements[i], best, *ret_node))
+		if (best && !is_log_newer(s, c->statements[i], best, *ret_node))
 			continue;
 		best = s;
 		*ret_node = c->statements[i];
@@ -177,57 +179,58 @@ static const Gantry__ClogSync *best_statement(struct clog *c, uint32_t *ret_node
 	return best;
 }
 
-bool clog_is_half(struct clog *c)
+bool clog_is_even_split(struct clog *c)
 {
 	uint32_t node;
-	const Gantry__ClogSync *best = c->phase == CLOG_SYNC && !c->decided ? best_statement(c, &node) : NULL;
+	const Gantry__ClogSync *best = c->phase == CLOG_SYNC && !c->decided ? most_advanced_sync(c, &node) : NULL;
 
-	return best && best->n_voters && is_half(c, best);
+	return best && best->n_voters && can_half_form_quorum(c, best);
 }
 
 /* Decides if the statements so far, in the order of their delivery, form a quorum. */
-static void try_decide(struct clog *c)
+static void try_elect_leader(struct clog *c)
 {
-	const Gantry__ClogSync *best = best_statement(c, &c->winner);
+	const Gantry__ClogSync *best = most_advanced_sync(c, &c->winner);
 	uint64_t accepted = 0;
 	bool quorum, alone = false;
 
 	if (!best->n_voters)
 		return;
 	quorum = is_majority(c, best->voters, best->n_voters) &&
-		 (!best->n_old_voters || stated(c, best->old_voters, best->n_old_voters) >= best->n_old_voters / 2 + 1);
+		 (!best->n_old_voters ||
+		  count_sync_votes(c, best->old_voters, best->n_old_voters) >= best->n_old_voters / 2 + 1);
 	if (!quorum)
-		alone = may_decide_alone(c, best);
+		alone = can_minority_recover(c, best);
 	if (!quorum && !alone)
 		return;
 	for (size_t i = 0; i < c->n_statements; i++)
-		if (clog__peer(c, c->statements[i])->sync->accepted_epoch > accepted)
-			accepted = clog__peer(c, c->statements[i])->sync->accepted_epoch;
+		if (clog__find_peer(c, c->statements[i])->sync->accepted_epoch > accepted)
+			accepted = clog__find_peer(c, c->statements[i])->sync->accepted_epoch;
 	c->decided = true;
 	/* Hosts that were given up may have had epochs that nobody here knows, and their agents goals of those. */
-	c->epoch = accepted + 1 + (alone && recovery_wanted(c) ? CLOG_RECOVERY_EPOCHS : 0);
+	c->epoch = accepted + 1 + (alone && newest_recovery_request(c) ? CLOG_RECOVERY_EPOCHS : 0);
 	c->base_index = best->last_index;
 	c->base_epoch = best->last_epoch;
 	c->winner_first = best->first_index;
-	set_deciding(c, best, alone);
-	clog__adopt_begin(c);
+	set_deciding_voters(c, best, alone);
+	clog__catchup_begin(c);
 }
 
 void clog__on_sync(struct clog *c, uint32_t sender, const Gantry__ClogSync *sync)
 {
-	struct clog_peer *p = clog__peer(c, sender);
+	struct clog_peer *p = clog__find_peer(c, sender);
 
 	/* A statement of an older view describes an earlier position. */
 	if (sync->view != c->view || !p || sync->round < c->round)
 		return;
 	/* A member found this round hung: all members leave it at this point of the order. */
 	if (sync->round > c->round)
-		clog__round(c, sync->round, "a member asked for a new round");
+		clog__begin_election_round(c, sync->round, "a member asked for a new round");
 	if (p->sync || c->decided)
 		return;
 	p->sync = pb_clone(sync);
 	c->statements[c->n_statements++] = sender;
-	try_decide(c);
+	try_elect_leader(c);
 }
 
 void clog__sync_tick(struct clog *c)
@@ -238,12 +241,12 @@ void clog__sync_tick(struct clog *c)
 		return;
 	clog_get_status(c, &status);
 	if (status.phase == CLOG_SYNC && status.n_voters && c->now_ms - c->sync_since_ms >= CLOG_SYNC_STUCK_MS)
-		clog__next_round(c, "the sync does not come to a decision");
+		clog__restart_election(c, "the sync does not come to a decision");
 	else if (c->now_ms - c->sync_sent_ms >= CLOG_SYNC_REPEAT_MS)
 		clog__send_sync(c);
 }
 
-void clog__fenced(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms)
+void clog__on_fenced(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms)
 {
 	if (c->phase != CLOG_SYNC || c->decided)
 		return;
@@ -253,7 +256,7 @@ void clog__fenced(struct clog *c, const uint32_t *nodes, size_t n, uint64_t reco
 	for (size_t i = 0; i < n; i++)
 		if (!clog__is_voter(c->members, c->n_members, nodes[i]))
 			c->fenced[c->n_fenced++] = nodes[i];
-	clog__next_round(c, "the other voters are confirmed dead");
+	clog__restart_election(c, "the other voters are confirmed dead");
 }
 
 /* Returns the voters by the newest log known here: the decision's, the best statement's, or our own. */
@@ -308,7 +311,7 @@ void clog_get_status(const struct clog *c, struct clog_status *ret)
 			ret->n_voters ? "sync: waiting for a quorum's statements" : "empty: not part of a cluster yet";
 		break;
 	case CLOG_ADOPT:
-		ret->text = c->asking ? "catching up" : "sync: waiting for a quorum to adopt the log";
+		ret->text = c->querying ? "catching up" : "sync: waiting for a quorum to adopt the log";
 		break;
 	case CLOG_NORMAL:
 		ret->text = "normal";

@@ -7,17 +7,17 @@
 #include "clusterd/core/sched/sched.h"
 #include "lib/base/cleanup.h"
 
-#define ASKED(x) GANTRY__PLAN_QUESTION__PLAN_QUESTION_##x
+#define QUERY(x) GANTRY__PLAN_QUERY__PLAN_QUERY_##x
 
 static const char *host_at(const struct model *m, int i)
 {
 	return i >= 0 ? m->state->hosts[i]->name : NULL;
 }
 
-static void add_breaches(const struct model *m, struct sched *s, Gantry__CtlPlanned *planned)
+static void add_rule_violations(const struct model *m, struct sched *s, Gantry__CtlPlanned *planned)
 {
 	struct sched_breach found[LIMIT_RULES];
-	size_t n = sched_breaches(s, found, ARRAY_SIZE(found));
+	size_t n = sched_rule_violations(s, found, ARRAY_SIZE(found));
 
 	for (size_t i = 0; i < n && i < ARRAY_SIZE(found); i++) {
 		const Gantry__PlacementRule *rule = m->state->rules[found[i].rule];
@@ -31,7 +31,7 @@ static void add_breaches(const struct model *m, struct sched *s, Gantry__CtlPlan
 	}
 }
 
-static void add_results(const struct model *m, struct sched *s, size_t domain, Gantry__CtlPlanned *planned)
+static void add_host_scores(const struct model *m, struct sched *s, size_t domain, Gantry__CtlPlanned *planned)
 {
 	_cleanup_free_ struct sched_result *verdicts = mem_alloc(m->state->n_hosts * sizeof(*verdicts));
 
@@ -43,10 +43,10 @@ static void add_results(const struct model *m, struct sched *s, size_t domain, G
 		pb_set_string(&v->filter, verdicts[i].filter);
 		pb_set_string(&v->why, verdicts[i].why);
 		v->score = verdicts[i].score;
-		for (size_t k = 0; !verdicts[i].filter && sched_part_name(k); k++) {
+		for (size_t k = 0; !verdicts[i].filter && sched_score_part_name(k); k++) {
 			Gantry__PlanPart *part = PB_NEW(Gantry__PlanPart, gantry__plan_part__init);
 
-			pb_set_string(&part->name, sched_part_name(k));
+			pb_set_string(&part->name, sched_score_part_name(k));
 			part->points = verdicts[i].parts[k];
 			PB_APPEND(v, parts, part);
 		}
@@ -71,43 +71,44 @@ static void add_plan(const struct model *m, const struct sched_plan *plan, Gantr
 }
 
 /* Uses the same functions as the leader. */
-static int balance(const struct model *m, struct planner *p, const struct planner_loads *loads,
-		   Gantry__CtlPlanned *planned)
+static int explain_balance(const struct model *m, struct planner *p, const struct planner_loads *loads,
+			   Gantry__CtlPlanned *planned)
 {
 	struct sched_plan found = {0};
 	int rc = manager_balance_plan(m, p, &found);
 
 	add_plan(m, &found, planned);
-	pb_set_string(&planned->waits, manager_balance_waits(m, loads));
+	pb_set_string(&planned->waits, manager_balance_wait_reason(m, loads));
 	sched_plan_clear(&found);
 	return rc;
 }
 
-static int answer(const struct model *m, const struct explain_by *by, const Gantry__CtlPlanAsk *ask,
-		  Gantry__CtlPlanned **ret, struct err *err)
+static int explain_query(const struct model *m, const struct explain_by *by, const Gantry__CtlPlanRequest *request,
+			 Gantry__CtlPlanned **ret, struct err *err)
 {
-	const Gantry__Domain *d = ask->question == ASKED(START) ? model_domain(m, ask->name) : NULL;
+	const Gantry__Domain *d = request->query == QUERY(START) ? model_domain(m, request->name) : NULL;
 	Gantry__CtlPlanned *planned;
 	struct planner *p;
 	int rc = 0;
 
-	if (ask->question == ASKED(START) && !d)
-		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", ask->name);
-	if ((ask->question == ASKED(DRAIN) || ask->question == ASKED(MODE)) && !model_host(m, ask->name))
+	if (request->query == QUERY(START) && !d)
+		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'",
+				      request->name);
+	if ((request->query == QUERY(DRAIN) || request->query == QUERY(MODE)) && !model_host(m, request->name))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'",
-				      ask->name);
+				      request->name);
 	p = planner_new_measured(m, NULL, &by->loads, by->wall_ms);
 	planned = PB_NEW(Gantry__CtlPlanned, gantry__ctl_planned__init);
-	if (ask->question == ASKED(RULES))
-		add_breaches(m, planner_sched(p), planned);
+	if (request->query == QUERY(RULES))
+		add_rule_violations(m, planner_sched(p), planned);
 	else if (d)
-		add_results(m, planner_sched(p), model_domain_position(m, d->id), planned);
-	else if (ask->question == ASKED(DRAIN))
-		manager_drain_predict(m, p, model_host(m, ask->name), planned);
-	else if (ask->question == ASKED(MODE))
-		manager_mode_predict(m, p, model_host(m, ask->name), planned);
+		add_host_scores(m, planner_sched(p), model_domain_position(m, d->id), planned);
+	else if (request->query == QUERY(DRAIN))
+		manager_drain_predict(m, p, model_host(m, request->name), planned);
+	else if (request->query == QUERY(MODE))
+		manager_mode_predict(m, p, model_host(m, request->name), planned);
 	else
-		rc = balance(m, p, &by->loads, planned);
+		rc = explain_balance(m, p, &by->loads, planned);
 	planner_free(p);
 	if (rc < 0) {
 		gantry__ctl_planned__free_unpacked(planned, NULL);
@@ -117,35 +118,35 @@ static int answer(const struct model *m, const struct explain_by *by, const Gant
 	return 0;
 }
 
-int explain(const struct model *m, const struct explain_by *by, const Gantry__CtlPlanAsk *ask, Gantry__CtlPlanned **ret,
-	    struct err *err)
+int explain(const struct model *m, const struct explain_by *by, const Gantry__CtlPlanRequest *request,
+	    Gantry__CtlPlanned **ret, struct err *err)
 {
 	Gantry__CmdDomainCreate create = GANTRY__CMD_DOMAIN_CREATE__INIT;
 	Gantry__CmdHostMode mode = GANTRY__CMD_HOST_MODE__INIT;
-	Gantry__CtlPlanAsk by_name = *ask;
+	Gantry__CtlPlanRequest by_name = *request;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	struct model with;
 	int rc;
 
-	if (ask->question == ASKED(MODE)) {
-		mode.host = ask->name;
-		mode.mode = ask->mode;
-		mode.drain = ask->drain;
-		mode.stay = ask->stay;
+	if (request->query == QUERY(MODE)) {
+		mode.host = request->name;
+		mode.mode = request->mode;
+		mode.drain = request->drain;
+		mode.stay = request->stay;
 		command.body_case = GANTRY__COMMAND__BODY_HOST_MODE;
 		command.host_mode = &mode;
-	} else if (ask->spec) {
-		create.spec = ask->spec;
-		by_name.name = ask->spec->uuid;
+	} else if (request->spec) {
+		create.spec = request->spec;
+		by_name.name = request->spec->uuid;
 		command.body_case = GANTRY__COMMAND__BODY_DOMAIN_CREATE;
 		command.domain_create = &create;
 	} else {
-		return answer(m, by, ask, ret, err);
+		return explain_query(m, by, request, ret, err);
 	}
-	rc = model_after(m, &command, &with, err);
+	rc = model_copy_after_command(m, &command, &with, err);
 	if (rc < 0)
 		return rc;
-	rc = answer(&with, by, &by_name, ret, err);
+	rc = explain_query(&with, by, &by_name, ret, err);
 	model_free(&with);
 	return rc;
 }

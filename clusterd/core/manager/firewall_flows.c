@@ -29,7 +29,7 @@ struct firewall_flows *firewall_flows_refused(const struct model *m, const Gantr
 	size_t n = 0;
 
 	f->out = PB_NEW(Gantry__CtlFirewallFlows, gantry__ctl_firewall_flows__init);
-	f->owners = firewall_owners_of(m->state);
+	f->owners = firewall_owners_build(m->state);
 	for (size_t i = 0; i < f->owners.n; i++)
 		if (access_sees(m, user, domain_by_id(m, f->owners.list[i].domain)))
 			f->owners.list[n++] = f->owners.list[i];
@@ -37,7 +37,7 @@ struct firewall_flows *firewall_flows_refused(const struct model *m, const Gantr
 	return f;
 }
 
-static bool is_of_firewall(const Gantry__Command *command)
+static bool is_firewall_command(const Gantry__Command *command)
 {
 	switch (command ? command->body_case : GANTRY__COMMAND__BODY__NOT_SET) {
 	case GANTRY__COMMAND__BODY_FIREWALL_ADD:
@@ -59,12 +59,12 @@ int firewall_flows_changed_by(const struct model *m, const Gantry__Command *comm
 	struct model after;
 	int rc;
 
-	if (!is_of_firewall(command))
+	if (!is_firewall_command(command))
 		return err_set_status(err, EINVAL, STATUS(USAGE), "only a change of a rule set can be tried on flows");
 	/* The header is the client's, and could name another request, whose stored result would be the answer. */
 	body.body_case = command->body_case;
 	body.firewall_add = command->firewall_add; /* a union: each body has this place */
-	rc = model_after(m, &body, &after, err);
+	rc = model_copy_after_command(m, &body, &after, err);
 	if (rc < 0)
 		return rc;
 	sets.firewall_sets = after.state->firewall_sets;
@@ -95,12 +95,12 @@ static void add_peers(struct peers *peers, const struct firewall_flows *f, const
 			peers->n++;
 }
 
-static bool peer_is(void *data, const char *word)
+static bool peer_matches(void *data, const char *name)
 {
 	const struct peers *peers = data;
 
 	for (size_t i = 0; i < peers->n; i++)
-		if (firewall_names(word, peers->list[i]))
+		if (firewall_selects_domain(name, peers->list[i]))
 			return true;
 	return false;
 }
@@ -110,21 +110,21 @@ struct sets {
 	size_t n;
 };
 
-static bool allows(const struct sets *sets, const Gantry__FirewallFlow *flow, struct peers *peers)
+static bool is_flow_allowed(const struct sets *sets, const Gantry__FirewallFlow *flow, struct peers *peers)
 {
 	uint8_t ip[FIREWALL_IP_BYTES];
 	const struct firewall_packet packet = {
-		flow->direction, (uint8_t)flow->ip_protocol, (uint16_t)flow->port, ip, peer_is, peers};
+		flow->direction, (uint8_t)flow->ip_protocol, (uint16_t)flow->port, ip, peer_matches, peers};
 
 	/* No rule allows a frame that is not IP. */
 	if (!firewall_ip_parse(flow->peer_ip, ip))
-		return !firewall_closes(sets->list, sets->n, flow->direction);
+		return !firewall_is_default_deny(sets->list, sets->n, flow->direction);
 	return firewall_decide(sets->list, sets->n, &packet).allowed;
 }
 
 /* ---- the list ------------------------------------------------------------------ */
 
-static int by_flow(const void *a, const void *b)
+static int compare_by_flow(const void *a, const void *b)
 {
 	const Gantry__FirewallDomainFlow *x = *(Gantry__FirewallDomainFlow *const *)a,
 					 *y = *(Gantry__FirewallDomainFlow *const *)b;
@@ -135,31 +135,31 @@ static int by_flow(const void *a, const void *b)
 	return order ?: COMPARE(x->spoofed, y->spoofed);
 }
 
-static int newest_first(const void *a, const void *b)
+static int compare_newest_first(const void *a, const void *b)
 {
 	return COMPARE((*(Gantry__FirewallDomainFlow *const *)b)->last_ms,
 		       (*(Gantry__FirewallDomainFlow *const *)a)->last_ms)
-		       ?: by_flow(a, b);
+		       ?: compare_by_flow(a, b);
 }
 
 /* Adds up equal flows, sorts them, and drops the oldest ones beyond the limit. */
-static void tidy(struct firewall_flows *f)
+static void merge_and_trim_flows(struct firewall_flows *f)
 {
 	Gantry__CtlFirewallFlows *out = f->out;
 
 	if (!out->n_flows)
 		return;
-	qsort(out->flows, out->n_flows, sizeof(*out->flows), by_flow);
+	qsort(out->flows, out->n_flows, sizeof(*out->flows), compare_by_flow);
 	for (size_t i = out->n_flows - 1; i > 0; i--) {
 		Gantry__FirewallDomainFlow *kept = out->flows[i - 1], *same = out->flows[i];
 
-		if (by_flow(&kept, &same) != 0)
+		if (compare_by_flow(&kept, &same) != 0)
 			continue;
 		kept->count += same->count;
 		kept->last_ms = same->last_ms > kept->last_ms ? same->last_ms : kept->last_ms;
 		PB_REMOVE(out, flows, i);
 	}
-	qsort(out->flows, out->n_flows, sizeof(*out->flows), newest_first);
+	qsort(out->flows, out->n_flows, sizeof(*out->flows), compare_newest_first);
 	f->cut = f->cut || out->n_flows > LIMIT_FIREWALL_SHOWN_FLOWS;
 	while (out->n_flows > LIMIT_FIREWALL_SHOWN_FLOWS)
 		PB_REMOVE(out, flows, out->n_flows - 1);
@@ -172,7 +172,7 @@ static void add_flow(struct firewall_flows *f, const Gantry__Domain *d, const Ga
 
 	pb_set_string(&row->domain, d->spec->name);
 	row->direction = flow->direction;
-	row->service = *flow->peer_ip ? firewall_service_text((uint8_t)flow->ip_protocol, (uint16_t)flow->port)
+	row->service = *flow->peer_ip ? firewall_service_to_string((uint8_t)flow->ip_protocol, (uint16_t)flow->port)
 				      : str_printf("ether/0x%04x", flow->port);
 	pb_set_string(&row->peer_ip, flow->peer_ip);
 	pb_set_string(&row->peer_mac, flow->peer_mac);
@@ -186,11 +186,11 @@ static void add_flow(struct firewall_flows *f, const Gantry__Domain *d, const Ga
 	row->last_ms = flow->last_ms;
 	PB_APPEND(f->out, flows, row);
 	if (f->out->n_flows >= 2 * LIMIT_FIREWALL_SHOWN_FLOWS)
-		tidy(f);
+		merge_and_trim_flows(f);
 }
 
-size_t firewall_flows_take(struct firewall_flows *f, const struct model *m, const Gantry__FirewallSeen *seen,
-			   size_t from)
+size_t firewall_flows_add_batch(struct firewall_flows *f, const struct model *m, const Gantry__FirewallSeen *seen,
+				size_t from)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(m, seen->uuid);
 	size_t end = from + AT_ONCE < seen->n_flows ? from + AT_ONCE : seen->n_flows;
@@ -202,8 +202,8 @@ size_t firewall_flows_take(struct firewall_flows *f, const struct model *m, cons
 		f->out->since_ms = seen->since_ms;
 	f->incomplete = f->incomplete || seen->incomplete;
 	f->out->judged += end - from;
-	now.n = f->after ? firewall_sets_of(m->state, d, now.list) : 0;
-	then.n = f->after ? firewall_sets_of(f->after, d, then.list) : 0;
+	now.n = f->after ? firewall_sets_of_domain(m->state, d, now.list) : 0;
+	then.n = f->after ? firewall_sets_of_domain(f->after, d, then.list) : 0;
 	for (size_t i = from; i < end; i++) {
 		const Gantry__FirewallFlow *flow = seen->flows[i];
 		struct peers peers = {0};
@@ -211,18 +211,18 @@ size_t firewall_flows_take(struct firewall_flows *f, const struct model *m, cons
 
 		add_peers(&peers, f, m, flow->peer_ip);
 		add_peers(&peers, f, m, flow->peer_mac);
-		refused = f->after ? !allows(&then, flow, &peers) : flow->refused;
-		if (f->after ? !flow->spoofed && refused == allows(&now, flow, &peers) : refused)
+		refused = f->after ? !is_flow_allowed(&then, flow, &peers) : flow->refused;
+		if (f->after ? !flow->spoofed && refused == is_flow_allowed(&now, flow, &peers) : refused)
 			add_flow(f, d, flow, &peers, refused);
 	}
 	return end;
 }
 
-Gantry__CtlFirewallFlows *firewall_flows_end(struct firewall_flows *f, uint64_t now_ms)
+Gantry__CtlFirewallFlows *firewall_flows_finish(struct firewall_flows *f, uint64_t now_ms)
 {
 	Gantry__CtlFirewallFlows *out = f->out;
 
-	tidy(f);
+	merge_and_trim_flows(f);
 	if (out->since_ms && out->since_ms + LIMIT_FIREWALL_SEEN_S * 1000 < now_ms)
 		out->since_ms = now_ms - LIMIT_FIREWALL_SEEN_S * 1000;
 	if (f->cut)

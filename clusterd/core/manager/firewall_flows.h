@@ -14,7 +14,7 @@ int firewall_flows_changed_by(const struct model *m, const Gantry__Command *comm
 			      struct err *err);
 /* Takes a few of the flows, starting at `from`, so that a call is short even with many rules. Returns where to
  * continue; seen->n_flows: all are taken. */
-size_t firewall_flows_take(struct firewall_flows *f, const struct model *m, const Gantry__FirewallSeen *seen,
-			   size_t from);
+size_t firewall_flows_add_batch(struct firewall_flows *f, const struct model *m, const Gantry__FirewallSeen *seen,
+				size_t from);
 /* Returns the newest LIMIT_FIREWALL_SHOWN_FLOWS, and frees f. now_ms: wall clock. Owner: caller. */
-Gantry__CtlFirewallFlows *firewall_flows_end(struct firewall_flows *f, uint64_t now_ms);
+Gantry__CtlFirewallFlows *firewall_flows_finish(struct firewall_flows *f, uint64_t now_ms);

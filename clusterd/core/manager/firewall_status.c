@@ -6,7 +6,7 @@
 #include "lib/cluster/firewall.h"
 #include "clusterd/core/model/model_internal.h"
 
-static int by_name(const void *a, const void *b)
+static int compare_by_name(const void *a, const void *b)
 {
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
@@ -23,13 +23,13 @@ static void add_domains(const Gantry__ClusterModel *s, const Gantry__FirewallSet
 		covered[i] = true;
 		names[status->domain_count++] = s->domains[i]->spec->name;
 	}
-	qsort(names, status->domain_count, sizeof(*names), by_name);
+	qsort(names, status->domain_count, sizeof(*names), compare_by_name);
 	pb_strings_set(&status->domains, &status->n_domains, names,
 		       status->domain_count < shown ? status->domain_count : shown);
 	free(names);
 }
 
-static Gantry__FirewallSetStatus *status_of(const Gantry__FirewallSet *set)
+static Gantry__FirewallSetStatus *rule_set_status_new(const Gantry__FirewallSet *set)
 {
 	Gantry__FirewallSetStatus *status = PB_NEW(Gantry__FirewallSetStatus, gantry__firewall_set_status__init);
 
@@ -40,7 +40,7 @@ static Gantry__FirewallSetStatus *status_of(const Gantry__FirewallSet *set)
 			PB_NEW(Gantry__FirewallRuleStatus, gantry__firewall_rule_status__init);
 
 		rule->id = set->rules[i]->id;
-		rule->text = firewall_rule_text(set->rules[i]);
+		rule->text = firewall_rule_to_string(set->rules[i]);
 		pb_set_string(&rule->comment, set->rules[i]->comment);
 		PB_APPEND(status, rules, rule);
 	}
@@ -53,17 +53,17 @@ int firewall_status_new(const struct model *m, const char *only, Gantry__CtlFire
 	Gantry__CtlFirewallSets *all;
 	bool *covered;
 
-	if (*only && !firewall_set_named(s, only))
+	if (*only && !firewall_find_set(s, only))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no rule set '%.200s'; see 'clusterctl fw list'",
 				      only);
 	all = PB_NEW(Gantry__CtlFirewallSets, gantry__ctl_firewall_sets__init);
 	covered = mem_alloc(s->n_domains + 1);
 	for (size_t i = 0; i < s->n_firewall_sets; i++) {
-		Gantry__FirewallSetStatus *status = status_of(s->firewall_sets[i]);
+		Gantry__FirewallSetStatus *status = rule_set_status_new(s->firewall_sets[i]);
 
 		add_domains(s, s->firewall_sets[i], covered, status,
 			    LIMIT_FIREWALL_SHOWN_DOMAINS / (*only ? 1 : s->n_firewall_sets));
-		if (!*only || model_is(status->name, only))
+		if (!*only || model_str_equal(status->name, only))
 			PB_APPEND(all, sets, status);
 		else
 			gantry__firewall_set_status__free_unpacked(status, NULL);

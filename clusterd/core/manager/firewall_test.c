@@ -9,7 +9,7 @@
 
 #define IN GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_IN
 #define OUT GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_OUT
-#define PEERS_SAID 6
+#define MAX_PEERS_SHOWN 6
 #define NOTE(tested, ...)                                                                                              \
 	pb_array_insert(&(tested)->notes, &(tested)->n_notes, (tested)->n_notes, str_printf(__VA_ARGS__))
 
@@ -23,7 +23,7 @@ struct side {
 	bool known;	 /* the other side's firewall recognises d */
 };
 
-static bool card_has(const Gantry__Nic *nic, const uint8_t *ip)
+static bool nic_has_address(const Gantry__Nic *nic, const uint8_t *ip)
 {
 	uint8_t own[FIREWALL_IP_BYTES];
 
@@ -33,7 +33,7 @@ static bool card_has(const Gantry__Nic *nic, const uint8_t *ip)
 	return false;
 }
 
-static int find_side(const struct model *m, const char *text, struct side *ret, struct err *err)
+static int resolve_endpoint(const struct model *m, const char *text, struct side *ret, struct err *err)
 {
 	struct firewall_owners owners;
 	const struct firewall_owner *owner;
@@ -45,7 +45,7 @@ static int find_side(const struct model *m, const char *text, struct side *ret, 
 			      : err_set_status(err, ENOENT, STATUS(NO_SUCH),
 					       "'%.200s' is no domain and no IP address; see 'clusterctl list'", text);
 	}
-	owners = firewall_owners_of(m->state);
+	owners = firewall_owners_build(m->state);
 	if (firewall_owners_find(&owners, text, &owner))
 		ret->d = m->state->domains[model_domain_position(m, owner->domain)];
 	firewall_owners_free(&owners);
@@ -54,31 +54,31 @@ static int find_side(const struct model *m, const char *text, struct side *ret, 
 
 /* ---- the way between the two --------------------------------------------------- */
 
-/* Returns the i-th card of the side if the connection can use it, or NULL. */
-static const Gantry__Nic *card_at(const struct side *side, size_t i)
+/* Returns the i-th NIC of the side if the connection can use it, or NULL. */
+static const Gantry__Nic *usable_nic_at(const struct side *side, size_t i)
 {
 	const Gantry__Nic *nic = side->d->spec->nics[i];
 
-	return !side->by_address || card_has(nic, side->ip) ? nic : NULL;
+	return !side->by_address || nic_has_address(nic, side->ip) ? nic : NULL;
 }
 
-static size_t cards_of(const struct side *side)
+static size_t count_nics(const struct side *side)
 {
 	return side->d ? side->d->spec->n_nics : 0;
 }
 
-/* Chooses two cards in the same Ethernet segment, and returns true; otherwise the first card of each side. */
-static bool choose_cards(struct side *from, struct side *to)
+/* Chooses two NICs in the same Ethernet segment, and returns true; otherwise the first NIC of each side. */
+static bool choose_nics(struct side *from, struct side *to)
 {
-	for (size_t i = cards_of(from); i-- > 0;)
-		from->nic = card_at(from, i) ?: from->nic;
-	for (size_t k = cards_of(to); k-- > 0;)
-		to->nic = card_at(to, k) ?: to->nic;
-	for (size_t i = 0; i < cards_of(from); i++) {
-		for (size_t k = 0; k < cards_of(to); k++) {
-			const Gantry__Nic *a = card_at(from, i), *b = card_at(to, k);
+	for (size_t i = count_nics(from); i-- > 0;)
+		from->nic = usable_nic_at(from, i) ?: from->nic;
+	for (size_t k = count_nics(to); k-- > 0;)
+		to->nic = usable_nic_at(to, k) ?: to->nic;
+	for (size_t i = 0; i < count_nics(from); i++) {
+		for (size_t k = 0; k < count_nics(to); k++) {
+			const Gantry__Nic *a = usable_nic_at(from, i), *b = usable_nic_at(to, k);
 
-			if (!a || !b || !model_is(a->bridge, b->bridge) || !model_is(a->vlan, b->vlan))
+			if (!a || !b || !model_str_equal(a->bridge, b->bridge) || !model_str_equal(a->vlan, b->vlan))
 				continue;
 			from->nic = a;
 			to->nic = b;
@@ -88,23 +88,24 @@ static bool choose_cards(struct side *from, struct side *to)
 	return false;
 }
 
-static void identify(struct side *side, bool neighbours)
+static void identify_endpoint(struct side *side, bool neighbours)
 {
 	const char *list = side->nic ? side->nic->ip : "";
 
 	side->has_ip = side->by_address || firewall_ip_next(&list, side->ip);
-	/* For a domain that has no card yet, the user wants to know what the rules say of it. */
+	/* For a domain that has no NIC yet, the user wants to know what the rules say of it. */
 	side->known = side->d && (neighbours || side->has_ip || !side->nic);
 }
 
 /* Finds out what the firewall of each side sees of the other one. */
-static void find_way(const struct model *m, struct side *from, struct side *to, Gantry__CtlFirewallTested *out)
+static void resolve_packet_path(const struct model *m, struct side *from, struct side *to,
+				Gantry__CtlFirewallTested *out)
 {
-	bool neighbours = choose_cards(from, to);
+	bool neighbours = choose_nics(from, to);
 	const Gantry__Network *n = from->nic ? model_network(m, from->nic->bridge) : NULL;
 
-	identify(from, neighbours);
-	identify(to, neighbours);
+	identify_endpoint(from, neighbours);
+	identify_endpoint(to, neighbours);
 	if (!neighbours && to->d && n && n->type == GANTRY__NETWORK_TYPE__NETWORK_TYPE_NAT) {
 		from->has_ip = from->known = false;
 		NOTE(out, "%s is behind the NAT of network %s, so %s sees the address of a host instead",
@@ -114,48 +115,49 @@ static void find_way(const struct model *m, struct side *from, struct side *to, 
 
 /* ---- verdicts ------------------------------------------------------------------ */
 
-static bool peer_is(void *data, const char *word)
+static bool peer_matches(void *data, const char *name)
 {
 	const struct side *peer = data;
 
-	return peer->known && firewall_names(word, peer->d);
+	return peer->known && firewall_selects_domain(name, peer->d);
 }
 
 /* Says what the set allows of the packet's service, and notes rules that would match if more were known of the peer. */
-static void say_refusal(const Gantry__FirewallSet *set, const struct firewall_packet *packet, struct buf *why,
-			bool *ret_unsure)
+static void explain_denial(const Gantry__FirewallSet *set, const struct firewall_packet *packet, struct buf *why,
+			   bool *ret_unsure)
 {
-	_cleanup_free_ char *service = firewall_service_text(packet->ip_protocol, packet->port);
+	_cleanup_free_ char *service = firewall_service_to_string(packet->ip_protocol, packet->port);
 	const struct side *peer = packet->data;
 	size_t n = 0;
 
 	buf_printf(why, "%s%s, which ", why->len ? "; and by " : "refused by ", set->name);
 	for (size_t i = 0; i < set->n_rules; i++) {
-		const char *word = set->rules[i]->peer;
+		const char *name = set->rules[i]->peer;
 
 		if (!firewall_rule_covers(set->rules[i], packet))
 			continue;
 		*ret_unsure = *ret_unsure ||
-			      (firewall_is_domains(word) ? peer->d && firewall_names(word, peer->d) : !peer->has_ip);
+			      (firewall_is_domain_selector(name) ? peer->d && firewall_selects_domain(name, peer->d)
+								 : !peer->has_ip);
 		if (!n)
-			buf_printf(why, "allows %s only %s %s", service, packet->direction == IN ? "from" : "to", word);
-		else if (n <= PEERS_SAID)
-			buf_printf(why, ", %s", n < PEERS_SAID ? word : "...");
+			buf_printf(why, "allows %s only %s %s", service, packet->direction == IN ? "from" : "to", name);
+		else if (n <= MAX_PEERS_SHOWN)
+			buf_printf(why, ", %s", n < MAX_PEERS_SHOWN ? name : "...");
 		n++;
 	}
 	if (!n)
-		buf_printf(why, "has no '%s' rule for %s", firewall_direction_word(packet->direction), service);
+		buf_printf(why, "has no '%s' rule for %s", firewall_direction_to_string(packet->direction), service);
 }
 
-static char *explain(const Gantry__FirewallSet *const *sets, size_t n, const struct firewall_packet *packet,
-		     Gantry__FirewallVerdict *verdict, bool *ret_unsure)
+static char *explain_verdict(const Gantry__FirewallSet *const *sets, size_t n, const struct firewall_packet *packet,
+			     Gantry__FirewallVerdict *verdict, bool *ret_unsure)
 {
 	struct firewall_verdict decided = firewall_decide(sets, n, packet);
 	struct buf why = {0};
 
 	verdict->allowed = decided.allowed;
 	if (decided.rule) {
-		_cleanup_free_ char *text = firewall_rule_text(decided.rule);
+		_cleanup_free_ char *text = firewall_rule_to_string(decided.rule);
 
 		pb_string_append(&verdict->sets, &verdict->n_sets, decided.set->name);
 		verdict->rule_id = decided.rule->id;
@@ -166,37 +168,37 @@ static char *explain(const Gantry__FirewallSet *const *sets, size_t n, const str
 	if (decided.allowed)
 		return str_dup(n ? "allowed, because its sets have no 'out' rule" : "allowed, because it uses no set");
 	for (size_t i = 0; i < n; i++)
-		if (firewall_closes(&sets[i], 1, packet->direction))
-			say_refusal(sets[i], packet, &why, ret_unsure);
+		if (firewall_is_default_deny(&sets[i], 1, packet->direction))
+			explain_denial(sets[i], packet, &why, ret_unsure);
 	return (char *)buf_str(&why);
 }
 
-static void judge(const struct model *m, const struct side *side, struct side *peer, struct firewall_packet packet,
-		  Gantry__CtlFirewallTested *out)
+static void evaluate_endpoint(const struct model *m, const struct side *side, struct side *peer,
+			      struct firewall_packet packet, Gantry__CtlFirewallTested *out)
 {
 	Gantry__FirewallVerdict *verdict = PB_NEW(Gantry__FirewallVerdict, gantry__firewall_verdict__init);
-	const Gantry__Nic *unfiltered = firewall_unfiltered_card(m->state, side->d);
+	const Gantry__Nic *unfiltered = firewall_unfiltered_nic(m->state, side->d);
 	const Gantry__FirewallSet *sets[LIMIT_FIREWALL_SETS];
-	size_t n = firewall_sets_of(m->state, side->d, sets);
+	size_t n = firewall_sets_of_domain(m->state, side->d, sets);
 	const char *name = side->d->spec->name;
 	bool unsure = false;
 
 	packet.peer_ip = peer->has_ip ? peer->ip : NULL;
-	packet.peer_is = peer_is;
+	packet.peer_is = peer_matches;
 	packet.data = peer;
 	pb_set_string(&verdict->domain, name);
 	verdict->direction = packet.direction;
-	verdict->why = explain(sets, n, &packet, verdict, &unsure);
+	verdict->why = explain_verdict(sets, n, &packet, verdict, &unsure);
 	PB_APPEND(out, verdicts, verdict);
 	out->allowed = out->allowed && verdict->allowed;
 	if (unsure && peer->nic && !*peer->nic->ip)
-		NOTE(out, "the card of %s has no ip=, so %s", peer->d->spec->name,
+		NOTE(out, "the NIC of %s has no ip=, so %s", peer->d->spec->name,
 		     peer->known ? "rules for subnets are left out here: test them with its address"
 				 : "the firewall does not recognise it in another network: set one");
 	if (!side->nic)
-		NOTE(out, "%s has no network card", name);
+		NOTE(out, "%s has no NIC", name);
 	if (n && unfiltered)
-		NOTE(out, "the firewall cannot filter the card of %s in the SR-IOV network %s", name,
+		NOTE(out, "the firewall cannot filter the NIC of %s in the SR-IOV network %s", name,
 		     unfiltered->bridge);
 }
 
@@ -207,7 +209,7 @@ int firewall_test(const struct model *m, const Gantry__CtlFirewallTest *test, Ga
 	struct side from = {0}, to = {0};
 	int rc = firewall_service_parse(test->service, &packet, err);
 
-	rc = rc ?: find_side(m, test->from, &from, err) ?: find_side(m, test->to, &to, err);
+	rc = rc ?: resolve_endpoint(m, test->from, &from, err) ?: resolve_endpoint(m, test->to, &to, err);
 	if (rc < 0)
 		return rc;
 	if (from.d == to.d)
@@ -216,12 +218,12 @@ int firewall_test(const struct model *m, const Gantry__CtlFirewallTest *test, Ga
 					     : "neither address is in the ip= of a domain; name the domain instead");
 	*ret = PB_NEW(Gantry__CtlFirewallTested, gantry__ctl_firewall_tested__init);
 	(*ret)->allowed = true;
-	find_way(m, &from, &to, *ret);
+	resolve_packet_path(m, &from, &to, *ret);
 	packet.direction = OUT;
 	if (from.d)
-		judge(m, &from, &to, packet, *ret);
+		evaluate_endpoint(m, &from, &to, packet, *ret);
 	packet.direction = IN;
 	if (to.d)
-		judge(m, &to, &from, packet, *ret);
+		evaluate_endpoint(m, &to, &from, packet, *ret);
 	return 0;
 }

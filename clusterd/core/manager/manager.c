@@ -35,7 +35,7 @@ static void step_clear(struct manager *mgr)
 	mgr->first = NULL;
 }
 
-static void forget_loads(struct manager *mgr)
+static void clear_host_loads(struct manager *mgr)
 {
 	for (size_t i = 0; i < mgr->loads.n; i++)
 		gantry__host_soft__free_unpacked((Gantry__HostSoft *)mgr->loads.hosts[i], NULL);
@@ -55,7 +55,7 @@ void manager_free(struct manager *mgr)
 		return;
 	step_clear(mgr);
 	planner_free(mgr->planner);
-	forget_loads(mgr);
+	clear_host_loads(mgr);
 	free(mgr->watched);
 	free(mgr->members);
 	free(mgr->nodes);
@@ -96,26 +96,26 @@ static void pending_prune(struct manager *mgr)
 /* ---- what is kept between steps (docs/internals/model.md) -------------------- */
 
 /* Returns false if no decision about the host can be due. */
-static bool needs_watching(const struct manager *mgr, const Gantry__Host *h)
+static bool host_needs_watching(const struct manager *mgr, const Gantry__Host *h)
 {
 	return h->state != HOST(ONLINE) || h->mode != MODE(ACTIVE) || h->waking || h->n_lost_pools ||
-	       !manager__contains(mgr->members, mgr->n_members, h->node_id);
+	       !manager__contains_id(mgr->members, mgr->n_members, h->node_id);
 }
 
 static void watch_hosts(struct manager *mgr, const struct model *m)
 {
-	if (mgr->layout && mgr->layout == model_layout(m))
+	if (mgr->layout && mgr->layout == model_layout_version(m))
 		return;
-	mgr->layout = model_layout(m);
+	mgr->layout = model_layout_version(m);
 	mgr->planner = planner_free(mgr->planner);
 	mgr->watched = mem_realloc(mgr->watched, m->state->n_hosts * sizeof(*mgr->watched));
 	mgr->n_watched = 0;
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		if (needs_watching(mgr, m->state->hosts[i]))
+		if (host_needs_watching(mgr, m->state->hosts[i]))
 			mgr->watched[mgr->n_watched++] = m->state->hosts[i];
 }
 
-bool manager_is_right(struct manager *mgr, const struct model *m)
+bool manager_cache_is_valid(struct manager *mgr, const struct model *m)
 {
 	struct planner *fresh;
 	size_t n = 0;
@@ -123,7 +123,7 @@ bool manager_is_right(struct manager *mgr, const struct model *m)
 
 	watch_hosts(mgr, m);
 	for (size_t i = 0; right && i < m->state->n_hosts; i++)
-		if (needs_watching(mgr, m->state->hosts[i]))
+		if (host_needs_watching(mgr, m->state->hosts[i]))
 			right = n < mgr->n_watched && mgr->watched[n++] == m->state->hosts[i];
 	if (!right || !mgr->planner)
 		return right;
@@ -154,7 +154,7 @@ static void propose_abort(struct manager *mgr, const Gantry__Task *j, bool cance
 
 /* Explains a cancelled migration. A user, the end of a drain or the beginning of another one can request it
  * (host_mode.c). */
-static void why_cancelled(const struct model *m, const Gantry__Task *j, char *buf, size_t size)
+static void describe_cancellation(const struct model *m, const Gantry__Task *j, char *buf, size_t size)
 {
 	const Gantry__Host *source = model_host(m, j->source), *destination = model_host(m, j->destination);
 
@@ -175,7 +175,7 @@ static void decide_task(struct manager *mgr, const struct model *m, const Gantry
 	if (j->kind != KIND(MIGRATE) || j->state != TASK(RUNNING) || j->committed || peer_in_doubt(j))
 		return;
 	if (j->cancel_requested) {
-		why_cancelled(m, j, reason, sizeof(reason));
+		describe_cancellation(m, j, reason, sizeof(reason));
 		propose_abort(mgr, j, true, reason);
 		return;
 	}
@@ -199,15 +199,15 @@ static void decide_task(struct manager *mgr, const struct model *m, const Gantry
 
 /* Switches automatic action on again after its time: by the leader's clock or, if that is wrong, after the requested
  * duration under this leader. */
-static void decide_arming(struct manager *mgr, const struct model *m)
+static void rearm_ha_if_due(struct manager *mgr, const struct model *m)
 {
 	const Gantry__HaState *ha = m->state->ha;
 	Gantry__Command *c;
 
-	if (!model_disarmed(m))
+	if (!model_is_ha_disarmed(m))
 		return;
 	if (mgr->wall_ms < ha->until_ms &&
-	    mgr->now_ms - manager__since(mgr, "disarmed", "cluster", ha->until_ms) < ha->for_ms)
+	    mgr->now_ms - manager__state_since_ms(mgr, "disarmed", "cluster", ha->until_ms) < ha->for_ms)
 		return;
 	if (!manager__may_propose(mgr, "arm", "cluster", ha->until_ms))
 		return;
@@ -220,7 +220,7 @@ static void decide_arming(struct manager *mgr, const struct model *m)
 
 /* ---- the step -------------------------------------------------------------- */
 
-static void take_ids(uint32_t **ids, size_t *n, const uint32_t *from, size_t n_from)
+static void copy_node_ids(uint32_t **ids, size_t *n, const uint32_t *from, size_t n_from)
 {
 	free(*ids);
 	*ids = mem_dup(from, n_from * sizeof(*from));
@@ -228,12 +228,12 @@ static void take_ids(uint32_t **ids, size_t *n, const uint32_t *from, size_t n_f
 	qsort(*ids, *n, sizeof(**ids), manager__compare_ids);
 }
 
-static void take_members(struct manager *mgr, const struct manager_event *event)
+static void update_members(struct manager *mgr, const struct manager_event *event)
 {
-	take_ids(&mgr->members, &mgr->n_members, event->u.members.members, event->u.members.n_members);
-	take_ids(&mgr->synced, &mgr->n_synced, event->u.members.synced, event->u.members.n_synced);
-	take_ids(&mgr->seen, &mgr->n_seen, event->u.members.seen, event->u.members.n_seen);
-	take_ids(&mgr->nodes, &mgr->n_nodes, event->u.members.nodes, event->u.members.n_nodes);
+	copy_node_ids(&mgr->members, &mgr->n_members, event->u.members.members, event->u.members.n_members);
+	copy_node_ids(&mgr->synced, &mgr->n_synced, event->u.members.synced, event->u.members.n_synced);
+	copy_node_ids(&mgr->seen, &mgr->n_seen, event->u.members.seen, event->u.members.n_seen);
+	copy_node_ids(&mgr->nodes, &mgr->n_nodes, event->u.members.nodes, event->u.members.n_nodes);
 	mgr->patience_until_ms = event->u.members.patience_until_ms;
 	mgr->n_returning = event->u.members.n_returning;
 	free(mgr->returning);
@@ -241,19 +241,20 @@ static void take_members(struct manager *mgr, const struct manager_event *event)
 	mgr->layout = 0;
 }
 
-static void take_loads(struct manager *mgr, const struct planner_loads *loads)
+static void update_host_loads(struct manager *mgr, const struct planner_loads *loads)
 {
 	const Gantry__HostSoft **hosts = mem_alloc((loads->n + 1) * sizeof(*hosts));
 
-	forget_loads(mgr);
+	clear_host_loads(mgr);
 	mgr->planner = planner_free(mgr->planner);
 	for (size_t i = 0; i < loads->n; i++)
 		hosts[i] = pb_clone(loads->hosts[i]);
 	mgr->loads = (struct planner_loads){.hosts = hosts, .n = loads->n};
 }
 
-/* Drains and the balance belong here: they may only use the room that the waiting domains have left in this step. */
-static void decide_places(struct manager *mgr, const struct model *m, enum manager_event_type event)
+/* Drains and the balance belong here: they may only use the capacity that the waiting domains have left in this step.
+ */
+static void decide_placements(struct manager *mgr, const struct model *m, enum manager_event_type event)
 {
 	mgr->postponed = event == MANAGER_EVENT_MODEL && mgr->now_ms < mgr->rest_until_ms;
 	if (mgr->postponed)
@@ -287,16 +288,16 @@ void manager_step(struct manager *mgr, const struct model *m, const struct manag
 	pending_prune(mgr);
 	mgr->epoch = event->epoch;
 	if (event->type == MANAGER_EVENT_MEMBERS)
-		take_members(mgr, event);
+		update_members(mgr, event);
 	if (event->type == MANAGER_EVENT_LOADS)
-		take_loads(mgr, &event->u.loads);
+		update_host_loads(mgr, &event->u.loads);
 	if (event->type == MANAGER_EVENT_FENCED)
-		manager__fenced(mgr, m, event);
+		manager__on_fence_result(mgr, m, event);
 	if (event->type == MANAGER_EVENT_REFUSED)
 		HASH_TABLE_EACH (entry, &mgr->pending) {
 			struct pending *p = entry->item;
 
-			if (strncmp(p->kind, "retry", 5) != 0 && !model_is(p->kind, "note") &&
+			if (strncmp(p->kind, "retry", 5) != 0 && !model_str_equal(p->kind, "note") &&
 			    p->again_ms > mgr->now_ms + REFUSED_PAUSE_MS)
 				p->again_ms = mgr->now_ms + REFUSED_PAUSE_MS;
 		}
@@ -304,13 +305,13 @@ void manager_step(struct manager *mgr, const struct model *m, const struct manag
 	 * leader's last commands may not be applied yet. */
 	if (mgr->n_members && m->state->applied_epoch == mgr->epoch) {
 		watch_hosts(mgr, m);
-		decide_arming(mgr, m);
+		rearm_ha_if_due(mgr, m);
 		manager__decide_hosts(mgr, m);
 		MODEL_EACH (i, m, MODEL_SET_MIGRATIONS)
 			decide_task(mgr, m, m->state->tasks[i]);
 		manager__decide_volumes(mgr, m);
 		manager__decide_networks(mgr, m);
-		decide_places(mgr, m, event->type);
+		decide_placements(mgr, m, event->type);
 	}
 	*ret = mgr->actions;
 	*ret_n = mgr->n_actions;

@@ -78,7 +78,7 @@ void manager_step(struct manager *mgr, const struct model *m, const struct manag
 /* Returns when (monotonic) to repeat a MANAGER_EVENT_MODEL whose decisions the manager has postponed, or UINT64_MAX. */
 uint64_t manager_due_ms(const struct manager *mgr);
 /* Returns whether what the manager keeps between its steps is what it would derive from the model now. For tests. */
-bool manager_is_right(struct manager *mgr, const struct model *m);
+bool manager_cache_is_valid(struct manager *mgr, const struct model *m);
 /* Lists the steps with which a drain of the host would move or stop each of its domains now. blocked: the domains that
  * cannot move, and why. */
 void manager_drain_predict(const struct model *m, struct planner *planner, const Gantry__Host *h,
@@ -89,7 +89,7 @@ void manager_mode_predict(const struct model *m, struct planner *planner, const 
 /* Plans the moves that the cluster's balancing policy requires now. plan: must be empty. Returns 0 or -ENOMEM. */
 int manager_balance_plan(const struct model *m, struct planner *planner, struct sched_plan *plan);
 /* Returns why the leader does not balance now, for users, or NULL. */
-const char *manager_balance_waits(const struct model *m, const struct planner_loads *loads);
+const char *manager_balance_wait_reason(const struct model *m, const struct planner_loads *loads);
 /* Returns whether all domains could move away from each host of a rolling maintenance in its turn. ret_stays: the
  * domains that cannot, and why; a roll that may stop domains continues anyway. First fills in how many hosts are
  * maintained at once. */

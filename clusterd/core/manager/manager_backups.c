@@ -8,7 +8,7 @@
 #define RETRY_MS 60000 /* after a refusal */
 
 /* Counts the backups from this host, or to this repository; the other one is NULL. */
-static unsigned running(const struct model *m, const char *host, const char *repository)
+static unsigned count_running_backups(const struct model *m, const char *host, const char *repository)
 {
 	unsigned n = 0;
 
@@ -16,30 +16,31 @@ static unsigned running(const struct model *m, const char *host, const char *rep
 		const Gantry__Task *task = m->state->tasks[i];
 
 		n += task->state == TASK(RUNNING) && task->kind == KIND(BACKUP) &&
-		     (host ? model_is(task->source, host) : model_is(task->repository, repository));
+		     (host ? model_str_equal(task->source, host) : model_str_equal(task->repository, repository));
 	}
 	return n;
 }
 
 /* Returns whether the domain is stopped, and no backup has what its guest wrote last. */
-static bool rests_without(const Gantry__Domain *d, const Gantry__BackupRecord *r)
+static bool is_stopped_without_backup(const Gantry__Domain *d, const Gantry__BackupRecord *r)
 {
 	return d->state == DOM(STOPPED) && !*d->host && !(r && r->at_rest);
 }
 
-static bool is_due(const struct manager *mgr, const struct model *m, const Gantry__BackupPlan *plan,
-		   const Gantry__Domain *d, uint64_t moment)
+static bool is_backup_due(const struct manager *mgr, const struct model *m, const Gantry__BackupPlan *plan,
+			  const Gantry__Domain *d, uint64_t moment)
 {
 	const Gantry__BackupRecord *r = model_backup_record(d, plan->repository, plan->name);
 	const Gantry__Host *h = *d->host ? model_host(m, d->host) : NULL;
 	bool runs = h && (d->state == DOM(RUNNING) || d->state == DOM(PAUSED)) && d->goal != GOAL(STOPPED) &&
-		    manager__can_work(mgr, h) && (h->mode == MODE(ACTIVE) || h->mode == MODE(CORDONED));
+		    manager__is_host_ready(mgr, h) && (h->mode == MODE(ACTIVE) || h->mode == MODE(CORDONED));
 
-	return (!r || r->planned_ms < moment) && d->created_ms < moment && backup_plan_has(plan, d) &&
-	       (runs || rests_without(d, r)) && !model_domain_task(m, d) && derived_written_disk(d->spec);
+	return (!r || r->planned_ms < moment) && d->created_ms < moment && backup_plan_covers_domain(plan, d) &&
+	       (runs || is_stopped_without_backup(d, r)) && !model_domain_task(m, d) &&
+	       derived_first_writable_disk(d->spec);
 }
 
-static uint64_t tried_ms(const Gantry__BackupPlan *plan, const Gantry__Domain *d)
+static uint64_t last_attempt_ms(const Gantry__BackupPlan *plan, const Gantry__Domain *d)
 {
 	const Gantry__BackupRecord *r = model_backup_record(d, plan->repository, plan->name);
 
@@ -47,8 +48,8 @@ static uint64_t tried_ms(const Gantry__BackupPlan *plan, const Gantry__Domain *d
 }
 
 /* Returns the domain whose last run is the oldest, so that none is always left out when the time is short. */
-static const Gantry__Domain *next_of(struct manager *mgr, const struct model *m, const Gantry__BackupPlan *plan,
-				     uint64_t moment)
+static const Gantry__Domain *next_domain_to_back_up(struct manager *mgr, const struct model *m,
+						    const Gantry__BackupPlan *plan, uint64_t moment)
 {
 	const Gantry__Domain *next = NULL;
 
@@ -56,26 +57,27 @@ static const Gantry__Domain *next_of(struct manager *mgr, const struct model *m,
 		const Gantry__Domain *d = m->state->domains[i];
 		const struct pending *refused;
 
-		if (!is_due(mgr, m, plan, d, moment) || (next && tried_ms(plan, d) >= tried_ms(plan, next)) ||
-		    running(m, d->host, NULL) >= SETTING(m->state, BACKUP_PER_HOST))
+		if (!is_backup_due(mgr, m, plan, d, moment) ||
+		    (next && last_attempt_ms(plan, d) >= last_attempt_ms(plan, next)) ||
+		    count_running_backups(m, d->host, NULL) >= SETTING(m->state, BACKUP_PER_HOST))
 			continue;
-		refused = manager__pending(mgr, "retry backup", d->spec->uuid);
+		refused = manager__get_pending_entry(mgr, "retry backup", d->spec->uuid);
 		if (refused->state != moment || mgr->now_ms >= refused->again_ms)
 			next = d;
 	}
 	return next;
 }
 
-static void decide(struct manager *mgr, const struct model *m, const Gantry__BackupPlan *plan)
+static void schedule_plan_backups(struct manager *mgr, const struct model *m, const Gantry__BackupPlan *plan)
 {
-	uint64_t moment = backup_plan_moment(plan, mgr->wall_ms, mgr->zone_s);
+	uint64_t moment = backup_plan_last_due_ms(plan, mgr->wall_ms, mgr->zone_s);
 	const Gantry__Domain *d;
 	Gantry__Command *c;
 
 	if (moment <= plan->created_ms || mgr->wall_ms - moment > SETTING(m->state, BACKUP_START_WITHIN) * 1000 ||
-	    running(m, NULL, plan->repository) >= SETTING(m->state, BACKUP_PER_REPOSITORY))
+	    count_running_backups(m, NULL, plan->repository) >= SETTING(m->state, BACKUP_PER_REPOSITORY))
 		return;
-	d = next_of(mgr, m, plan, moment);
+	d = next_domain_to_back_up(mgr, m, plan, moment);
 	if (!d || !manager__may_repeat(mgr, "retry backup", d->spec->uuid, moment, RETRY_MS))
 		return;
 	c = manager__propose(mgr, "%s is backed up, as plan %s says", d->spec->name, plan->name);
@@ -90,5 +92,5 @@ static void decide(struct manager *mgr, const struct model *m, const Gantry__Bac
 void manager__decide_backups(struct manager *mgr, const struct model *m)
 {
 	for (size_t i = 0; i < m->state->n_plans; i++)
-		decide(mgr, m, m->state->plans[i]);
+		schedule_plan_backups(mgr, m, m->state->plans[i]);
 }

@@ -15,9 +15,9 @@
 
 /* ---- when to balance ---------------------------------------------------------- */
 
-static const char *unsteady(const struct model *m, const Gantry__Host *h)
+static const char *host_unstable_reason(const struct model *m, const Gantry__Host *h)
 {
-	if ((h->state == HOST(LOST) && !manager__is_away(m, h)) || h->state == HOST(FENCING))
+	if ((h->state == HOST(LOST) && !manager__is_down_for_maintenance(m, h)) || h->state == HOST(FENCING))
 		return "a host is lost";
 	if (model_is_asleep(h) && (h->waking || h->state == HOST(ONLINE)))
 		return "a host is being switched off or on";
@@ -26,13 +26,13 @@ static const char *unsteady(const struct model *m, const Gantry__Host *h)
 	if (!h->agent_connected)
 		return "the agent of a host does not answer";
 	if (h->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING || h->mode == GANTRY__HOST_MODE__HOST_MODE_MAINTENANCE ||
-	    model_emptied_by(m, h->name))
+	    model_find_drain_task(m, h->name))
 		return "a host is in maintenance, or is being drained";
 	return NULL;
 }
 
 /* A requested migration uses enough of the network; a failover or a return from maintenance moves domains itself. */
-static bool is_busy(const struct model *m)
+static bool is_cluster_busy(const struct model *m)
 {
 	MODEL_EACH (i, m, MODEL_SET_RUNNING) {
 		const Gantry__Task *task = m->state->tasks[i];
@@ -40,13 +40,13 @@ static bool is_busy(const struct model *m)
 						  ? model_domain_by_uuid(m, task->domain_uuid)
 						  : NULL;
 
-		/* A domain without room may wait forever. */
+		/* A domain without capacity may wait forever. */
 		if ((task->state == TASK(RUNNING) && task->kind == KIND(MIGRATE)) || (d && *d->host))
 			return true;
 	}
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
-		const Gantry__Host *home = model_empty(d->home) ? NULL : model_host(m, d->home);
+		const Gantry__Host *home = model_str_empty(d->home) ? NULL : model_host(m, d->home);
 
 		if (home && home->state == HOST(ONLINE))
 			return true;
@@ -59,34 +59,34 @@ static bool is_rules_only(const struct model *m)
 	return SETTING(m->state, BALANCE) == POLICY(RULES);
 }
 
-static const char *is_unsettled(const struct model *m)
+static const char *cluster_unstable_reason(const struct model *m)
 {
 	const char *why = NULL;
 
-	if (manager__is_off(m))
+	if (manager__is_ha_disarmed(m))
 		return "automatic action is off ('clusterctl ha arm')";
-	if (model_roll_goes_on(m))
+	if (model_roll_is_active(m))
 		return "a roll is under way";
-	if (is_busy(m))
+	if (is_cluster_busy(m))
 		return "domains are being moved already, or wait for their way home";
 	for (size_t i = 0; !why && i < m->state->n_hosts; i++)
-		why = unsteady(m, m->state->hosts[i]);
+		why = host_unstable_reason(m, m->state->hosts[i]);
 	return why;
 }
 
-const char *manager_balance_waits(const struct model *m, const struct planner_loads *loads)
+const char *manager_balance_wait_reason(const struct model *m, const struct planner_loads *loads)
 {
-	const char *why = is_unsettled(m);
+	const char *why = cluster_unstable_reason(m);
 
-	if (!why && !is_rules_only(m) && !planner_is_measured(m, loads))
+	if (!why && !is_rules_only(m) && !planner_has_load_data(m, loads))
 		why = "not every host has measured its load for long enough yet (balance-warmup)";
 	return why;
 }
 
 /* Decisions of this step come first. */
-bool manager__is_quiet(const struct manager *mgr, const struct model *m)
+bool manager__is_cluster_idle(const struct manager *mgr, const struct model *m)
 {
-	if (mgr->n_actions || is_unsettled(m))
+	if (mgr->n_actions || cluster_unstable_reason(m))
 		return false;
 	for (size_t i = 0; i < m->state->n_hosts; i++)
 		if (m->state->hosts[i]->state == HOST(ONLINE) && !manager__is_member(mgr, m->state->hosts[i]))
@@ -104,7 +104,7 @@ static void propose_move(struct manager *mgr, const struct model *m, const struc
 	/* A refused move has left no task. */
 	if (!manager__may_repeat(mgr, "retry balance", d->spec->uuid, d->generation, REFUSED_MS))
 		return;
-	c = manager__move(mgr, m, d, m->state->hosts[s->to], d->generation << 8 | 254, s->reason);
+	c = manager__propose_migration(mgr, m, d, m->state->hosts[s->to], d->generation << 8 | 254, s->reason);
 	if (!c)
 		return;
 	c->balance = true;
@@ -112,21 +112,22 @@ static void propose_move(struct manager *mgr, const struct model *m, const struc
 }
 
 /* Returns whether the newest advice in the history is the same, possibly from another leader. */
-static bool is_known_advice(const struct manager *mgr, const struct model *m, const char *text)
+static bool is_repeated_recommendation(const struct manager *mgr, const struct model *m, const char *text)
 {
 	for (size_t i = m->state->n_events; i-- > 0;) {
 		const Gantry__Event *e = m->state->events[i];
 
-		if (!model_is(e->kind, "balance-advice"))
+		if (!model_str_equal(e->kind, "balance-advice"))
 			continue;
 		/* Almost balanced hosts would lead to different advice each time. */
-		return model_is(e->text, text) ||
-		       (!is_rules_only(m) && mgr->wall_ms < e->time_ms + planner_balancing(m).rest_s * UINT64_C(1000));
+		return model_str_equal(e->text, text) ||
+		       (!is_rules_only(m) &&
+			mgr->wall_ms < e->time_ms + planner_balance_policy(m).rest_s * UINT64_C(1000));
 	}
 	return false;
 }
 
-static void advise(struct manager *mgr, const struct model *m, const struct sched_plan *plan)
+static void recommend_migrations(struct manager *mgr, const struct model *m, const struct sched_plan *plan)
 {
 	char text[ERR_TEXT_MAX];
 	int n = 0;
@@ -138,15 +139,16 @@ static void advise(struct manager *mgr, const struct model *m, const struct sche
 			      i ? "; " : "balancing would move ", m->state->domains[s->domain]->spec->name,
 			      m->state->hosts[s->from]->name, m->state->hosts[s->to]->name, s->reason);
 	}
-	if (!is_known_advice(mgr, m, text) && manager__may_propose(mgr, "note", "balance", m->state->applied_index))
-		manager__note(mgr, INFO, "cluster", m->state->cluster_name, "balance-advice", text);
+	if (!is_repeated_recommendation(mgr, m, text) &&
+	    manager__may_propose(mgr, "note", "balance", m->state->applied_index))
+		manager__log_event(mgr, INFO, "cluster", m->state->cluster_name, "balance-advice", text);
 }
 
 int manager_balance_plan(const struct model *m, struct planner *planner, struct sched_plan *plan)
 {
-	const struct sched_balance how = planner_balancing(m);
+	const struct sched_balance how = planner_balance_policy(m);
 
-	if (SETTING(m->state, BALANCE) == POLICY(OFF) || (is_rules_only(m) && !planner_breaches(planner)))
+	if (SETTING(m->state, BALANCE) == POLICY(OFF) || (is_rules_only(m) && !planner_count_violations(planner)))
 		return 0;
 	return sched_balance(planner_sched(planner), &how, plan);
 }
@@ -155,12 +157,12 @@ void manager__decide_balance(struct manager *mgr, const struct model *m)
 {
 	struct sched_plan plan = {0};
 
-	if ((is_rules_only(m) && !m->state->n_rules) || !manager__is_quiet(mgr, m) ||
-	    manager_balance_waits(m, &mgr->loads))
+	if ((is_rules_only(m) && !m->state->n_rules) || !manager__is_cluster_idle(mgr, m) ||
+	    manager_balance_wait_reason(m, &mgr->loads))
 		return;
-	if (manager_balance_plan(m, manager__planner(mgr, m), &plan) == 0 && plan.n_steps &&
+	if (manager_balance_plan(m, manager__get_planner(mgr, m), &plan) == 0 && plan.n_steps &&
 	    SETTING(m->state, BALANCE_MODE))
-		advise(mgr, m, &plan);
+		recommend_migrations(mgr, m, &plan);
 	else
 		for (size_t i = 0; i < plan.n_steps && !plan.steps[i].after; i++)
 			propose_move(mgr, m, &plan.steps[i]);

@@ -1,5 +1,5 @@
-/* Decides which domains start, by priority; which ones wait for others; which ones make room; and which ones must leave
- * a host that has lost a pool. */
+/* Decides which domains start, by priority; which ones wait for others; which ones free capacity; and which ones must
+ * leave a host that has lost a pool. */
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "clusterd/core/model/marks.h"
@@ -17,8 +17,10 @@
 #define CRASH_PAUSE_MAX_MS 60000
 #define POOL_LOST_MS 30000	/* shorter interruptions of a pool only cause delays */
 #define EVICT_PATIENCE_MS 60000 /* after which a guest that does not shut down is ended */
-#define EVICT_CHOICE_MAX 64	/* domains of a host that are considered for making room */
-#define ITS_HOST_MS 30000    /* a host that has just returned may lack a pool, or room that other domains still use */
+#define EVICT_CHOICE_MAX 64	/* domains of a host that are considered for freeing capacity */
+#define ITS_HOST_MS                                                                                                    \
+	30000 /* a host that has just returned may lack a pool, or capacity that other domains still use               \
+	       */
 #define REASON_AGAIN_MS 5000 /* how often the reasons of a waiting domain are updated if they change constantly */
 /* Each pass examines all waiting domains. If this many still wait afterwards, the next pass that a command causes comes
  * a millisecond later for each; otherwise n starts would cost n * n. */
@@ -41,7 +43,7 @@ static void propose_wait(struct manager *mgr, const Gantry__Domain *d, const cha
 	Gantry__Command *c;
 
 	/* The model has this reason already. A FAILED domain waits for its next try in any case. */
-	if (d->state != DOM(WAITING) || model_is(d->reason, reason))
+	if (d->state != DOM(WAITING) || model_str_equal(d->reason, reason))
 		return;
 	if (!manager__may_propose(mgr, "wait", d->spec->uuid, d->generation ^ text_hash(reason)))
 		return;
@@ -54,13 +56,13 @@ static void propose_wait(struct manager *mgr, const Gantry__Domain *d, const cha
 	pb_set_string(&c->domain_wait->reason, reason);
 }
 
-static void propose_place(struct manager *mgr, const Gantry__Domain *d, const Gantry__Host *h, const char *reason)
+static void propose_placement(struct manager *mgr, const Gantry__Domain *d, const Gantry__Host *h, const char *reason)
 {
 	Gantry__Command *c;
 
 	if (!manager__may_propose(mgr, "place", d->spec->uuid, d->generation << 8 | d->state))
 		return;
-	manager__pending(mgr, "place", d->spec->uuid)->host = h->node_id;
+	manager__get_pending_entry(mgr, "place", d->spec->uuid)->host = h->node_id;
 	c = manager__propose(mgr, "%s goes to %s: %s", d->spec->name, h->name, reason);
 	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_PLACE;
 	c->domain_place = PB_NEW(Gantry__CmdDomainPlace, gantry__cmd_domain_place__init);
@@ -76,16 +78,16 @@ static void propose_place(struct manager *mgr, const Gantry__Domain *d, const Ga
 
 static void retry_later(struct manager *mgr, const Gantry__Domain *d)
 {
-	struct pending *p = manager__pending(mgr, "retry", d->spec->uuid);
+	struct pending *p = manager__get_pending_entry(mgr, "retry", d->spec->uuid);
 
 	p->state = d->generation;
 	p->again_ms = mgr->now_ms + START_RETRY_MS;
 }
 
 /* A start that failed on all hosts is repeated after a pause. */
-static bool retry_due(struct manager *mgr, const Gantry__Domain *d)
+static bool is_start_retry_due(struct manager *mgr, const Gantry__Domain *d)
 {
-	struct pending *p = manager__pending(mgr, "retry", d->spec->uuid);
+	struct pending *p = manager__get_pending_entry(mgr, "retry", d->spec->uuid);
 
 	if (p->state == d->generation)
 		return mgr->now_ms >= p->again_ms;
@@ -94,7 +96,7 @@ static bool retry_due(struct manager *mgr, const Gantry__Domain *d)
 }
 
 /* The first restart is immediate; each further one follows a longer pause. */
-static bool crash_pause(struct manager *mgr, const Gantry__Domain *d)
+static bool crash_backoff(struct manager *mgr, const Gantry__Domain *d)
 {
 	uint64_t pause = CRASH_PAUSE_MS;
 
@@ -104,21 +106,21 @@ static bool crash_pause(struct manager *mgr, const Gantry__Domain *d)
 		pause *= 2;
 	if (pause > CRASH_PAUSE_MAX_MS)
 		pause = CRASH_PAUSE_MAX_MS;
-	return mgr->now_ms - manager__since(mgr, "crash", d->spec->uuid, d->generation) < pause;
+	return mgr->now_ms - manager__state_since_ms(mgr, "crash", d->spec->uuid, d->generation) < pause;
 }
 
-static bool is_users_start(const struct model *m, const Gantry__Domain *d)
+static bool is_started_by_user(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
 
-	return model_task_starts(task);
+	return model_task_starts_domain(task);
 }
 
 /* Returns whether a running domain still delays those after it: until it is ready, plus its delay. */
-static bool holds_others(struct manager *mgr, const Gantry__Domain *d)
+static bool delays_later_starts(struct manager *mgr, const Gantry__Domain *d)
 {
 	uint64_t delay_ms = d->policy->delay_s * 1000ull, limit_ms = d->policy->ready_s * 1000ull;
-	uint64_t since = manager__since(mgr, "order", d->spec->uuid, d->generation << 1 | d->ready),
+	uint64_t since = manager__state_since_ms(mgr, "order", d->spec->uuid, d->generation << 1 | d->ready),
 		 waited = mgr->now_ms - since;
 
 	if (!d->ready)
@@ -126,65 +128,67 @@ static bool holds_others(struct manager *mgr, const Gantry__Domain *d)
 	return waited < delay_ms && mgr->wall_ms < d->ready_ms + delay_ms;
 }
 
-/* Returns whether a domain of a lower order is still starting. Domains that have failed or find no room do not
+/* Returns whether a domain of a lower order is still starting. Domains that have failed or find no capacity do not
  * count. */
-static bool look_comes_first(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static bool scan_start_predecessor(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	if (d->goal == GOAL(STOPPED) || !d->ha)
 		return false;
 	switch (d->state) {
 	case DOM(STARTING):
-		/* It may be waiting for room in a full pool. */
-		return mgr->now_ms - manager__since(mgr, "starting", d->spec->uuid, d->generation) <
+		/* It may be waiting for capacity in a full pool. */
+		return mgr->now_ms - manager__state_since_ms(mgr, "starting", d->spec->uuid, d->generation) <
 		       d->policy->ready_s * 1000ull;
 	case DOM(RUNNING):
-		return holds_others(mgr, d);
+		return delays_later_starts(mgr, d);
 	case DOM(WAITING):
-		return !is_users_start(m, d) && manager__pending(mgr, "no-room", d->spec->uuid)->state != d->generation;
+		return !is_started_by_user(m, d) &&
+		       manager__get_pending_entry(mgr, "no-capacity", d->spec->uuid)->state != d->generation;
 	default:
 		return false;
 	}
 }
 
 /* Keeps the answer for the rest of the step, because each waiting domain needs it. */
-static bool comes_first(struct manager *mgr, const struct model *m, size_t i)
+static bool is_start_predecessor(struct manager *mgr, const struct model *m, size_t i)
 {
 	const Gantry__Domain *e = m->state->domains[i];
 
 	if (!*e->host)
-		return look_comes_first(mgr, m, e);
+		return scan_start_predecessor(mgr, m, e);
 	if (!mgr->first)
 		mgr->first = mem_alloc(m->state->n_domains);
 	if (!mgr->first[i])
-		mgr->first[i] = look_comes_first(mgr, m, e) ? 2 : 1;
+		mgr->first[i] = scan_start_predecessor(mgr, m, e) ? 2 : 1;
 	return mgr->first[i] == 2;
 }
 
-static const Gantry__Domain *look_who_is_first(struct manager *mgr, const struct model *m, uint32_t order)
+static const Gantry__Domain *find_start_predecessor(struct manager *mgr, const struct model *m, uint32_t order)
 {
 	const Gantry__Domain *first = NULL;
 
 	MODEL_EACH (i, m, MODEL_SET_ORDER) {
 		const Gantry__Domain *e = m->state->domains[i];
 
-		if (e->policy->order && e->policy->order < order && comes_first(mgr, m, i) &&
+		if (e->policy->order && e->policy->order < order && is_start_predecessor(mgr, m, i) &&
 		    (!first || e->policy->order < first->policy->order))
 			first = e;
 	}
 	return first;
 }
 
-/* All domains of one order wait for the same one, until set_room() changes that. */
-static const Gantry__Domain *waits_for(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+/* All domains of one order wait for the same one, until set_lacks_capacity() changes that. */
+static const Gantry__Domain *cached_start_predecessor(struct manager *mgr, const struct model *m,
+						      const Gantry__Domain *d)
 {
 	const Gantry__Domain *first;
 
-	if (!d->policy->order || is_users_start(m, d))
+	if (!d->policy->order || is_started_by_user(m, d))
 		return NULL;
 	for (size_t i = 0; i < mgr->n_awaited; i++)
 		if (mgr->awaited[i].order == d->policy->order)
 			return mgr->awaited[i].first;
-	first = look_who_is_first(mgr, m, d->policy->order);
+	first = find_start_predecessor(mgr, m, d->policy->order);
 	if (mgr->n_awaited < ARRAY_SIZE(mgr->awaited)) {
 		mgr->awaited[mgr->n_awaited].order = d->policy->order;
 		mgr->awaited[mgr->n_awaited++].first = first;
@@ -192,10 +196,10 @@ static const Gantry__Domain *waits_for(struct manager *mgr, const struct model *
 	return first;
 }
 
-/* No domain waits for one that finds no room (state: its generation, or PENDING_NONE). */
-static struct pending *set_room(struct manager *mgr, const Gantry__Domain *d, uint64_t state)
+/* No domain waits for one that finds no capacity (state: its generation, or PENDING_NONE). */
+static struct pending *set_lacks_capacity(struct manager *mgr, const Gantry__Domain *d, uint64_t state)
 {
-	struct pending *p = manager__pending(mgr, "no-room", d->spec->uuid);
+	struct pending *p = manager__get_pending_entry(mgr, "no-capacity", d->spec->uuid);
 
 	if (p->state != state)
 		mgr->n_awaited = 0;
@@ -203,15 +207,15 @@ static struct pending *set_room(struct manager *mgr, const Gantry__Domain *d, ui
 	return p;
 }
 
-/* ---- room for more important domains ---------------------------------------------- */
+/* ---- capacity for more important domains ---------------------------------------------- */
 
 static bool may_preempt(const struct model *m, const Gantry__Domain *victim, const Gantry__Domain *d)
 {
 	return victim->ha && victim->policy->preemptible && victim->policy->priority < d->policy->priority &&
-	       victim->goal != GOAL(STOPPED) && !model_domain_held_by(m, victim);
+	       victim->goal != GOAL(STOPPED) && !model_domain_blocking_task(m, victim);
 }
 
-static int by_worth(const void *x, const void *y)
+static int compare_preemption_order(const void *x, const void *y)
 {
 	const Gantry__Domain *a = *(const Gantry__Domain *const *)x, *b = *(const Gantry__Domain *const *)y;
 
@@ -229,48 +233,48 @@ struct way {
 };
 
 /* Returns the memory of the domain's page size that the victim would free. */
-static uint64_t freed_for(const Gantry__Domain *d, const Gantry__Domain *victim)
+static uint64_t memory_freed_by_victim(const Gantry__Domain *d, const Gantry__Domain *victim)
 {
 	return victim->spec->huge_pages == d->spec->huge_pages ? victim->spec->memory_bytes : 0;
 }
 
-static bool way_on(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-		   const struct planner_request *request, size_t host, struct way *ret)
+static bool plan_preemption_on_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				    const struct planner_request *request, size_t host, struct way *ret)
 {
 	const Gantry__Host *h = m->state->hosts[host];
 	uint64_t memory;
 	uint32_t vcpus;
 	size_t n = 0, leaving = 0;
 
-	planner_room(manager__planner(mgr, m), h, d->spec->huge_pages, &memory, &vcpus);
+	planner_free_capacity(manager__get_planner(mgr, m), h, d->spec->huge_pages, &memory, &vcpus);
 	*ret = (struct way){.host = h};
 	for (size_t i = mgr->first_preemptible[host]; i; i = mgr->preemptibles[i - 1].next) {
 		const Gantry__Domain *e = mgr->preemptibles[i - 1].domain;
 
-		if (!model_empty(e->evicted)) {
-			memory += freed_for(d, e);
+		if (!model_str_empty(e->evicted)) {
+			memory += memory_freed_by_victim(d, e);
 			vcpus += e->spec->vcpus;
 			leaving++;
 		} else if (may_preempt(m, e, d) && ret->n < EVICT_CHOICE_MAX) {
 			ret->victims[ret->n++] = e;
 		}
 	}
-	if ((!leaving && !ret->n) || !planner_lacks_only_room(manager__planner(mgr, m), d, h, request))
+	if ((!leaving && !ret->n) || !planner_lacks_only_capacity(manager__get_planner(mgr, m), d, h, request))
 		return false;
 	if (d->spec->memory_bytes <= memory && d->spec->vcpus <= vcpus) {
 		ret->n = 0;
 		return leaving;
 	}
-	qsort(ret->victims, ret->n, sizeof(*ret->victims), by_worth);
+	qsort(ret->victims, ret->n, sizeof(*ret->victims), compare_preemption_order);
 	while (n < ret->n && (d->spec->memory_bytes > memory || d->spec->vcpus > vcpus)) {
-		memory += freed_for(d, ret->victims[n]);
+		memory += memory_freed_by_victim(d, ret->victims[n]);
 		vcpus += ret->victims[n++]->spec->vcpus;
 	}
 	ret->n = n;
 	return d->spec->memory_bytes <= memory && d->spec->vcpus <= vcpus;
 }
 
-/* Finds the domains that may make room and those that are doing so, once per step. */
+/* Finds the domains that may free capacity and those that are doing so, once per step. */
 static void find_preemptibles(struct manager *mgr, const struct model *m)
 {
 	if (mgr->preemptibles)
@@ -281,8 +285,8 @@ static void find_preemptibles(struct manager *mgr, const struct model *m)
 
 		if (!*d->host)
 			continue;
-		mgr->preemptibles =
-			mem_realloc(mgr->preemptibles, mem_room(mgr->n_preemptibles + 1) * sizeof(*mgr->preemptibles));
+		mgr->preemptibles = mem_realloc(mgr->preemptibles,
+						mem_grow_array(mgr->n_preemptibles + 1) * sizeof(*mgr->preemptibles));
 		mgr->preemptibles[mgr->n_preemptibles++] = (struct preemptible){.domain = d};
 	}
 	mgr->first_preemptible = mem_alloc((m->state->n_hosts + 1) * sizeof(*mgr->first_preemptible));
@@ -298,117 +302,121 @@ static bool has_preemptibles(struct manager *mgr, const struct model *m, const G
 {
 	find_preemptibles(mgr, m);
 	for (size_t i = 0; i < mgr->n_preemptibles; i++)
-		if (!model_empty(mgr->preemptibles[i].domain->evicted) ||
+		if (!model_str_empty(mgr->preemptibles[i].domain->evicted) ||
 		    may_preempt(m, mgr->preemptibles[i].domain, d))
 			return true;
 	return false;
 }
 
 /* Prefers ending fewer domains, then less important ones. */
-static bool better_way(const struct way *a, const struct way *b)
+static bool is_better_preemption(const struct way *a, const struct way *b)
 {
 	if (a->n != b->n)
 		return a->n < b->n;
 	return a->n && a->victims[a->n - 1]->policy->priority < b->victims[b->n - 1]->policy->priority;
 }
 
-/* Returns true if the domain waits for room that others are freeing. */
-static bool make_way(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-		     const struct planner_request *request)
+/* Returns true if the domain waits for capacity that others are freeing. */
+static bool preempt_for_domain(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+			       const struct planner_request *request)
 {
 	struct way best = {0}, way;
 	char reason[2 * LIMIT_NAME_CHARS + 64];
 
-	if (!d->ha || manager__is_off(m) || !has_preemptibles(mgr, m, d))
+	if (!d->ha || manager__is_ha_disarmed(m) || !has_preemptibles(mgr, m, d))
 		return false;
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		if (way_on(mgr, m, d, request, i, &way) && (!best.host || better_way(&way, &best)))
+		if (plan_preemption_on_host(mgr, m, d, request, i, &way) &&
+		    (!best.host || is_better_preemption(&way, &best)))
 			best = way;
 	if (!best.host)
 		return false;
 	snprintf(reason, sizeof(reason),
-		 "it is preempted by %s, which has a higher priority (%u) and finds no room elsewhere", d->spec->name,
-		 d->policy->priority);
+		 "it is preempted by %s, which has a higher priority (%u) and finds no capacity elsewhere",
+		 d->spec->name, d->policy->priority);
 	for (size_t i = 0; i < best.n; i++)
 		manager__evict(mgr, best.victims[i], reason, NULL, true);
-	/* Reserves the freed room for it. */
-	planner_allocate(manager__planner(mgr, m), d, best.host);
-	snprintf(reason, sizeof(reason), "room is being made for it%s%s", manager__is_large(m) ? "" : " on ",
-		 manager__is_large(m) ? "" : best.host->name);
+	/* Reserves the freed capacity for it. */
+	planner_allocate(manager__get_planner(mgr, m), d, best.host);
+	snprintf(reason, sizeof(reason), "capacity is being freed for it%s%s",
+		 manager__has_many_waiting(m) ? "" : " on ", manager__has_many_waiting(m) ? "" : best.host->name);
 	propose_wait(mgr, d, reason, true);
 	return true;
 }
 
-/* Ends guests that should make room and do not shut down. */
-static void hurry_evictions(struct manager *mgr, const struct model *m)
+/* Ends guests that should free capacity and do not shut down. */
+static void force_overdue_evictions(struct manager *mgr, const struct model *m)
 {
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (model_empty(d->evicted) || d->goal == GOAL(STOPPED) || d->state != DOM(STOPPING) ||
-		    manager__drain_evicts(m, d))
+		if (model_str_empty(d->evicted) || d->goal == GOAL(STOPPED) || d->state != DOM(STOPPING) ||
+		    manager__is_drain_evicting(m, d))
 			continue;
-		if (mgr->now_ms - manager__since(mgr, "evicted", d->spec->uuid, d->generation) >= EVICT_PATIENCE_MS &&
-		    model_is(d->stop_how, "shutdown"))
+		if (mgr->now_ms - manager__state_since_ms(mgr, "evicted", d->spec->uuid, d->generation) >=
+			    EVICT_PATIENCE_MS &&
+		    model_str_equal(d->stop_how, "shutdown"))
 			manager__evict(mgr, d, d->evicted, NULL, false);
 	}
 }
 
 /* ---- pools that a host has lost -------------------------------------------------- */
 
-static bool usable_elsewhere(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static bool is_usable_elsewhere(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	struct buf why = {0};
-	const Gantry__Host *h = planner_choose(manager__planner(mgr, m), d, &(struct planner_request){0}, &why);
+	const Gantry__Host *h =
+		planner_choose_host(manager__get_planner(mgr, m), d, &(struct planner_request){0}, &why);
 
 	buf_free(&why);
 	if (h)
-		planner_allocate(manager__planner(mgr, m), d, h);
+		planner_allocate(manager__get_planner(mgr, m), d, h);
 	return h;
 }
 
 /* Returns whether other hosts reach the pools that the domain needs. */
-static bool reached_by_others(const struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static bool other_hosts_reach_pools(const struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (manager__can_work(mgr, h) && !placement_lost_pool(m, h, d->spec))
+		if (manager__is_host_ready(mgr, h) && !placement_lost_pool(m, h, d->spec))
 			return true;
 	}
 	return false;
 }
 
 /* Returns whether any host that can work reaches the pool. */
-static bool is_reached(const struct manager *mgr, const struct model *m, const char *pool)
+static bool is_pool_reachable(const struct manager *mgr, const struct model *m, const char *pool)
 {
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (!pb_string_among(h->lost_pools, h->n_lost_pools, pool) && manager__can_work(mgr, h))
+		if (!pb_strings_contain(h->lost_pools, h->n_lost_pools, pool) && manager__is_host_ready(mgr, h))
 			return true;
 	}
 	return false;
 }
 
-static void leave_lost_pool(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const char **unreached)
+static void evict_on_pool_loss(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+			       const char **unreached)
 {
 	const char *lost = d->ha ? placement_lost_pool(m, model_host(m, d->host), d->spec) : NULL;
 	const Gantry__Task *task;
 	char reason[2 * LIMIT_NAME_CHARS + 32];
 
-	if (!lost || model_is(lost, *unreached) || d->goal == GOAL(STOPPED) || d->state == DOM(STOPPING))
+	if (!lost || model_str_equal(lost, *unreached) || d->goal == GOAL(STOPPED) || d->state == DOM(STOPPING))
 		return;
-	task = model_domain_held_by(m, d);
+	task = model_domain_blocking_task(m, d);
 	if (task && task->kind != KIND(FAILOVER))
 		return;
-	if (!reached_by_others(mgr, m, d)) {
+	if (!other_hosts_reach_pools(mgr, m, d)) {
 		/* Otherwise each domain of the cluster would ask each host. */
-		*unreached = is_reached(mgr, m, lost) ? *unreached : lost;
+		*unreached = is_pool_reachable(mgr, m, lost) ? *unreached : lost;
 		return;
 	}
-	if (mgr->now_ms - manager__since(mgr, "pool", d->spec->uuid, d->generation) < POOL_LOST_MS ||
-	    !usable_elsewhere(mgr, m, d))
+	if (mgr->now_ms - manager__state_since_ms(mgr, "pool", d->spec->uuid, d->generation) < POOL_LOST_MS ||
+	    !is_usable_elsewhere(mgr, m, d))
 		return;
 	snprintf(reason, sizeof(reason), "%s cannot reach pool %s, and other hosts can", d->host, lost);
 	manager__evict(mgr, d, reason, lost, false);
@@ -416,7 +424,7 @@ static void leave_lost_pool(struct manager *mgr, const struct model *m, const Ga
 
 /* If a pool is lost on all hosts, its domains stay paused and continue when it returns; otherwise they move to hosts
  * that reach it. Hosts do not notice its return at the same moment. */
-static void leave_lost_pools(struct manager *mgr, const struct model *m)
+static void evict_all_on_pool_loss(struct manager *mgr, const struct model *m)
 {
 	struct marks domains = {0};
 	const char *unreached = "";
@@ -424,13 +432,13 @@ static void leave_lost_pools(struct manager *mgr, const struct model *m)
 	for (size_t k = 0; k < mgr->n_watched; k++) {
 		const Gantry__Host *h = mgr->watched[k];
 
-		if (!h->n_lost_pools || !model_can_work(h))
+		if (!h->n_lost_pools || !model_is_host_ready(h))
 			continue;
 		MODEL_EACH_ON (i, m, h->name)
 			marks_add(&domains, i);
 	}
 	for (size_t i = marks_next(&domains, 0); i != SIZE_MAX; i = marks_next(&domains, i + 1))
-		leave_lost_pool(mgr, m, m->state->domains[i], &unreached);
+		evict_on_pool_loss(mgr, m, m->state->domains[i], &unreached);
 	marks_free(&domains);
 }
 
@@ -439,15 +447,15 @@ static void leave_lost_pools(struct manager *mgr, const struct model *m)
 static bool waits_for_its_host(const struct model *m, const Gantry__Domain *d)
 {
 	return d->ended_by_host && d->ha && d->state == DOM(STOPPED) && !model_domain_task(m, d) &&
-	       model_empty(d->half_reverted);
+	       model_str_empty(d->half_reverted);
 }
 
 /* Returns whether the host had enough time to boot: by the clock and since this leader has seen it; or, if the clock is
  * wrong, only the latter. */
-static bool waited_enough(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static bool is_boot_wait_over(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	uint64_t wait = SETTING(m->state, HOST_RETURN) * 1000;
-	uint64_t seen = mgr->now_ms - manager__since(mgr, "return", d->spec->uuid, d->generation);
+	uint64_t seen = mgr->now_ms - manager__state_since_ms(mgr, "return", d->spec->uuid, d->generation);
 
 	return seen >= wait || (seen >= HA_HOST_BOOT_S * 1000ull && mgr->wall_ms >= d->state_since_ms + wait);
 }
@@ -457,7 +465,7 @@ static void start_elsewhere(struct manager *mgr, const struct model *m, const Ga
 {
 	const struct planner_request request = {.image = model_image_saved(m, d)};
 	struct buf why = {0};
-	const Gantry__Host *h = planner_choose(manager__planner(mgr, m), d, &request, &why);
+	const Gantry__Host *h = planner_choose_host(manager__get_planner(mgr, m), d, &request, &why);
 	char text[LIMIT_NAME_CHARS + 80];
 	Gantry__Command *c;
 
@@ -466,17 +474,17 @@ static void start_elsewhere(struct manager *mgr, const struct model *m, const Ga
 		return;
 	snprintf(text, sizeof(text), "%s has not come back for it, or is cordoned: it continues elsewhere",
 		 d->last_host);
-	manager__note(mgr, WARNING, "domain", d->spec->name, "domain-waits-no-longer", text);
+	manager__log_event(mgr, WARNING, "domain", d->spec->name, "domain-waits-no-longer", text);
 	c = manager__propose(mgr, "%s has waited for %s long enough", d->spec->name, d->last_host);
 	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_START;
 	c->domain_start = PB_NEW(Gantry__CmdDomainStart, gantry__cmd_domain_start__init);
 	pb_set_string(&c->domain_start->domain, d->spec->uuid);
 }
 
-static void wait_no_longer(struct manager *mgr, const struct model *m)
+static void expire_host_waits(struct manager *mgr, const struct model *m)
 {
 	MODEL_EACH (i, m, MODEL_SET_LEADER)
-		if (waits_for_its_host(m, m->state->domains[i]) && waited_enough(mgr, m, m->state->domains[i]))
+		if (waits_for_its_host(m, m->state->domains[i]) && is_boot_wait_over(mgr, m, m->state->domains[i]))
 			start_elsewhere(mgr, m, m->state->domains[i]);
 }
 
@@ -485,16 +493,16 @@ static void wait_no_longer(struct manager *mgr, const struct model *m)
 static void place_or_hold(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
 			  const char *reason)
 {
-	const Gantry__Domain *first = waits_for(mgr, m, d);
+	const Gantry__Domain *first = cached_start_predecessor(mgr, m, d);
 	char text[LIMIT_NAME_CHARS + 64];
 
-	set_room(mgr, d, PENDING_NONE);
-	manager__allocate_place(mgr, m, d, h);
+	set_lacks_capacity(mgr, d, PENDING_NONE);
+	manager__reserve_for_start(mgr, m, d, h);
 	if (!first) {
-		propose_place(mgr, d, h, reason);
+		propose_placement(mgr, d, h, reason);
 		return;
 	}
-	if (manager__is_large(m))
+	if (manager__has_many_waiting(m))
 		snprintf(text, sizeof(text), "order %u: domains of a lower order come first and are not ready",
 			 d->policy->order);
 	else
@@ -503,29 +511,29 @@ static void place_or_hold(struct manager *mgr, const struct model *m, const Gant
 	propose_wait(mgr, d, text, true);
 }
 
-bool manager__has_own_files(const Gantry__DomainSpec *spec)
+bool manager__uses_local_files(const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
-		if (model_empty(spec->disks[i]->pool) && *spec->disks[i]->path == '/')
+		if (model_str_empty(spec->disks[i]->pool) && *spec->disks[i]->path == '/')
 			return true;
 	return false;
 }
 
 /* No host could start the domain, so the score does not matter: tries one host after the other, including one that was
  * away and may have what the others lack. */
-static const Gantry__Host *next_to_try(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-				       struct planner_request request, struct buf *ret_reason)
+static const Gantry__Host *next_host_to_try(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+					    struct planner_request request, struct buf *ret_reason)
 {
 	size_t n = m->state->n_hosts, last = 0;
 
-	while (last < n && !model_is(m->state->hosts[last]->name, d->failed_on))
+	while (last < n && !model_str_equal(m->state->hosts[last]->name, d->failed_on))
 		last++;
 	for (size_t i = 1; i <= n; i++) {
 		struct buf why = {0};
 		const Gantry__Host *h;
 
 		request.host = m->state->hosts[(last + i) % n]->name;
-		h = planner_choose(manager__planner(mgr, m), d, &request, &why);
+		h = planner_choose_host(manager__get_planner(mgr, m), d, &request, &why);
 		buf_free(&why);
 		if (!h)
 			continue;
@@ -535,23 +543,23 @@ static const Gantry__Host *next_to_try(struct manager *mgr, const struct model *
 	return NULL;
 }
 
-/* Returns true if the domain continues to wait for room or for others with the same reason. With many waiting domains
- * most end here in each step, without texts about each host. */
-static bool waits_on(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-		     const struct planner_request *request)
+/* Returns true if the domain continues to wait for capacity or for others with the same reason. With many waiting
+ * domains most end here in each step, without texts about each host. */
+static bool is_still_waiting(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+			     const struct planner_request *request)
 {
-	struct pending *reported = manager__pending(mgr, "reported", d->spec->uuid);
+	struct pending *reported = manager__get_pending_entry(mgr, "reported", d->spec->uuid);
 	bool same = d->state == DOM(WAITING) && reported->state == d->generation && mgr->now_ms < reported->again_ms;
 	const Gantry__Host *h;
 
 	reported->state = d->generation;
 	if (!same && !d->policy->order)
 		return false;
-	h = planner_choose(manager__planner(mgr, m), d, request, NULL);
-	if (h && waits_for(mgr, m, d))
+	h = planner_choose_host(manager__get_planner(mgr, m), d, request, NULL);
+	if (h && cached_start_predecessor(mgr, m, d))
 		place_or_hold(mgr, m, d, h, "");
 	else if (!h && same)
-		set_room(mgr, d, d->generation)->again_ms = mgr->now_ms;
+		set_lacks_capacity(mgr, d, d->generation)->again_ms = mgr->now_ms;
 	else
 		return false;
 	return true;
@@ -559,17 +567,18 @@ static bool waits_on(struct manager *mgr, const struct model *m, const Gantry__D
 
 /* Returns the host that the start names. A domain that started only because that host returned is not bound to it
  * forever, because the host may be unable to run it. */
-static const char *named_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-			      const Gantry__Task *task)
+static const char *requested_start_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+					const Gantry__Task *task)
 {
 	uint64_t seen;
 
-	if (!model_task_starts(task) || !task->with_host)
-		return model_task_starts(task) ? task->destination : NULL;
-	seen = mgr->now_ms - manager__since(mgr, "its-host", d->spec->uuid, task->id);
+	if (!model_task_starts_domain(task) || !task->with_host)
+		return model_task_starts_domain(task) ? task->destination : NULL;
+	seen = mgr->now_ms - manager__state_since_ms(mgr, "its-host", d->spec->uuid, task->id);
 	/* Other hosts may not have its files. */
-	return (manager__has_own_files(d->spec) ? waited_enough(mgr, m, d) : seen >= ITS_HOST_MS) ? NULL
-												  : task->destination;
+	return (manager__uses_local_files(d->spec) ? is_boot_wait_over(mgr, m, d) : seen >= ITS_HOST_MS)
+		       ? NULL
+		       : task->destination;
 }
 
 /* If the domain started before its new volumes are on two hosts, all of their content would have to be copied later. */
@@ -586,53 +595,55 @@ static bool waits_for_replica(struct manager *mgr, const struct model *m, const 
 	return true;
 }
 
-static void decide_domain(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static void decide_domain_placement(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
 	struct planner_request request = {
-		.host = named_host(mgr, m, d, task),
+		.host = requested_start_host(mgr, m, d, task),
 		.image = model_image_to_restore(m, d),
 		.prefer_why = "it ran there before",
 		.disks_only = task && task->stays_stopped,
 		.to_cordoned = task && task->to_cordoned,
-		.keeps_reserve = is_users_start(m, d),
+		.keeps_reserve = is_started_by_user(m, d),
 		.exclude_why = {"a start has just failed there", "it crashed there too often"}};
 	const Gantry__Host *h;
 	struct buf reason = {0};
 
-	if (manager__is_off(m) && !is_users_start(m, d)) {
+	if (manager__is_ha_disarmed(m) && !is_started_by_user(m, d)) {
 		propose_wait(mgr, d, "automatic action is off ('clusterctl ha arm')", true);
 		return;
 	}
-	if ((d->state == DOM(FAILED) && !retry_due(mgr, d)) || crash_pause(mgr, d) || waits_for_replica(mgr, m, d))
+	if ((d->state == DOM(FAILED) && !is_start_retry_due(mgr, d)) || crash_backoff(mgr, d) ||
+	    waits_for_replica(mgr, m, d))
 		return;
 	if (d->state != DOM(FAILED) && d->start_failures)
 		request.exclude[0] = d->failed_on;
 	request.exclude[1] = d->crashed_on;
-	if (d->restart_failures || manager__has_own_files(d->spec))
+	if (d->restart_failures || manager__uses_local_files(d->spec))
 		request.prefer = d->last_host;
-	if (d->state == DOM(FAILED) && model_empty(request.host))
-		h = next_to_try(mgr, m, d, request, &reason);
-	else if (waits_on(mgr, m, d, &request))
+	if (d->state == DOM(FAILED) && model_str_empty(request.host))
+		h = next_host_to_try(mgr, m, d, request, &reason);
+	else if (is_still_waiting(mgr, m, d, &request))
 		return;
 	else
-		h = planner_choose(manager__planner(mgr, m), d, &request, &reason);
+		h = planner_choose_host(manager__get_planner(mgr, m), d, &request, &reason);
 	if (h) {
 		place_or_hold(mgr, m, d, h, buf_str(&reason));
 	} else if (d->state == DOM(FAILED)) {
 		retry_later(mgr, d);
 	} else {
 		/* The time keeps the entry from being removed. */
-		set_room(mgr, d, d->generation)->again_ms = mgr->now_ms;
-		if (!make_way(mgr, m, d, &request)) {
+		set_lacks_capacity(mgr, d, d->generation)->again_ms = mgr->now_ms;
+		if (!preempt_for_domain(mgr, m, d, &request)) {
 			propose_wait(mgr, d, buf_str(&reason), false);
-			manager__pending(mgr, "reported", d->spec->uuid)->again_ms = mgr->now_ms + REASON_AGAIN_MS;
+			manager__get_pending_entry(mgr, "reported", d->spec->uuid)->again_ms =
+				mgr->now_ms + REASON_AGAIN_MS;
 		}
 	}
 	buf_free(&reason);
 }
 
-static int by_priority(const void *x, const void *y)
+static int compare_by_priority(const void *x, const void *y)
 {
 	const Gantry__Domain *a = *(const Gantry__Domain *const *)x, *b = *(const Gantry__Domain *const *)y;
 
@@ -641,7 +652,7 @@ static int by_priority(const void *x, const void *y)
 	return strcmp(a->spec->name, b->spec->name);
 }
 
-/* If there is not enough room, domains with higher priority come first, then those that are first by name. */
+/* If there is not enough capacity, domains with higher priority come first, then those that are first by name. */
 void manager__decide_domains(struct manager *mgr, const struct model *m)
 {
 	const Gantry__Domain **wanting = NULL;
@@ -650,22 +661,22 @@ void manager__decide_domains(struct manager *mgr, const struct model *m)
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (!model_domain_wants_place(d) || manager__place_proposed(mgr, m, d))
+		if (!model_domain_needs_placement(d) || manager__proposed_host(mgr, m, d))
 			continue;
-		wanting = mem_realloc(wanting, mem_room(n + 1) * sizeof(*wanting));
+		wanting = mem_realloc(wanting, mem_grow_array(n + 1) * sizeof(*wanting));
 		wanting[n++] = d;
 	}
 	if (n)
-		qsort(wanting, n, sizeof(*wanting), by_priority);
+		qsort(wanting, n, sizeof(*wanting), compare_by_priority);
 	for (size_t i = 0; i < n; i++) {
-		decide_domain(mgr, m, wanting[i]);
-		left += !manager__place_proposed(mgr, m, wanting[i]);
+		decide_domain_placement(mgr, m, wanting[i]);
+		left += !manager__proposed_host(mgr, m, wanting[i]);
 	}
 	free(wanting);
 	mgr->rest_until_ms = left < REST_FROM_DOMAINS ? 0 : mgr->now_ms + (left < REST_MAX_MS ? left : REST_MAX_MS);
-	if (manager__is_off(m))
+	if (manager__is_ha_disarmed(m))
 		return;
-	hurry_evictions(mgr, m);
-	leave_lost_pools(mgr, m);
-	wait_no_longer(mgr, m);
+	force_overdue_evictions(mgr, m);
+	evict_all_on_pool_loss(mgr, m);
+	expire_host_waits(mgr, m);
 }

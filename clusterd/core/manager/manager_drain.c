@@ -29,7 +29,7 @@ struct target_rule {
 };
 
 /* Counts the failed moves of this drain to the destination; NULL: to any. */
-static unsigned failures(const struct model *m, const Gantry__Domain *d, const char *destination)
+static unsigned count_failed_migrations(const struct model *m, const Gantry__Domain *d, const char *destination)
 {
 	const Gantry__Host *source = model_host(m, d->host);
 	unsigned n = 0;
@@ -40,18 +40,19 @@ static unsigned failures(const struct model *m, const Gantry__Domain *d, const c
 		const Gantry__Task *task = m->state->tasks[i];
 
 		n += task->kind == KIND(MIGRATE) && task->state != TASK(RUNNING) && task->state != TASK(DONE) &&
-		     model_is(task->domain_uuid, d->spec->uuid) &&
-		     (!destination || model_is(task->destination, destination));
+		     model_str_equal(task->domain_uuid, d->spec->uuid) &&
+		     (!destination || model_str_equal(task->destination, destination));
 	}
 	return n;
 }
 
-static const char *no_target(const void *data, const struct model *m, const Gantry__Host *h, char *buf, size_t size)
+static const char *explain_no_target(const void *data, const struct model *m, const Gantry__Host *h, char *buf,
+				     size_t size)
 {
 	const struct target_rule *rule = data;
 	struct migration_findings findings; /* not zeroed: it is large, and each host is asked about */
 
-	if (rule->tries && failures(m, rule->domain, h->name) >= rule->tries) {
+	if (rule->tries && count_failed_migrations(m, rule->domain, h->name) >= rule->tries) {
 		snprintf(buf, size, "moving it there has failed: 'clusterctl task list' says why");
 		return buf;
 	}
@@ -65,15 +66,15 @@ static const char *no_target(const void *data, const struct model *m, const Gant
 }
 
 /* Returns the host (NULL: any) if the domain could move there now; otherwise NULL and the reason. */
-static const Gantry__Host *target(struct planner *planner, const Gantry__Domain *d, const char *host, unsigned tries,
-				  struct buf *ret_why)
+static const Gantry__Host *find_migration_target(struct planner *planner, const Gantry__Domain *d, const char *host,
+						 unsigned tries, struct buf *ret_why)
 {
 	const struct target_rule rule = {.domain = d, .tries = tries};
 
-	return planner_choose_move(
+	return planner_choose_migration_host(
 		planner, d,
 		(struct planner_request){
-			.host = host, .keeps_reserve = true, .constraint = no_target, .constraint_data = &rule},
+			.host = host, .keeps_reserve = true, .constraint = explain_no_target, .constraint_data = &rule},
 		ret_why);
 }
 
@@ -83,7 +84,7 @@ static const Gantry__Host *forced_target(const struct model *m, const Gantry__Do
 {
 	const struct target_rule rule = {.domain = d, .tries = TRIES, .forced = true};
 	char text[ERR_TEXT_MAX];
-	const char *obstacle = no_target(&rule, m, h, text, sizeof(text));
+	const char *obstacle = explain_no_target(&rule, m, h, text, sizeof(text));
 
 	buf_printf(ret_why, "%s: %s", h->name, obstacle ?: "the drain forces this destination");
 	return obstacle ? NULL : h;
@@ -97,20 +98,20 @@ static const Gantry__Host *drain_target(struct planner *planner, const struct mo
 	const Gantry__HostDrain *drain = model_host(m, d->host)->drain;
 	const char *only = drain && *drain->destination ? drain->destination : NULL;
 	const Gantry__Host *h = NULL;
-	bool failed = drain && failures(m, d, NULL);
+	bool failed = drain && count_failed_migrations(m, d, NULL);
 
 	if (only && drain->migration && drain->migration->to_cordoned && model_host(m, only))
 		return forced_target(m, d, model_host(m, only), ret_why);
 	for (unsigned tries = 1; !h && tries <= TRIES; tries++) {
 		ret_why->len = 0;
-		h = target(planner, d, only, failed ? tries : 0, ret_why);
+		h = find_migration_target(planner, d, only, failed ? tries : 0, ret_why);
 	}
 	return h;
 }
 
 /* ---- moves ------------------------------------------------------------------------ */
 
-static unsigned moves_of(const struct model *m, const char *host)
+static unsigned count_migrations(const struct model *m, const char *host)
 {
 	unsigned n = 0;
 
@@ -118,7 +119,7 @@ static unsigned moves_of(const struct model *m, const char *host)
 		const Gantry__Task *task = m->state->tasks[i];
 
 		n += task->state == TASK(RUNNING) && task->kind == KIND(MIGRATE) &&
-		     (model_is(task->source, host) || model_is(task->destination, host));
+		     (model_str_equal(task->source, host) || model_str_equal(task->destination, host));
 	}
 	return n;
 }
@@ -126,8 +127,8 @@ static unsigned moves_of(const struct model *m, const char *host)
 static void propose_move(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const Gantry__Host *to,
 			 unsigned at_once, const Gantry__HostDrain *drain, const char *why)
 {
-	Gantry__CmdMigrateStart *c =
-		manager__move(mgr, m, d, to, d->generation << 8 | (drain ? failures(m, d, NULL) : 255), why);
+	Gantry__CmdMigrateStart *c = manager__propose_migration(
+		mgr, m, d, to, d->generation << 8 | (drain ? count_failed_migrations(m, d, NULL) : 255), why);
 
 	if (!c)
 		return;
@@ -137,11 +138,11 @@ static void propose_move(struct manager *mgr, const struct model *m, const Gantr
 }
 
 /* drain NULL: uses the defaults. */
-static bool shall_move(const struct model *m, const Gantry__HostDrain *drain, const Gantry__Domain *d)
+static bool should_migrate(const struct model *m, const Gantry__HostDrain *drain, const Gantry__Domain *d)
 {
 	if (drain && (drain->no_move || drain->move_only))
 		return !drain->no_move;
-	return derived_host_stop(m->state, d->spec) == STOP(MIGRATE);
+	return derived_drain_action(m->state, d->spec) == STOP(MIGRATE);
 }
 
 /* A domain whose disks are still being restored moves when they are complete, unless the host must go down in any case.
@@ -150,18 +151,19 @@ static bool waits_for_disks(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Host *h = model_host(m, d->host);
 
-	return model__volume_filling(m, d->spec) && !(h && (h->mode_until_boot || (h->drain && h->drain->no_move)));
+	return model__find_restoring_disk(m, d->spec) &&
+	       !(h && (h->mode_until_boot || (h->drain && h->drain->no_move)));
 }
 
-static bool can_be_asked(const struct model *m, const Gantry__Domain *d)
+static bool can_request_migration(const struct model *m, const Gantry__Domain *d)
 {
-	return (d->state == DOM(RUNNING) || d->state == DOM(PAUSED)) && !model_domain_held_by(m, d) &&
+	return (d->state == DOM(RUNNING) || d->state == DOM(PAUSED)) && !model_domain_blocking_task(m, d) &&
 	       !waits_for_disks(m, d);
 }
 
 /* Reports the reason once and whenever it changes. */
-static void note_stays(struct manager *mgr, const struct model *m, const Gantry__Host *h, const Gantry__Domain *d,
-		       const char *why)
+static void report_unmovable_domain(struct manager *mgr, const struct model *m, const Gantry__Host *h,
+				    const Gantry__Domain *d, const char *why)
 {
 	char text[ERR_TEXT_MAX];
 
@@ -169,14 +171,15 @@ static void note_stays(struct manager *mgr, const struct model *m, const Gantry_
 		return;
 	snprintf(text, sizeof(text), "%s cannot move away from %s, which is being drained: %s", d->spec->name, h->name,
 		 why);
-	manager__note(mgr, WARNING, "domain", d->spec->name, "drain-stays", text);
+	manager__log_event(mgr, WARNING, "domain", d->spec->name, "drain-stays", text);
 }
 
 /* Starts moves; returns true if any is in progress or due. Two more than can run are queued: the next one starts
  * immediately, and none is planned long before it starts. */
-static bool move_away(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+static bool migrate_domains_away(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	unsigned moves = moves_of(m, h->name), at_once = manager__pace(mgr, m, h->name), most = at_once + WAITING;
+	unsigned moves = count_migrations(m, h->name), at_once = manager__migration_concurrency(mgr, m, h->name),
+		 most = at_once + WAITING;
 
 	MODEL_EACH_ON (i, m, h->name) {
 		const Gantry__Domain *d = m->state->domains[i];
@@ -185,15 +188,15 @@ static bool move_away(struct manager *mgr, const struct model *m, const Gantry__
 
 		if (moves >= most)
 			break;
-		if (!can_be_asked(m, d) || !shall_move(m, h->drain, d))
+		if (!can_request_migration(m, d) || !should_migrate(m, h->drain, d))
 			continue;
 		if (d->spec->n_held && !h->drain->move_only)
 			continue;
-		to = drain_target(manager__planner(mgr, m), m, d, &why);
+		to = drain_target(manager__get_planner(mgr, m), m, d, &why);
 		if (to)
 			propose_move(mgr, m, d, to, at_once, h->drain, buf_str(&why));
 		else
-			note_stays(mgr, m, h, d, buf_str(&why));
+			report_unmovable_domain(mgr, m, h, d, buf_str(&why));
 		moves += to != NULL;
 		buf_free(&why);
 	}
@@ -203,7 +206,7 @@ static bool move_away(struct manager *mgr, const struct model *m, const Gantry__
 /* ---- domains that cannot move ------------------------------------------------------ */
 
 /* Domains without an order start last and no domain waits for them, so they stop first. */
-static unsigned order_of(const Gantry__Domain *d)
+static unsigned shutdown_order(const Gantry__Domain *d)
 {
 	return d->policy && d->policy->order ? d->policy->order : UINT_MAX;
 }
@@ -212,7 +215,7 @@ static void propose_stop(struct manager *mgr, const Gantry__Domain *d, const cha
 {
 	Gantry__Command *c;
 
-	if (!manager__may_propose(mgr, "stop", d->spec->uuid, d->generation << 1 | model_is(how, "destroy")))
+	if (!manager__may_propose(mgr, "stop", d->spec->uuid, d->generation << 1 | model_str_equal(how, "destroy")))
 		return;
 	c = manager__propose(mgr, "%s on %s: %s (%s)", d->spec->name, d->host, how, why);
 	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_GOAL;
@@ -225,7 +228,7 @@ static void propose_stop(struct manager *mgr, const Gantry__Domain *d, const cha
 
 /* Chooses the pool of the first volume. A domain without volumes can only run on this host, so its image can be there,
  * too. */
-static void choose_place(const struct model *m, const Gantry__Domain *d, Gantry__CmdDomainSave *save)
+static void choose_save_location(const struct model *m, const Gantry__Domain *d, Gantry__CmdDomainSave *save)
 {
 	const char *pool = NULL;
 	char text[2 * LIMIT_NAME_CHARS + 64];
@@ -251,37 +254,37 @@ static void propose_save(struct manager *mgr, const struct model *m, const Gantr
 	c->domain_save = PB_NEW(Gantry__CmdDomainSave, gantry__cmd_domain_save__init);
 	c->domain_save->host_stops = true;
 	pb_set_string(&c->domain_save->domain, d->spec->uuid);
-	choose_place(m, d, c->domain_save);
+	choose_save_location(m, d, c->domain_save);
 }
 
 /* Returns false if its policy forbids it or it has failed before. */
 static bool may_save(const struct model *m, const Gantry__Host *h, const Gantry__Domain *d)
 {
-	if ((h->drain && h->drain->no_save) || derived_host_stop(m->state, d->spec) == STOP(SHUTDOWN) ||
-	    d->spec->n_held || m->state->n_images >= LIMIT_IMAGES || model__volume_filling(m, d->spec))
+	if ((h->drain && h->drain->no_save) || derived_drain_action(m->state, d->spec) == STOP(SHUTDOWN) ||
+	    d->spec->n_held || m->state->n_images >= LIMIT_IMAGES || model__find_restoring_disk(m, d->spec))
 		return false;
 	for (size_t i = m->state->n_tasks; h->drain && i-- > 0 && m->state->tasks[i]->id >= h->drain->first_task_id;) {
 		const Gantry__Task *task = m->state->tasks[i];
 
 		if (task->kind == KIND(SAVE) && task->state != TASK(RUNNING) &&
-		    model_is(task->domain_uuid, d->spec->uuid))
+		    model_str_equal(task->domain_uuid, d->spec->uuid))
 			return false;
 	}
 	return true;
 }
 
-/* Returns the host on which a domain with devices can start after its shutdown, and reserves the room; or NULL. */
+/* Returns the host on which a domain with devices can start after its shutdown, and reserves the capacity; or NULL. */
 static const Gantry__Host *restart_target(const struct model *m, struct planner *planner, const Gantry__Host *h,
 					  const Gantry__Domain *d, struct buf *ret_why)
 {
 	const Gantry__Host *to = NULL;
 
-	if (!d->spec->n_held || !shall_move(m, h->drain, d))
+	if (!d->spec->n_held || !should_migrate(m, h->drain, d))
 		return NULL;
-	if (manager__is_off(m))
+	if (manager__is_ha_disarmed(m))
 		buf_printf(ret_why, "automatic action is off ('clusterctl ha arm')");
 	else
-		to = planner_choose(planner, d, &(struct planner_request){.keeps_reserve = true}, ret_why);
+		to = planner_choose_host(planner, d, &(struct planner_request){.keeps_reserve = true}, ret_why);
 	if (to)
 		planner_allocate(planner, d, to);
 	return to;
@@ -293,50 +296,51 @@ static bool restart_elsewhere(struct manager *mgr, const struct model *m, const 
 {
 	char reason[LIMIT_NAME_CHARS + 80];
 	struct buf why = {0};
-	bool can = d->spec->n_held && restart_target(m, manager__planner(mgr, m), h, d, &why);
+	bool can = d->spec->n_held && restart_target(m, manager__get_planner(mgr, m), h, d, &why);
 
 	buf_free(&why);
 	snprintf(reason, sizeof(reason), "%s is being drained, and a domain with devices cannot migrate", h->name);
-	if (can && model_empty(d->evicted))
+	if (can && model_str_empty(d->evicted))
 		manager__evict(mgr, d, reason, NULL, true);
 	return can;
 }
 
-static uint64_t waited(struct manager *mgr, const Gantry__Domain *d, const char *what)
+static uint64_t waited_ms(struct manager *mgr, const Gantry__Domain *d, const char *what)
 {
-	return mgr->now_ms - manager__since(mgr, what, d->spec->uuid, d->generation);
+	return mgr->now_ms - manager__state_since_ms(mgr, what, d->spec->uuid, d->generation);
 }
 
-bool manager__drain_evicts(const struct model *m, const Gantry__Domain *d)
+bool manager__is_drain_evicting(const struct model *m, const Gantry__Domain *d)
 {
-	const Gantry__Host *h = d->spec->n_held && !model_empty(d->evicted) ? model_host(m, d->host) : NULL;
+	const Gantry__Host *h = d->spec->n_held && !model_str_empty(d->evicted) ? model_host(m, d->host) : NULL;
 
 	return h && h->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING && !h->drain->move_only;
 }
 
 /* Destroys a domain that takes too long to shut down. */
-static void hurry(struct manager *mgr, const struct model *m, const Gantry__Host *h, const Gantry__Domain *d)
+static void destroy_if_overdue(struct manager *mgr, const struct model *m, const Gantry__Host *h,
+			       const Gantry__Domain *d)
 {
 	uint64_t shutdown_ms = (h->drain->shutdown_s ? h->drain->shutdown_s : DRAIN_SHUTDOWN_S_DEFAULT) * 1000ull,
 		 save_ms = (h->drain->save_s ? h->drain->save_s : DRAIN_SAVE_S_DEFAULT) * 1000ull;
 	const Gantry__Task *task = model_domain_task(m, d);
 
-	if (d->state != DOM(STOPPING) && task && task->kind == KIND(SAVE) && waited(mgr, d, "drain-save") >= save_ms)
+	if (d->state != DOM(STOPPING) && task && task->kind == KIND(SAVE) && waited_ms(mgr, d, "drain-save") >= save_ms)
 		propose_stop(mgr, d, "shutdown", "saving it takes too long");
-	if (manager__drain_evicts(m, d) && model_is(d->stop_how, "shutdown") &&
-	    waited(mgr, d, "drain-stop") >= shutdown_ms)
+	if (manager__is_drain_evicting(m, d) && model_str_equal(d->stop_how, "shutdown") &&
+	    waited_ms(mgr, d, "drain-stop") >= shutdown_ms)
 		manager__evict(mgr, d, d->evicted, NULL, false);
 	if (d->state != DOM(STOPPING) || !d->ended_by_host)
 		return;
-	if (model_is(d->stop_how, "shutdown") && waited(mgr, d, "drain-stop") >= shutdown_ms)
+	if (model_str_equal(d->stop_how, "shutdown") && waited_ms(mgr, d, "drain-stop") >= shutdown_ms)
 		propose_stop(mgr, d, "destroy", "it does not shut down in time");
-	else if (model_is(d->stop_how, "destroy") && waited(mgr, d, "drain-end") >= DESTROY_MS &&
+	else if (model_str_equal(d->stop_how, "destroy") && waited_ms(mgr, d, "drain-end") >= DESTROY_MS &&
 		 manager__may_propose(mgr, "stuck", d->spec->uuid, d->generation))
-		manager__note(mgr, ERROR, "domain", d->spec->name, "drain-stuck",
-			      "its QEMU does not end: see the journal of gantry-agent on its host");
+		manager__log_event(mgr, ERROR, "domain", d->spec->name, "drain-stuck",
+				   "its QEMU does not end: see the journal of gantry-agent on its host");
 }
 
-static void stop_rest(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+static void stop_remaining_domains(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	unsigned order = 0, saving = 0;
 
@@ -344,21 +348,21 @@ static void stop_rest(struct manager *mgr, const struct model *m, const Gantry__
 		const Gantry__Domain *d = m->state->domains[i];
 		const Gantry__Task *task = model_domain_task(m, d);
 
-		if (order_of(d) > order)
-			order = order_of(d);
+		if (shutdown_order(d) > order)
+			order = shutdown_order(d);
 		saving += task && task->kind == KIND(SAVE);
 	}
 	/* Those that are shutting down already have the first claim to the devices of other hosts. */
 	MODEL_EACH_ON (i, m, h->name)
-		if (!model_empty(m->state->domains[i]->evicted))
+		if (!model_str_empty(m->state->domains[i]->evicted))
 			restart_elsewhere(mgr, m, h, m->state->domains[i]);
 	MODEL_EACH_ON (i, m, h->name) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (order_of(d) != order)
+		if (shutdown_order(d) != order)
 			continue;
-		if (!can_be_asked(m, d)) {
-			hurry(mgr, m, h, d);
+		if (!can_request_migration(m, d)) {
+			destroy_if_overdue(mgr, m, h, d);
 		} else if (restart_elsewhere(mgr, m, h, d)) {
 			continue;
 		} else if (!may_save(m, h, d)) {
@@ -372,14 +376,14 @@ static void stop_rest(struct manager *mgr, const struct model *m, const Gantry__
 
 /* ---- one host ------------------------------------------------------------------------- */
 
-/* Returns a missing host. Its domains may need the room, or it may return and take domains, so no guest is ended before
- * that is known, unless the drained host must go down in any case. */
-static const Gantry__Host *missing(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+/* Returns a missing host. Its domains may need the capacity, or it may return and take domains, so no guest is ended
+ * before that is known, unless the drained host must go down in any case. */
+static const Gantry__Host *find_missing_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < m->state->n_hosts && !h->mode_until_boot && !h->drain->no_move; i++) {
 		const Gantry__Host *other = m->state->hosts[i];
 
-		if (manager__is_away(m, other))
+		if (manager__is_down_for_maintenance(m, other))
 			continue;
 		if (other->state == HOST(LOST) || other->state == HOST(FENCING) ||
 		    (other->state == HOST(ONLINE) && !manager__is_member(mgr, other)))
@@ -388,7 +392,7 @@ static const Gantry__Host *missing(struct manager *mgr, const struct model *m, c
 	return NULL;
 }
 
-static void note_waits(struct manager *mgr, const Gantry__Host *h, const Gantry__Host *for_whom)
+static void report_drain_waiting(struct manager *mgr, const Gantry__Host *h, const Gantry__Host *for_whom)
 {
 	char text[ERR_TEXT_MAX];
 
@@ -399,7 +403,7 @@ static void note_waits(struct manager *mgr, const Gantry__Host *h, const Gantry_
 		 "the drain of %s ends no domain before it is known what has become of %s; if that is off: 'clusterctl "
 		 "fence confirm %s'",
 		 h->name, for_whom->name, for_whom->name);
-	manager__note(mgr, WARNING, "host", h->name, "drain-waits", text);
+	manager__log_event(mgr, WARNING, "host", h->name, "drain-waits", text);
 }
 
 static void propose_maintenance(struct manager *mgr, const Gantry__Host *h)
@@ -415,7 +419,7 @@ static void propose_maintenance(struct manager *mgr, const Gantry__Host *h)
 	pb_set_string(&c->host_mode->host, h->name);
 }
 
-static void drain(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+static void drain_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	const Gantry__Host *other;
 
@@ -424,25 +428,26 @@ static void drain(struct manager *mgr, const struct model *m, const Gantry__Host
 		propose_maintenance(mgr, h);
 		return;
 	}
-	if (!manager__can_work(mgr, h) || move_away(mgr, m, h) || h->drain->move_only)
+	if (!manager__is_host_ready(mgr, h) || migrate_domains_away(mgr, m, h) || h->drain->move_only)
 		return;
-	other = missing(mgr, m, h);
+	other = find_missing_host(mgr, m, h);
 	if (other)
-		note_waits(mgr, h, other);
+		report_drain_waiting(mgr, h, other);
 	else
-		stop_rest(mgr, m, h);
+		stop_remaining_domains(mgr, m, h);
 }
 
-bool manager__drain_stays(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *ret_who)
+bool manager__only_unmovable_remain(struct manager *mgr, const struct model *m, const Gantry__Host *h,
+				    struct buf *ret_who)
 {
-	if (moves_of(m, h->name) || !manager__can_work(mgr, h))
+	if (count_migrations(m, h->name) || !manager__is_host_ready(mgr, h))
 		return false;
 	MODEL_EACH_ON (i, m, h->name) {
 		const Gantry__Domain *d = m->state->domains[i];
 		struct buf why = {0};
 		bool may;
 
-		may = !can_be_asked(m, d) || drain_target(manager__planner(mgr, m), m, d, &why);
+		may = !can_request_migration(m, d) || drain_target(manager__get_planner(mgr, m), m, d, &why);
 		if (!may)
 			buf_printf(ret_who, "%s%s cannot leave %s: %s", ret_who->len ? "; " : "", d->spec->name,
 				   h->name, buf_str(&why));
@@ -453,14 +458,15 @@ bool manager__drain_stays(struct manager *mgr, const struct model *m, const Gant
 	return ret_who->len;
 }
 
-const Gantry__Host *manager__can_leave(struct planner *planner, const struct model *m, const Gantry__Domain *d,
-				       const Gantry__Host *hint, struct buf *ret_why)
+const Gantry__Host *manager__find_drain_target(struct planner *planner, const struct model *m, const Gantry__Domain *d,
+					       const Gantry__Host *hint, struct buf *ret_why)
 {
 	const Gantry__Host *to = NULL;
 
-	if (manager__is_huge(m))
-		to = (hint ? target(planner, d, hint->name, 0, NULL) : NULL) ?: target(planner, d, NULL, 0, NULL);
-	return to ?: target(planner, d, NULL, 0, ret_why);
+	if (manager__is_huge_cluster(m))
+		to = (hint ? find_migration_target(planner, d, hint->name, 0, NULL) : NULL)
+			     ?: find_migration_target(planner, d, NULL, 0, NULL);
+	return to ?: find_migration_target(planner, d, NULL, 0, ret_why);
 }
 
 /* ---- predictions ---------------------------------------------------------------------- */
@@ -480,12 +486,13 @@ static void add_step(Gantry__CtlPlanned *planned, const char *action, const Gant
 }
 
 /* host NULL: where the drain sends it. */
-static void add_move(const struct model *m, struct planner *planner, const Gantry__Domain *d, const char *host,
-		     Gantry__CtlPlanned *planned)
+static void add_migration_step(const struct model *m, struct planner *planner, const Gantry__Domain *d,
+			       const char *host, Gantry__CtlPlanned *planned)
 {
-	unsigned at_once = model_migrations_at_once(m->state);
+	unsigned at_once = model_max_parallel_migrations(m->state);
 	struct buf why = {0};
-	const Gantry__Host *to = host ? target(planner, d, host, 0, &why) : drain_target(planner, m, d, &why);
+	const Gantry__Host *to =
+		host ? find_migration_target(planner, d, host, 0, &why) : drain_target(planner, m, d, &why);
 	Gantry__PlanBlock *block;
 
 	if (to) {
@@ -504,24 +511,24 @@ static void add_move(const struct model *m, struct planner *planner, const Gantr
 static bool has_step(const Gantry__CtlPlanned *planned, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < planned->n_steps; i++)
-		if (model_is(planned->steps[i]->domain, d->spec->name))
+		if (model_str_equal(planned->steps[i]->domain, d->spec->name))
 			return true;
 	return false;
 }
 
-static void add_stop(const struct model *m, struct planner *planner, const Gantry__Host *h, const Gantry__Domain *d,
-		     size_t after, Gantry__CtlPlanned *planned)
+static void add_stop_step(const struct model *m, struct planner *planner, const Gantry__Host *h,
+			  const Gantry__Domain *d, size_t after, Gantry__CtlPlanned *planned)
 {
 	struct buf elsewhere = {0};
 	const Gantry__Host *to = restart_target(m, planner, h, d, &elsewhere);
 	char why[ERR_TEXT_MAX];
 
 	snprintf(why, sizeof(why), "%s",
-		 d->spec->n_shares		 ? "it shares folders of its host"
+		 d->spec->n_shares		 ? "it shares directories of its host"
 		 : h->drain && h->drain->no_move ? "it stays with its host"
 						 : "on_host_stop says so");
 	for (size_t i = 0; i < planned->n_blocked; i++)
-		if (model_is(planned->blocked[i]->domain, d->spec->name))
+		if (model_str_equal(planned->blocked[i]->domain, d->spec->name))
 			snprintf(why, sizeof(why), "it cannot move: %s", planned->blocked[i]->why);
 	if (elsewhere.len)
 		snprintf(why, sizeof(why), "it has a device of its host (%s) and cannot migrate%s%s",
@@ -533,9 +540,9 @@ static void add_stop(const struct model *m, struct planner *planner, const Gantr
 static bool is_busy(const struct model *m, const Gantry__Host *h)
 {
 	MODEL_EACH_ON (i, m, h->name)
-		if (!can_be_asked(m, m->state->domains[i]))
+		if (!can_request_migration(m, m->state->domains[i]))
 			return true;
-	return moves_of(m, h->name);
+	return count_migrations(m, h->name);
 }
 
 void manager_drain_predict(const struct model *m, struct planner *planner, const Gantry__Host *h,
@@ -544,14 +551,14 @@ void manager_drain_predict(const struct model *m, struct planner *planner, const
 	unsigned next = UINT_MAX;
 
 	MODEL_EACH_ON (i, m, h->name)
-		if (shall_move(m, h->drain, m->state->domains[i]) &&
+		if (should_migrate(m, h->drain, m->state->domains[i]) &&
 		    (!m->state->domains[i]->spec->n_held || (h->drain && h->drain->move_only)))
-			add_move(m, planner, m->state->domains[i], NULL, planned);
+			add_migration_step(m, planner, m->state->domains[i], NULL, planned);
 	if (h->drain && h->drain->move_only) {
 		pb_set_string(&planned->waits, is_busy(m, h) ? "tasks of its domains are in progress" : NULL);
 		return;
 	}
-	/* Then the others in the order of stop_rest(): domains that start last stop first. */
+	/* Then the others in the order of stop_remaining_domains(): domains that start last stop first. */
 	for (unsigned order = next; next; order = next) {
 		size_t after = planned->n_steps;
 
@@ -561,10 +568,10 @@ void manager_drain_predict(const struct model *m, struct planner *planner, const
 
 			if (has_step(planned, d))
 				continue;
-			if (order_of(d) == order)
-				add_stop(m, planner, h, d, after, planned);
-			else if (order_of(d) < order && order_of(d) > next)
-				next = order_of(d);
+			if (shutdown_order(d) == order)
+				add_stop_step(m, planner, h, d, after, planned);
+			else if (shutdown_order(d) < order && shutdown_order(d) > next)
+				next = shutdown_order(d);
 		}
 	}
 }
@@ -578,16 +585,17 @@ void manager_mode_predict(const struct model *m, struct planner *planner, const 
 		const Gantry__Domain *d = m->state->domains[i];
 		const Gantry__Task *task = model_domain_task(m, d);
 
-		if (task && task->with_host && model_is(task->destination, h->name))
+		if (task && task->with_host && model_str_equal(task->destination, h->name))
 			add_step(planned, "start", d, h->name, 0, "its host is back");
-		else if (*d->host && !model_is(d->host, h->name) && !model_empty(d->home) && model_is(d->home, h->name))
-			add_move(m, planner, d, h->name, planned);
+		else if (*d->host && !model_str_equal(d->host, h->name) && !model_str_empty(d->home) &&
+			 model_str_equal(d->home, h->name))
+			add_migration_step(m, planner, d, h->name, planned);
 	}
 }
 
 /* ---- return to the host ------------------------------------------------------------------- */
 
-static void propose_settle(struct manager *mgr, const Gantry__Domain *d, const char *why)
+static void propose_clear_home(struct manager *mgr, const Gantry__Domain *d, const char *why)
 {
 	Gantry__Command *c;
 
@@ -601,42 +609,42 @@ static void propose_settle(struct manager *mgr, const Gantry__Domain *d, const c
 }
 
 /* Returns true if the domain moves. */
-static bool bring_home(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const Gantry__Host *home,
-		       unsigned at_once)
+static bool migrate_back_home(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+			      const Gantry__Host *home, unsigned at_once)
 {
 	const Gantry__Host *at = *d->host ? model_host(m, d->host) : NULL;
 	struct buf why = {0};
 	bool moves;
 
 	/* If its present host is being drained, that comes first. */
-	if (!at || at == home || at->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING || !manager__can_work(mgr, at) ||
-	    !can_be_asked(m, d))
+	if (!at || at == home || at->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING ||
+	    !manager__is_host_ready(mgr, at) || !can_request_migration(m, d))
 		return false;
-	moves = target(manager__planner(mgr, m), d, home->name, 0, &why);
+	moves = find_migration_target(manager__get_planner(mgr, m), d, home->name, 0, &why);
 	if (moves)
 		propose_move(mgr, m, d, home, at_once, NULL, "its host is back from maintenance");
 	else
-		propose_settle(mgr, d, buf_str(&why));
+		propose_clear_home(mgr, d, buf_str(&why));
 	buf_free(&why);
 	return moves;
 }
 
-static void refill(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+static void migrate_domains_back(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	unsigned moves = 0, at_once = 0;
 
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (model_empty(d->home) || !model_is(d->home, h->name))
+		if (model_str_empty(d->home) || !model_str_equal(d->home, h->name))
 			continue;
 		if (!at_once) {
-			at_once = manager__pace(mgr, m, h->name);
-			moves = moves_of(m, h->name);
+			at_once = manager__migration_concurrency(mgr, m, h->name);
+			moves = count_migrations(m, h->name);
 		}
 		if (moves >= at_once + WAITING)
 			return;
-		moves += bring_home(mgr, m, d, h, at_once);
+		moves += migrate_back_home(mgr, m, d, h, at_once);
 	}
 }
 
@@ -647,7 +655,7 @@ void manager__decide_drains(struct manager *mgr, const struct model *m)
 
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const char *home = m->state->domains[i]->home;
-		size_t at = model_empty(home) ? m->state->n_hosts : model_host_position(m, home);
+		size_t at = model_str_empty(home) ? m->state->n_hosts : model_host_position(m, home);
 
 		if (at < m->state->n_hosts && !model_is_cordoned(m->state->hosts[at])) {
 			sched_hosts_put(&homes, (int)at, true);
@@ -660,8 +668,8 @@ void manager__decide_drains(struct manager *mgr, const struct model *m)
 		const Gantry__Host *h = m->state->hosts[i];
 
 		if (h->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING)
-			drain(mgr, m, h);
-		else if (sched_hosts_has(&homes, (int)i) && manager__can_work(mgr, h))
-			refill(mgr, m, h);
+			drain_host(mgr, m, h);
+		else if (sched_hosts_has(&homes, (int)i) && manager__is_host_ready(mgr, h))
+			migrate_domains_back(mgr, m, h);
 	}
 }

@@ -11,7 +11,7 @@
 #define FENCES_AT_ONCE 64 /* each is a process on the leader */
 
 /* Reports once per incarnation of the host. */
-static bool note_due(struct manager *mgr, const Gantry__Host *h, uint64_t state)
+static bool is_host_event_due(struct manager *mgr, const Gantry__Host *h, uint64_t state)
 {
 	return manager__may_repeat(mgr, "note", h->name, state, UINT64_MAX);
 }
@@ -22,13 +22,13 @@ static bool note_due(struct manager *mgr, const Gantry__Host *h, uint64_t state)
  */
 static bool seems_lost(const struct manager *mgr, const Gantry__Host *h)
 {
-	if (h->state == HOST(LOST) || h->state == HOST(FENCING) || !manager__is_alive(mgr, h))
+	if (h->state == HOST(LOST) || h->state == HOST(FENCING) || !manager__is_host_alive(mgr, h))
 		return true;
 	return h->worker && !manager__is_member(mgr, h) && mgr->now_ms - mgr->began_ms >= ABSENT_MS;
 }
 
 /* Returns whether so many hosts seem lost that this host is probably the isolated one. Prevents fencing them all. */
-static bool storm(const struct manager *mgr, const struct model *m)
+static bool is_fence_storm(const struct manager *mgr, const struct model *m)
 {
 	size_t lost = 0, others = 0;
 
@@ -36,7 +36,7 @@ static bool storm(const struct manager *mgr, const struct model *m)
 		const Gantry__Host *h = m->state->hosts[i];
 
 		if (h->state == HOST(DEAD) || h->state == HOST(JOINING) || h->node_id == m->state->leader ||
-		    model_is_asleep(h) || manager__is_away(m, h))
+		    model_is_asleep(h) || manager__is_down_for_maintenance(m, h))
 			continue;
 		others++;
 		lost += seems_lost(mgr, h);
@@ -44,130 +44,135 @@ static bool storm(const struct manager *mgr, const struct model *m)
 	return lost * 100 > others * SETTING(m->state, FENCE_SHARE) && others > 1;
 }
 
-static bool hold_storm(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+static bool defer_fencing_in_storm(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	char text[ERR_TEXT_MAX];
 
 	if (mgr->storm == STORM_UNKNOWN)
-		mgr->storm = storm(mgr, m) ? STORM_YES : STORM_NO;
+		mgr->storm = is_fence_storm(mgr, m) ? STORM_YES : STORM_NO;
 	if (mgr->storm == STORM_NO)
 		return false;
-	if (!note_due(mgr, h, h->incarnation | 1ull << 63))
+	if (!is_host_event_due(mgr, h, h->incarnation | 1ull << 63))
 		return true;
 	snprintf(text, sizeof(text),
 		 "not fenced: more than %u %% of the other hosts seem lost at once, so it is rather this side that is "
 		 "cut off. Confirm hosts that are off with 'clusterctl fence confirm', or fence one with 'clusterctl "
 		 "fence run'",
 		 (unsigned)SETTING(m->state, FENCE_SHARE));
-	manager__note(mgr, ERROR, "host", h->name, "fence-held", text);
+	manager__log_event(mgr, ERROR, "host", h->name, "fence-held", text);
 	return true;
 }
 
-static const char *how_lost(const Gantry__Host *h)
+static const char *host_loss_reason(const Gantry__Host *h)
 {
 	return h->worker ? "no member hears it" : "it left the membership";
 }
 
-static void decide_lost(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+static void handle_lost_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	char reason[80];
 
 	/* The host is empty: no confirmation is needed, and fencing a booting host does not help. */
-	if (model_roll_boots(m, h) || manager__is_away(m, h))
+	if (model_roll_is_rebooting(m, h) || manager__is_down_for_maintenance(m, h))
 		return;
-	if (manager__is_alive(mgr, h))
+	if (manager__is_host_alive(mgr, h))
 		return; /* it has returned but is not synced yet: it will be online or leave again */
 	if (!h->n_fence) {
-		if (note_due(mgr, h, h->incarnation))
-			manager__note(mgr, ERROR, "host", h->name, "host-unfenceable",
-				      "it cannot be confirmed dead: it has no fence device, so its domains stay where "
-				      "they are. Give it one with 'clusterctl fence set', or confirm that it is off "
-				      "with 'clusterctl fence confirm'");
+		if (is_host_event_due(mgr, h, h->incarnation))
+			manager__log_event(
+				mgr, ERROR, "host", h->name, "host-unfenceable",
+				"it cannot be confirmed dead: it has no fence device, so its domains stay where "
+				"they are. Give it one with 'clusterctl fence set', or confirm that it is off "
+				"with 'clusterctl fence confirm'");
 		return;
 	}
-	if (manager__is_off(m) || hold_storm(mgr, m, h))
+	if (manager__is_ha_disarmed(m) || defer_fencing_in_storm(mgr, m, h))
 		return;
-	snprintf(reason, sizeof(reason), "%s; it is being fenced", how_lost(h));
-	manager__propose_host(mgr, h, HOST(FENCING), reason, "");
+	snprintf(reason, sizeof(reason), "%s; it is being fenced", host_loss_reason(h));
+	manager__propose_host_state(mgr, h, HOST(FENCING), reason, "");
 }
 
 /* A host that only has its watchdog needs no process, and its wait should begin at once. */
-static bool waits_its_turn(const struct manager *mgr, const Gantry__Host *h)
+static bool is_fencing_queued(const struct manager *mgr, const Gantry__Host *h)
 {
 	size_t running = 0;
 
 	for (size_t i = 0; i < mgr->n_fences && running < FENCES_AT_ONCE; i++)
 		running += mgr->fences[i].running;
-	return running == FENCES_AT_ONCE && !(h->n_fence == 1 && model_is(h->fence[0]->agent, MODEL_WATCHDOG_DEVICE));
+	return running == FENCES_AT_ONCE &&
+	       !(h->n_fence == 1 && model_str_equal(h->fence[0]->agent, MODEL_WATCHDOG_DEVICE));
 }
 
 static void decide_fencing(struct manager *mgr, const struct model *m, const Gantry__Host *h, bool back)
 {
-	struct fence_state *f = manager__fence_of(mgr, h);
+	struct fence_state *f = manager__get_fence_state(mgr, h);
 	struct manager_action *a;
-	bool asked;
+	bool requested;
 
 	if (f->confirmed) {
-		manager__propose_host(mgr, h, HOST(DEAD), f->text, f->text);
+		manager__propose_host_state(mgr, h, HOST(DEAD), f->text, f->text);
 		return;
 	}
 	if (MUTANT(restart_before_fencing) || MUTANT(lease_without_confirmation)) {
-		manager__propose_host(mgr, h, HOST(DEAD), "it left the membership", "it left the membership");
+		manager__propose_host_state(mgr, h, HOST(DEAD), "it left the membership", "it left the membership");
 		return;
 	}
 	if (f->running) {
-		f->came_back |= manager__is_alive(mgr, h);
+		f->came_back |= manager__is_host_alive(mgr, h);
 		return;
 	}
 	/* An administrator's request is carried out once; if it fails, the host keeps its state. */
-	asked = h->fence_asked && !(f->failures && manager__is_alive(mgr, h));
-	if (back && !asked && !MUTANT(fence_without_looking)) {
-		manager__propose_host(mgr, h, HOST(ONLINE), "it came back before it was fenced", "");
+	requested = h->fence_requested && !(f->failures && manager__is_host_alive(mgr, h));
+	if (back && !requested && !MUTANT(fence_without_checking)) {
+		manager__propose_host_state(mgr, h, HOST(ONLINE), "it came back before it was fenced", "");
 		return;
 	}
 	/* Hosts that are present are not fenced, even if they are not synced yet. A new leader checks for a storm
 	 * again. */
-	if (mgr->now_ms < f->again_ms || mgr->n_actions >= LIMIT_MANAGER_ACTIONS || waits_its_turn(mgr, h))
+	if (mgr->now_ms < f->again_ms || mgr->n_actions >= LIMIT_MANAGER_ACTIONS || is_fencing_queued(mgr, h))
 		return;
-	if (!asked && ((manager__is_alive(mgr, h) && !MUTANT(fence_without_looking)) || manager__is_off(m) ||
-		       hold_storm(mgr, m, h)))
+	if (!requested && ((manager__is_host_alive(mgr, h) && !MUTANT(fence_without_checking)) ||
+			   manager__is_ha_disarmed(m) || defer_fencing_in_storm(mgr, m, h)))
 		return;
 	f->running = true;
-	f->came_back = manager__is_alive(mgr, h);
-	a = manager__action(mgr, MANAGER_ACTION_FENCE, "a lost host must be confirmed dead before its domains move");
+	f->came_back = manager__is_host_alive(mgr, h);
+	a = manager__add_action(mgr, MANAGER_ACTION_FENCE,
+				"a lost host must be confirmed dead before its domains move");
 	a->host = h->name;
 }
 
 /* Handles a host that the model has online and that is not a member: its clusterd does not run, or has not joined
  * since the quorum formed. It receives no new domains until it returns. (The leader's own decisions use
  * manager__is_member.) */
-static void decide_absent(struct manager *mgr, const Gantry__Host *h)
+static void handle_absent_host(struct manager *mgr, const Gantry__Host *h)
 {
-	bool headless = manager__is_alive(mgr, h);
+	bool headless = manager__is_host_alive(mgr, h);
 	Gantry__Command *c;
 
 	/* News from the group and from the ring arrive separately, so a host that is lost or about to join can look
 	 * absent for a moment. */
-	if (mgr->now_ms - manager__since(mgr, "absent", h->name, h->incarnation << 1 | headless) < ABSENT_MS)
+	if (mgr->now_ms - manager__state_since_ms(mgr, "absent", h->name, h->incarnation << 1 | headless) < ABSENT_MS)
 		return;
 	if (!h->agent_connected || !manager__may_propose(mgr, "info", h->name, h->incarnation))
 		return;
-	if (manager__may_return(mgr, h))
-		manager__note(mgr, WARNING, "host", h->name, "corosync-stopped",
-			      "its corosync has ended: its domains keep running. If it does not return within 20 "
-			      "seconds, the host ends its HA domains, and is fenced");
+	if (manager__may_host_rejoin(mgr, h))
+		manager__log_event(mgr, WARNING, "host", h->name, "corosync-stopped",
+				   "its corosync has ended: its domains keep running. If it does not return within 20 "
+				   "seconds, the host ends its HA domains, and is fenced");
 	else if (h->worker)
-		manager__note(mgr, WARNING, "host", h->name, "worker-awaited",
-			      "no member hears it: its clusterd may be restarting, or looking for a member. It gets "
-			      "nothing new, and is lost if it does not come soon");
+		manager__log_event(
+			mgr, WARNING, "host", h->name, "worker-awaited",
+			"no member hears it: its clusterd may be restarting, or looking for a member. It gets "
+			"nothing new, and is lost if it does not come soon");
 	else if (headless)
-		manager__note(mgr, ERROR, "host", h->name, "clusterd-gone",
-			      "its clusterd does not run, although its corosync does: its domains keep running, "
-			      "and are not moved or restarted meanwhile. See 'journalctl -u clusterd' there");
+		manager__log_event(mgr, ERROR, "host", h->name, "clusterd-gone",
+				   "its clusterd does not run, although its corosync does: its domains keep running, "
+				   "and are not moved or restarted meanwhile. See 'journalctl -u clusterd' there");
 	else
-		manager__note(mgr, WARNING, "host", h->name, "host-awaited",
-			      "it has not come yet since the quorum formed, and is awaited: it gets nothing new, and "
-			      "is lost if it does not come soon");
+		manager__log_event(
+			mgr, WARNING, "host", h->name, "host-awaited",
+			"it has not come yet since the quorum formed, and is awaited: it gets nothing new, and "
+			"is lost if it does not come soon");
 	c = manager__propose(mgr, "%s takes nothing new until %s", h->name,
 			     headless ? "its clusterd is back" : "it has joined");
 	c->body_case = GANTRY__COMMAND__BODY_HOST_INFO;
@@ -180,37 +185,37 @@ static void decide_absent(struct manager *mgr, const Gantry__Host *h)
  * present and left are lost immediately. */
 static bool may_be_booting(const struct manager *mgr, const Gantry__Host *h)
 {
-	return mgr->now_ms < mgr->patience_until_ms && !manager__contains(mgr->seen, mgr->n_seen, h->node_id);
+	return mgr->now_ms < mgr->patience_until_ms && !manager__contains_id(mgr->seen, mgr->n_seen, h->node_id);
 }
 
-static void propose_lost(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+static void propose_host_lost(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	char reason[80];
 
-	snprintf(reason, sizeof(reason), "%s%s", how_lost(h),
-		 manager__nobody_needs(m, h) ? ", empty: it is not fenced" : "");
-	manager__propose_host(mgr, h, HOST(LOST), reason, "");
+	snprintf(reason, sizeof(reason), "%s%s", host_loss_reason(h),
+		 manager__is_host_unused(m, h) ? ", empty: it is not fenced" : "");
+	manager__propose_host_state(mgr, h, HOST(LOST), reason, "");
 }
 
-static void decide_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+static void decide_host_state(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	bool member = manager__contains(mgr->members, mgr->n_members, h->node_id);
-	bool synced = member && manager__contains(mgr->synced, mgr->n_synced, h->node_id);
+	bool member = manager__contains_id(mgr->members, mgr->n_members, h->node_id);
+	bool synced = member && manager__contains_id(mgr->synced, mgr->n_synced, h->node_id);
 
 	switch (h->state) {
 	case HOST(ONLINE):
 		if (model_is_asleep(h))
-			manager__fall_asleep(mgr, m, h);
-		else if (!manager__is_alive(mgr, h) && !may_be_booting(mgr, h))
-			propose_lost(mgr, m, h);
+			manager__enter_standby(mgr, m, h);
+		else if (!manager__is_host_alive(mgr, h) && !may_be_booting(mgr, h))
+			propose_host_lost(mgr, m, h);
 		else if (!member)
-			decide_absent(mgr, h);
+			handle_absent_host(mgr, h);
 		break;
 	case HOST(LOST):
 		if (synced)
-			manager__propose_host(mgr, h, HOST(ONLINE), "it came back before it was fenced", "");
+			manager__propose_host_state(mgr, h, HOST(ONLINE), "it came back before it was fenced", "");
 		else
-			decide_lost(mgr, m, h);
+			handle_lost_host(mgr, m, h);
 		break;
 	case HOST(FENCING):
 		decide_fencing(mgr, m, h, synced);
@@ -219,10 +224,10 @@ static void decide_host(struct manager *mgr, const struct model *m, const Gantry
 	case HOST(DEAD):
 	case HOST(UNKNOWN):
 		if (synced)
-			manager__propose_host(mgr, h, HOST(ONLINE),
-					      h->state == HOST(DEAD) ? "it is back" : "it has joined", "");
-		else if ((model_is_asleep(h) && h->waking) || manager__boots(h))
-			manager__wake(mgr, h);
+			manager__propose_host_state(mgr, h, HOST(ONLINE),
+						    h->state == HOST(DEAD) ? "it is back" : "it has joined", "");
+		else if ((model_is_asleep(h) && h->waking) || manager__is_fenced_for_reboot(h))
+			manager__wake_host(mgr, h);
 		break;
 	default:
 		break;
@@ -240,11 +245,11 @@ static const char *timeout_invalid_reason(const struct fence_state *f, const Gan
 		       : NULL;
 }
 
-void manager__fenced(struct manager *mgr, const struct model *m, const struct manager_event *event)
+void manager__on_fence_result(struct manager *mgr, const struct model *m, const struct manager_event *event)
 {
 	const Gantry__Host *h = model_host(m, event->u.fenced.host);
 	const char *text = event->u.fenced.text, *void_because = NULL;
-	struct fence_state *f = h ? manager__fence_of(mgr, h) : NULL;
+	struct fence_state *f = h ? manager__get_fence_state(mgr, h) : NULL;
 	char note[ERR_TEXT_MAX];
 	uint64_t wait;
 
@@ -252,7 +257,7 @@ void manager__fenced(struct manager *mgr, const struct model *m, const struct ma
 		return;
 	f->running = false;
 	if (f->wakes) {
-		manager__woken(mgr, h, f, event->u.fenced.rc, text);
+		manager__on_power_on_result(mgr, h, f, event->u.fenced.rc, text);
 		return;
 	}
 	/* The host has joined again since, so a confirmation about its previous incarnation does not count. */
@@ -272,17 +277,17 @@ void manager__fenced(struct manager *mgr, const struct model *m, const struct ma
 	/* Its failure is reported when the leader gives up switching it on or off. */
 	if (model_is_asleep(h))
 		return;
-	if (h->fence_asked && manager__is_alive(mgr, h))
+	if (h->fence_requested && manager__is_host_alive(mgr, h))
 		snprintf(note, sizeof(note), "fencing failed: %s; the host is alive, so it is not tried again",
 			 f->text);
 	else
 		snprintf(note, sizeof(note), "fencing failed (attempt %u): %s; again in %" PRIu64 " s", f->failures,
 			 f->text, (f->again_ms - mgr->now_ms) / 1000);
-	manager__note(mgr, ERROR, "host", h->name, "fence-failed", note);
+	manager__log_event(mgr, ERROR, "host", h->name, "fence-failed", note);
 }
 
 void manager__decide_hosts(struct manager *mgr, const struct model *m)
 {
 	for (size_t i = 0; i < mgr->n_watched; i++)
-		decide_host(mgr, m, mgr->watched[i]);
+		decide_host_state(mgr, m, mgr->watched[i]);
 }

@@ -5,7 +5,7 @@
  *   manager_power.c    hosts that are switched off to save power, and on again
  *   manager_volumes.c  unfinished volume work of dead hosts
  *   planner.c          the best host for a domain, by the planner (sched)
- *   manager_domains.c  which domains to start, in which order, and which ones must make room or leave a host
+ *   manager_domains.c  which domains to start, in which order, and which ones must free capacity or leave a host
  *   manager_backups.c  runs of backup plans
  *   manager_objectives.c recovery objectives and their restore tests
  *   manager_balance.c  moves by the cluster's policy
@@ -30,7 +30,7 @@ struct pending {
 	uint32_t host; /* for a start: the node id of the host */
 	uint64_t state;
 	uint64_t again_ms;
-	uint64_t since_ms; /* manager__since() */
+	uint64_t since_ms; /* manager__state_since_ms() */
 };
 
 struct fence_state {
@@ -61,7 +61,7 @@ struct manager {
 	struct fence_state *fences; /* sorted by host */
 	size_t n_fences;
 	struct planner_loads loads; /* the newest ones; owned */
-	/* Valid while model_layout() and the members stay the same. */
+	/* Valid while model_layout_version() and the members stay the same. */
 	uint64_t layout;
 	const Gantry__Host **watched; /* all hosts except the active members that are online and reach all pools */
 	size_t n_watched;
@@ -94,39 +94,40 @@ struct manager {
 #define PENDING_NONE UINT64_MAX
 
 /* Returns whether automatic action is off. */
-static inline bool manager__is_off(const struct model *m)
+static inline bool manager__is_ha_disarmed(const struct model *m)
 {
-	return model_disarmed(m) && !MUTANT(disarmed_acts);
+	return model_is_ha_disarmed(m) && !MUTANT(disarmed_acts);
 }
 
 /* Returns whether the cluster has so many waiting domains that their reasons should not name hosts or other domains.
  * Such reasons change often, and each change is a command. */
-static inline bool manager__is_large(const struct model *m)
+static inline bool manager__has_many_waiting(const struct model *m)
 {
 	return m->state->n_hosts > PLANNER_REASONS_MAX;
 }
 
 /* Returns whether the cluster has too many hosts to examine all of them for each domain of a roll. */
-static inline bool manager__is_huge(const struct model *m)
+static inline bool manager__is_huge_cluster(const struct model *m)
 {
 	return m->state->n_hosts > LIMIT_MEMBERS;
 }
 
 /* ---- manager_hosts.c */
 void manager__decide_hosts(struct manager *mgr, const struct model *m);
-void manager__fenced(struct manager *mgr, const struct model *m, const struct manager_event *event);
+void manager__on_fence_result(struct manager *mgr, const struct model *m, const struct manager_event *event);
 
 /* ---- manager_power.c */
 /* Decides which hosts to switch on or off. loads: new loads have arrived. Hosts are switched off only then. */
 void manager__decide_power(struct manager *mgr, const struct model *m, bool loads);
 /* Handles a host that is asleep but still online. */
-void manager__fall_asleep(struct manager *mgr, const struct model *m, const Gantry__Host *h);
+void manager__enter_standby(struct manager *mgr, const struct model *m, const Gantry__Host *h);
 /* Switches a sleeping host on if it is needed, and handles the result. */
-void manager__wake(struct manager *mgr, const Gantry__Host *h);
+void manager__wake_host(struct manager *mgr, const Gantry__Host *h);
 /* Returns whether the host was drained to reboot and had to be fenced meanwhile, because half of the voters cannot
  * continue without a fence confirmation. */
-bool manager__boots(const Gantry__Host *h);
-void manager__woken(struct manager *mgr, const Gantry__Host *h, struct fence_state *f, int rc, const char *text);
+bool manager__is_fenced_for_reboot(const Gantry__Host *h);
+void manager__on_power_on_result(struct manager *mgr, const Gantry__Host *h, struct fence_state *f, int rc,
+				 const char *text);
 
 /* ---- manager_volumes.c */
 void manager__decide_volumes(struct manager *mgr, const struct model *m);
@@ -143,27 +144,28 @@ void manager__decide_networks(struct manager *mgr, const struct model *m);
 /* ---- manager_domains.c */
 void manager__decide_domains(struct manager *mgr, const struct model *m);
 /* Returns whether the domain uses a file or device outside of all pools. Only its last host may have it. */
-bool manager__has_own_files(const Gantry__DomainSpec *spec);
+bool manager__uses_local_files(const Gantry__DomainSpec *spec);
 
 /* ---- manager_balance.c */
 void manager__decide_balance(struct manager *mgr, const struct model *m);
 /* Returns whether nothing is in progress and this step has decided nothing. */
-bool manager__is_quiet(const struct manager *mgr, const struct model *m);
+bool manager__is_cluster_idle(const struct manager *mgr, const struct model *m);
 
 /* ---- manager_drain.c */
 void manager__decide_drains(struct manager *mgr, const struct model *m);
 /* Returns whether a drain is shutting the domain down to start it elsewhere, and decides how long that may take. */
-bool manager__drain_evicts(const struct model *m, const Gantry__Domain *d);
+bool manager__is_drain_evicting(const struct model *m, const Gantry__Domain *d);
 /* Returns whether the drain has moved all domains that can move. ret_who: the others, and why they stay. */
-bool manager__drain_stays(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *ret_who);
+bool manager__only_unmovable_remain(struct manager *mgr, const struct model *m, const Gantry__Host *h,
+				    struct buf *ret_who);
 /* Returns where the domain could move if its host were drained now, or NULL and the reason. In a huge cluster the
  * answer need not be the best host: `hint` (or NULL) is tried first. */
-const Gantry__Host *manager__can_leave(struct planner *planner, const struct model *m, const Gantry__Domain *d,
-				       const Gantry__Host *hint, struct buf *ret_why);
+const Gantry__Host *manager__find_drain_target(struct planner *planner, const struct model *m, const Gantry__Domain *d,
+					       const Gantry__Host *hint, struct buf *ret_why);
 
 /* ---- manager_pace.c */
 /* Returns how many migrations should run concurrently with this host as source or destination. */
-unsigned manager__pace(const struct manager *mgr, const struct model *m, const char *host);
+unsigned manager__migration_concurrency(const struct manager *mgr, const struct model *m, const char *host);
 
 /* ---- manager_roll.c */
 void manager__decide_roll(struct manager *mgr, const struct model *m);
@@ -171,8 +173,8 @@ void manager__decide_roll(struct manager *mgr, const struct model *m);
 /* ---- manager_propose.c */
 /* Returns since when (monotonic) this leader has seen the object in this state. It must be called in each step;
  * otherwise the time starts again. */
-uint64_t manager__since(struct manager *mgr, const char *kind, const char *name, uint64_t state);
-struct pending *manager__pending(struct manager *mgr, const char *kind, const char *name);
+uint64_t manager__state_since_ms(struct manager *mgr, const char *kind, const char *name, uint64_t state);
+struct pending *manager__get_pending_entry(struct manager *mgr, const char *kind, const char *name);
 /* Returns true if this has not been proposed for this state of the object, or only long ago. */
 bool manager__may_propose(struct manager *mgr, const char *kind, const char *name, uint64_t state);
 /* The same with a different time until it may be proposed again; UINT64_MAX: never. */
@@ -180,48 +182,48 @@ bool manager__may_repeat(struct manager *mgr, const char *kind, const char *name
 /* Proposes a command of this epoch with a reason. The caller fills in its body. */
 Gantry__Command *manager__propose(struct manager *mgr, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Records an event "SUBJECT NAME". */
-void manager__note(struct manager *mgr, Gantry__EventSeverity severity, const char *subject, const char *name,
-		   const char *kind, const char *text);
-struct manager_action *manager__action(struct manager *mgr, enum manager_action_type type, const char *reason);
+void manager__log_event(struct manager *mgr, Gantry__EventSeverity severity, const char *subject, const char *name,
+			const char *kind, const char *text);
+struct manager_action *manager__add_action(struct manager *mgr, enum manager_action_type type, const char *reason);
 /* Proposes to end the domain on its host; it starts again where it can. lost_pool: the reason, or NULL. */
 void manager__evict(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
 		    bool shutdown);
 
 /* ---- manager_liveness.c */
 /* Returns whether id is among the sorted ids. */
-bool manager__contains(const uint32_t *ids, size_t n, uint32_t id);
+bool manager__contains_id(const uint32_t *ids, size_t n, uint32_t id);
 /* Returns whether the host's clusterd is in the group now. A host that lost its power together with the quorum is still
  * online in the model. */
 bool manager__is_member(const struct manager *mgr, const Gantry__Host *h);
 /* Returns whether the host's agent can receive work. */
-bool manager__can_work(const struct manager *mgr, const Gantry__Host *h);
+bool manager__is_host_ready(const struct manager *mgr, const Gantry__Host *h);
 /* Compares two node ids for qsort(): -1, 0 or 1. */
 int manager__compare_ids(const void *a, const void *b);
-void manager__propose_host(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
-			   const char *confirmation);
+void manager__propose_host_state(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
+				 const char *confirmation);
 /* Returns what is known about fencing the host since it last joined. */
-struct fence_state *manager__fence_of(struct manager *mgr, const Gantry__Host *h);
+struct fence_state *manager__get_fence_state(struct manager *mgr, const Gantry__Host *h);
 /* Returns whether the host's clusterd is in the group, or its corosync in the ring or about to return. If only clusterd
  * crashed or is being upgraded, the host's domains keep running and nothing is decided about them. */
-bool manager__is_alive(const struct manager *mgr, const Gantry__Host *h);
+bool manager__is_host_alive(const struct manager *mgr, const Gantry__Host *h);
 /* Returns whether the host left the membership in maintenance and no domain runs there or waits for it. It may boot or
  * stay off for any time. */
-bool manager__is_away(const struct model *m, const Gantry__Host *h);
+bool manager__is_down_for_maintenance(const struct model *m, const Gantry__Host *h);
 /* Returns whether only the host's corosync has ended, usually to restart. */
-bool manager__may_return(const struct manager *mgr, const Gantry__Host *h);
-bool manager__nobody_needs(const struct model *m, const Gantry__Host *h);
+bool manager__may_host_rejoin(const struct manager *mgr, const Gantry__Host *h);
+bool manager__is_host_unused(const struct model *m, const Gantry__Host *h);
 
 /* ---- manager_planner.c */
 /* Proposes a migration; the caller fills in its options. state: as for manager__may_propose(). Returns NULL if it has
- * been proposed already. Either way the planner reserves the room. */
-Gantry__CmdMigrateStart *manager__move(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-				       const Gantry__Host *to, uint64_t state, const char *why);
+ * been proposed already. Either way the planner reserves the capacity. */
+Gantry__CmdMigrateStart *manager__propose_migration(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+						    const Gantry__Host *to, uint64_t state, const char *why);
 /* Returns the planner of this step. */
-struct planner *manager__planner(struct manager *mgr, const struct model *m);
+struct planner *manager__get_planner(struct manager *mgr, const struct model *m);
 struct planner *manager__new_planner(const struct manager *mgr, const struct model *m);
 void manager__update_planner(struct manager *mgr, const struct model *m);
 /* Returns the host of a proposed start that is not applied yet, or NULL. */
-const Gantry__Host *manager__place_proposed(struct manager *mgr, const struct model *m, const Gantry__Domain *d);
-/* Reserves the room for it. */
-void manager__allocate_place(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-			     const Gantry__Host *h);
+const Gantry__Host *manager__proposed_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d);
+/* Reserves the capacity for it. */
+void manager__reserve_for_start(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				const Gantry__Host *h);

@@ -11,23 +11,23 @@ int manager__compare_ids(const void *a, const void *b)
 	return x < y ? -1 : x > y;
 }
 
-bool manager__contains(const uint32_t *ids, size_t n, uint32_t id)
+bool manager__contains_id(const uint32_t *ids, size_t n, uint32_t id)
 {
 	return n && bsearch(&id, ids, n, sizeof(*ids), manager__compare_ids);
 }
 
 bool manager__is_member(const struct manager *mgr, const Gantry__Host *h)
 {
-	return manager__contains(mgr->members, mgr->n_members, h->node_id) || MUTANT(placed_on_absent);
+	return manager__contains_id(mgr->members, mgr->n_members, h->node_id) || MUTANT(placed_on_absent);
 }
 
-bool manager__can_work(const struct manager *mgr, const Gantry__Host *h)
+bool manager__is_host_ready(const struct manager *mgr, const Gantry__Host *h)
 {
 	return h->state == HOST(ONLINE) && h->agent_connected && manager__is_member(mgr, h);
 }
 
-void manager__propose_host(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
-			   const char *confirmation)
+void manager__propose_host_state(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
+				 const char *confirmation)
 {
 	Gantry__Command *c;
 
@@ -44,33 +44,33 @@ void manager__propose_host(struct manager *mgr, const Gantry__Host *h, Gantry__H
 	pb_set_string(&c->host_state->reason, reason);
 	pb_set_string(&c->host_state->confirmation, confirmation);
 	if (to == HOST(DEAD))
-		c->host_state->confirmed_by = manager__fence_of(mgr, h)->confirmed_by;
+		c->host_state->confirmed_by = manager__get_fence_state(mgr, h)->confirmed_by;
 }
 
-static int by_host(const void *name, const void *f)
+static int compare_by_host(const void *name, const void *f)
 {
 	return strcmp(name, ((const struct fence_state *)f)->host);
 }
 
-static struct fence_state *add_fence(struct manager *mgr, const Gantry__Host *h)
+static struct fence_state *add_fence_state(struct manager *mgr, const Gantry__Host *h)
 {
 	struct fence_state *f;
 
-	mgr->fences = mem_realloc(mgr->fences, mem_room(mgr->n_fences + 1) * sizeof(*mgr->fences));
-	for (f = &mgr->fences[mgr->n_fences++]; f > mgr->fences && by_host(h->name, f - 1) < 0; f--)
+	mgr->fences = mem_realloc(mgr->fences, mem_grow_array(mgr->n_fences + 1) * sizeof(*mgr->fences));
+	for (f = &mgr->fences[mgr->n_fences++]; f > mgr->fences && compare_by_host(h->name, f - 1) < 0; f--)
 		f[0] = f[-1];
 	*f = (struct fence_state){.incarnation = h->incarnation};
 	snprintf(f->host, sizeof(f->host), "%s", h->name);
 	return f;
 }
 
-struct fence_state *manager__fence_of(struct manager *mgr, const Gantry__Host *h)
+struct fence_state *manager__get_fence_state(struct manager *mgr, const Gantry__Host *h)
 {
 	struct fence_state *f =
-		mgr->n_fences ? bsearch(h->name, mgr->fences, mgr->n_fences, sizeof(*f), by_host) : NULL;
+		mgr->n_fences ? bsearch(h->name, mgr->fences, mgr->n_fences, sizeof(*f), compare_by_host) : NULL;
 
 	if (!f)
-		f = add_fence(mgr, h);
+		f = add_fence_state(mgr, h);
 	/* Discards what was known of an earlier incarnation, but waits for a run in progress. */
 	if (f->incarnation != h->incarnation && !f->running) {
 		f->incarnation = h->incarnation;
@@ -81,7 +81,7 @@ struct fence_state *manager__fence_of(struct manager *mgr, const Gantry__Host *h
 	return f;
 }
 
-bool manager__may_return(const struct manager *mgr, const Gantry__Host *h)
+bool manager__may_host_rejoin(const struct manager *mgr, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < mgr->n_returning; i++)
 		if (mgr->returning[i].node_id == h->node_id)
@@ -89,26 +89,26 @@ bool manager__may_return(const struct manager *mgr, const Gantry__Host *h)
 	return false;
 }
 
-bool manager__is_alive(const struct manager *mgr, const Gantry__Host *h)
+bool manager__is_host_alive(const struct manager *mgr, const Gantry__Host *h)
 {
-	return manager__may_return(mgr, h) || manager__contains(mgr->members, mgr->n_members, h->node_id) ||
-	       manager__contains(mgr->nodes, mgr->n_nodes, h->node_id);
+	return manager__may_host_rejoin(mgr, h) || manager__contains_id(mgr->members, mgr->n_members, h->node_id) ||
+	       manager__contains_id(mgr->nodes, mgr->n_nodes, h->node_id);
 }
 
-bool manager__nobody_needs(const struct model *m, const Gantry__Host *h)
+bool manager__is_host_unused(const struct model *m, const Gantry__Host *h)
 {
 	if (h->mode != GANTRY__HOST_MODE__HOST_MODE_MAINTENANCE || !model_is_drained(m, h))
 		return false;
 	MODEL_EACH (i, m, MODEL_SET_VOLUMES)
-		if (model_volume_in_work(m->state->volumes[i]) && model_is(m->state->volumes[i]->host, h->name))
+		if (model_volume_is_busy(m->state->volumes[i]) && model_str_equal(m->state->volumes[i]->host, h->name))
 			return false;
 	for (size_t i = 0; i < m->state->n_networks; i++)
-		if (model_is(m->state->networks[i]->gateway, h->name))
+		if (model_str_equal(m->state->networks[i]->gateway, h->name))
 			return false;
 	return true;
 }
 
-bool manager__is_away(const struct model *m, const Gantry__Host *h)
+bool manager__is_down_for_maintenance(const struct model *m, const Gantry__Host *h)
 {
-	return h->state == HOST(LOST) && manager__nobody_needs(m, h);
+	return h->state == HOST(LOST) && manager__is_host_unused(m, h);
 }

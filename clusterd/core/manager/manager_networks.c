@@ -2,32 +2,33 @@
  * is confirmed off or has left the role, because two of them would answer for the same address. */
 #include "clusterd/core/manager/manager_internal.h"
 
-static bool is_fit(const struct manager *mgr, const Gantry__Host *h, const char *network)
+static bool can_be_gateway(const struct manager *mgr, const Gantry__Host *h, const char *network)
 {
-	return manager__can_work(mgr, h) && h->mode == MODE(ACTIVE) &&
-	       !pb_string_among(h->lost_networks, h->n_lost_networks, network);
+	return manager__is_host_ready(mgr, h) && h->mode == MODE(ACTIVE) &&
+	       !pb_strings_contain(h->lost_networks, h->n_lost_networks, network);
 }
 
-static size_t gateways_of(const struct model *m, const char *host)
+static size_t count_host_gateways(const struct model *m, const char *host)
 {
 	size_t n = 0;
 
 	for (size_t i = 0; i < m->state->n_networks; i++)
-		n += model_is(m->state->networks[i]->gateway, host);
+		n += model_str_equal(m->state->networks[i]->gateway, host);
 	return n;
 }
 
-static void decide(struct manager *mgr, const struct model *m, const Gantry__Network *n)
+static void choose_gateway(struct manager *mgr, const struct model *m, const Gantry__Network *n)
 {
 	const Gantry__Host *now = model_host(m, n->gateway), *next = NULL;
 	Gantry__Command *c;
 
-	if (now && now->state != HOST(DEAD) && (!manager__can_work(mgr, now) || is_fit(mgr, now, n->name)))
+	if (now && now->state != HOST(DEAD) && (!manager__is_host_ready(mgr, now) || can_be_gateway(mgr, now, n->name)))
 		return;
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (is_fit(mgr, h, n->name) && (!next || gateways_of(m, h->name) < gateways_of(m, next->name)))
+		if (can_be_gateway(mgr, h, n->name) &&
+		    (!next || count_host_gateways(m, h->name) < count_host_gateways(m, next->name)))
 			next = h;
 	}
 	if (!next || !manager__may_propose(mgr, "network", n->name, next->node_id))
@@ -44,5 +45,5 @@ void manager__decide_networks(struct manager *mgr, const struct model *m)
 {
 	for (size_t i = 0; i < m->state->n_networks; i++)
 		if (*m->state->networks[i]->subnet)
-			decide(mgr, m, m->state->networks[i]);
+			choose_gateway(mgr, m, m->state->networks[i]);
 }

@@ -15,18 +15,18 @@
 #define OBJECTIVE(x) GANTRY__OBJECTIVE_STATE__OBJECTIVE_STATE_##x
 #define NOTE_MS 60000
 #define NIGHT_MS 18000000 /* restore tests that could not begin for so long are left out */
-#define RETRY_MS 300000	  /* after a refusal, or if there was no room */
+#define RETRY_MS 300000	  /* after a refusal, or if there was no capacity */
 
 /* ---- are they met? --------------------------------------------------------------- */
 
-static void note(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static void report_objective_state(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	struct objective_breach list[OBJECTIVE_BREACHES];
 	size_t n = objective_breaches(m->state, d, mgr->wall_ms, list);
 	struct objective_terms terms;
-	Gantry__ObjectiveState state = !objective_terms(m->state, d, &terms) ? OBJECTIVE(NONE)
-				       : n				     ? OBJECTIVE(VIOLATED)
-									     : OBJECTIVE(MET);
+	Gantry__ObjectiveState state = !objective_effective_limits(m->state, d, &terms) ? OBJECTIVE(NONE)
+				       : n						? OBJECTIVE(VIOLATED)
+											: OBJECTIVE(MET);
 	Gantry__Command *c;
 
 	if (state != d->objective && manager__may_propose(mgr, "objective", d->spec->uuid, state)) {
@@ -42,7 +42,7 @@ static void note(struct manager *mgr, const struct model *m, const Gantry__Domai
 
 /* ---- the restore test in progress ---------------------------------------------------------- */
 
-static void end(struct manager *mgr, const Gantry__Domain *d, const char *reason, bool again)
+static void end_restore_test(struct manager *mgr, const Gantry__Domain *d, const char *reason, bool again)
 {
 	Gantry__Command *c;
 
@@ -64,15 +64,16 @@ static bool is_short_of_space(const struct manager *mgr, const Gantry__DomainSpe
 	for (size_t i = 0; i < mgr->loads.n; i++)
 		for (size_t k = 0; k < mgr->loads.hosts[i]->n_pools; k++)
 			for (size_t n = 0; n < spec->n_disks; n++)
-				if (derived_is_written(spec->disks[n]) &&
-				    model_is(spec->disks[n]->pool, mgr->loads.hosts[i]->pools[k]->name) &&
-				    pool_nearly_full(mgr->loads.hosts[i]->pools[k], false))
+				if (derived_is_disk_writable(spec->disks[n]) &&
+				    model_str_equal(spec->disks[n]->pool, mgr->loads.hosts[i]->pools[k]->name) &&
+				    pool_is_nearly_full(mgr->loads.hosts[i]->pools[k], false))
 					return true;
 	return false;
 }
 
-/* Returns what needs the room of the restore test more, or NULL. */
-static const char *more_urgent(const struct manager *mgr, const struct model *m, const Gantry__Domain *restored)
+/* Returns what needs the capacity of the restore test more, or NULL. */
+static const char *test_preemption_reason(const struct manager *mgr, const struct model *m,
+					  const Gantry__Domain *restored)
 {
 	const Gantry__Host *h = restored && *restored->host ? model_host(m, restored->host) : NULL;
 
@@ -86,13 +87,13 @@ static const char *more_urgent(const struct manager *mgr, const struct model *m,
 	return NULL;
 }
 
-static char *words_of(const char *text, const Gantry__Reason *why)
+static char *reason_or_text(const char *text, const Gantry__Reason *why)
 {
-	return why ? reason_words(why) : str_dup(text);
+	return why ? reason_to_string(why) : str_dup(text);
 }
 
 /* Returns the restore task of this test, or NULL. */
-static const Gantry__Task *restore_of(const struct model *m, const Gantry__Domain *d)
+static const Gantry__Task *find_restore_task(const struct model *m, const Gantry__Domain *d)
 {
 	char name[LIMIT_NAME_CHARS + 1];
 
@@ -100,25 +101,25 @@ static const Gantry__Task *restore_of(const struct model *m, const Gantry__Domai
 	for (size_t i = m->state->n_tasks; i-- > 0;) {
 		const Gantry__Task *task = m->state->tasks[i];
 
-		if (task->kind == KIND(BACKUP_RESTORE) && model_is(task->domain_name, name))
+		if (task->kind == KIND(BACKUP_RESTORE) && model_str_equal(task->domain_name, name))
 			return task->created_ms >= d->restore_test->begun_ms ? task : NULL;
 	}
 	return NULL;
 }
 
 /* Returns why the restored domain will not be ready any more, or NULL. Owner: caller. */
-static char *failure(const struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-		     const Gantry__Domain *restored)
+static char *test_failure_reason(const struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				 const Gantry__Domain *restored)
 {
-	const Gantry__Task *restore = restore_of(m, d);
+	const Gantry__Task *restore = find_restore_task(m, d);
 	struct objective_terms terms;
-	uint64_t limit_ms = objective_terms(m->state, d, &terms) ? 2 * terms.rto_ms : 0;
+	uint64_t limit_ms = objective_effective_limits(m->state, d, &terms) ? 2 * terms.rto_ms : 0;
 
 	if (restore && restore->state != TASK(RUNNING) && restore->state != TASK(DONE))
-		return words_of(restore->reason, restore->why);
+		return reason_or_text(restore->reason, restore->why);
 	if (restored && !(restore && restore->state == TASK(RUNNING)) && !*restored->host &&
-	    !model_domain_wants_place(restored) && !model_domain_task(m, restored)) {
-		_cleanup_free_ char *why = words_of(restored->reason, restored->why);
+	    !model_domain_needs_placement(restored) && !model_domain_task(m, restored)) {
+		_cleanup_free_ char *why = reason_or_text(restored->reason, restored->why);
 
 		return str_printf("the restored domain does not run%s%s", *why ? ": " : "", why);
 	}
@@ -129,23 +130,24 @@ static char *failure(const struct manager *mgr, const struct model *m, const Gan
 	return str_printf("it was not ready after %llu min", (unsigned long long)limit_ms / 60000);
 }
 
-static void watch(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const Gantry__Domain *restored)
+static void monitor_restore_test(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				 const Gantry__Domain *restored)
 {
-	const char *urgent = more_urgent(mgr, m, restored);
+	const char *urgent = test_preemption_reason(mgr, m, restored);
 	_cleanup_free_ char *why = NULL;
 
 	if (restored && restored->ready) {
-		end(mgr, d, "", false);
+		end_restore_test(mgr, d, "", false);
 	} else if (urgent) {
-		end(mgr, d, urgent, true);
+		end_restore_test(mgr, d, urgent, true);
 	} else {
-		why = failure(mgr, m, d, restored);
+		why = test_failure_reason(mgr, m, d, restored);
 		if (why)
-			end(mgr, d, why, false);
+			end_restore_test(mgr, d, why, false);
 	}
 }
 
-static void drop(struct manager *mgr, const Gantry__Domain *restored)
+static void delete_test_domain(struct manager *mgr, const Gantry__Domain *restored)
 {
 	Gantry__Command *c;
 
@@ -159,8 +161,8 @@ static void drop(struct manager *mgr, const Gantry__Domain *restored)
 
 /* ---- the next one ----------------------------------------------------------------------- */
 
-/* The restored domain needs a host like any other, but no room that is reserved for failovers. */
-static bool has_room(const struct model *m, const Gantry__Domain *d)
+/* The restored domain needs a host like any other, but no capacity that is reserved for failovers. */
+static bool has_capacity(const struct model *m, const Gantry__Domain *d)
 {
 	Gantry__Domain newcomer = GANTRY__DOMAIN__INIT;
 	Gantry__DomainSpec spec = *d->spec;
@@ -171,35 +173,36 @@ static bool has_room(const struct model *m, const Gantry__Domain *d)
 	/* No rule is for it. */
 	spec.name = spec.uuid = (char *)"";
 	newcomer.spec = &spec;
-	planner = planner_new_with(m, &newcomer);
-	has = placement_possible(m, &spec, &(struct placement_ask){0}, &why) &&
+	planner = planner_new_with_domain(m, &newcomer);
+	has = placement_possible(m, &spec, &(struct placement_request){0}, &why) &&
 	      !planner_breaks_reserve(planner, &newcomer, NULL, &why);
 	planner_free(planner);
 	buf_free(&why);
 	return has;
 }
 
-static uint64_t tried_ms(const Gantry__Domain *d)
+static uint64_t last_attempt_ms(const Gantry__Domain *d)
 {
 	return d->restore_test ? d->restore_test->tried_ms : 0;
 }
 
-static bool is_due(struct manager *mgr, const Gantry__Objective *p, const Gantry__Domain *d, uint64_t moment)
+static bool is_restore_test_due(struct manager *mgr, const Gantry__Objective *p, const Gantry__Domain *d,
+				uint64_t moment)
 {
 	const struct pending *tried;
 
-	if (!objective_has(p, d) || d->is_template || (d->restore_test && d->restore_test->planned_ms >= moment) ||
-	    !objective_newest_backup(d))
+	if (!objective_covers_domain(p, d) || d->is_template ||
+	    (d->restore_test && d->restore_test->planned_ms >= moment) || !objective_newest_backup(d))
 		return false;
-	tried = manager__pending(mgr, "retry test", d->spec->uuid);
+	tried = manager__get_pending_entry(mgr, "retry test", d->spec->uuid);
 	return tried->state != moment || mgr->now_ms >= tried->again_ms;
 }
 
 /* Begins with the domain whose last restore test is the oldest, so that none is always left out when the night is
  * short. Returns false if there was nothing to do. */
-static bool begin(struct manager *mgr, const struct model *m, const Gantry__Objective *p)
+static bool begin_restore_test(struct manager *mgr, const struct model *m, const Gantry__Objective *p)
 {
-	uint64_t moment = objective_moment(p, mgr->wall_ms, mgr->zone_s);
+	uint64_t moment = objective_last_test_due_ms(p, mgr->wall_ms, mgr->zone_s);
 	const Gantry__Domain *next = NULL;
 	Gantry__Command *c;
 
@@ -208,12 +211,12 @@ static bool begin(struct manager *mgr, const struct model *m, const Gantry__Obje
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if ((!next || tried_ms(d) < tried_ms(next)) && is_due(mgr, p, d, moment))
+		if ((!next || last_attempt_ms(d) < last_attempt_ms(next)) && is_restore_test_due(mgr, p, d, moment))
 			next = d;
 	}
 	if (!next || !manager__may_repeat(mgr, "retry test", next->spec->uuid, moment, RETRY_MS))
 		return false;
-	if (!has_room(m, next) || is_short_of_space(mgr, next->spec))
+	if (!has_capacity(m, next) || is_short_of_space(mgr, next->spec))
 		return true;
 	c = manager__propose(mgr, "the last backup of %s is tested, for the recovery objective of %s", next->spec->name,
 			     p->who);
@@ -230,12 +233,13 @@ void manager__decide_objectives(struct manager *mgr, const struct model *m)
 
 	if (manager__may_repeat(mgr, "retry objectives", "", 0, NOTE_MS))
 		for (size_t i = 0; i < m->state->n_domains; i++)
-			note(mgr, m, m->state->domains[i]);
-	if (restored && (!d || !model_is(restored->restore_test_of, d->spec->uuid)))
-		drop(mgr, restored);
+			report_objective_state(mgr, m, m->state->domains[i]);
+	if (restored && (!d || !model_str_equal(restored->restore_test_of, d->spec->uuid)))
+		delete_test_domain(mgr, restored);
 	else if (d)
-		watch(mgr, m, d, restored);
-	else if (!manager__is_off(m) && !more_urgent(mgr, m, NULL))
-		for (size_t i = 0; i < m->state->n_objectives && !begin(mgr, m, m->state->objectives[i]); i++)
+		monitor_restore_test(mgr, m, d, restored);
+	else if (!manager__is_ha_disarmed(m) && !test_preemption_reason(mgr, m, NULL))
+		for (size_t i = 0; i < m->state->n_objectives && !begin_restore_test(mgr, m, m->state->objectives[i]);
+		     i++)
 			;
 }

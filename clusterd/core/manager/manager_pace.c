@@ -17,7 +17,8 @@ struct pace {
 	uint64_t bytes, took_ms;
 };
 
-static struct pace pace_of(const struct manager *mgr, const struct model *m, const char *host, unsigned at_once)
+static struct pace measure_migration_rate(const struct manager *mgr, const struct model *m, const char *host,
+					  unsigned at_once)
 {
 	struct pace pace = {0};
 
@@ -26,7 +27,7 @@ static struct pace pace_of(const struct manager *mgr, const struct model *m, con
 
 		if (task->state != TASK(DONE) || task->at_once != at_once || !task->figures ||
 		    !task->figures->total_ms || task->ended_ms + KNOWN_MS < mgr->wall_ms ||
-		    !(model_is(task->source, host) || model_is(task->destination, host)))
+		    !(model_str_equal(task->source, host) || model_str_equal(task->destination, host)))
 			continue;
 		pace.moves++;
 		pace.bytes += task->figures->transferred_bytes;
@@ -36,24 +37,24 @@ static struct pace pace_of(const struct manager *mgr, const struct model *m, con
 }
 
 /* Compares a, with at_once migrations, to b, with twice as many. */
-static bool is_quicker(const struct pace *a, const struct pace *b)
+static bool is_migration_rate_higher(const struct pace *a, const struct pace *b)
 {
 	return 2.0 * (double)b->bytes / (double)b->took_ms * 100 >=
 	       (double)a->bytes / (double)a->took_ms * GAIN_PERCENT;
 }
 
-unsigned manager__pace(const struct manager *mgr, const struct model *m, const char *host)
+unsigned manager__migration_concurrency(const struct manager *mgr, const struct model *m, const char *host)
 {
-	unsigned at_once = model_migrations_at_once(m->state);
+	unsigned at_once = model_max_parallel_migrations(m->state);
 	struct pace now, next;
 
 	if (SETTING(m->state, MIGRATION_CONCURRENT))
 		return at_once;
-	now = pace_of(mgr, m, host, at_once);
+	now = measure_migration_rate(mgr, m, host, at_once);
 	/* Enough must have ended to have run concurrently. */
 	while (now.moves >= at_once && 2 * at_once <= MIGRATION_DRAIN_MAX) {
-		next = pace_of(mgr, m, host, 2 * at_once);
-		if (next.moves >= 2 * at_once && !is_quicker(&now, &next))
+		next = measure_migration_rate(mgr, m, host, 2 * at_once);
+		if (next.moves >= 2 * at_once && !is_migration_rate_higher(&now, &next))
 			break;
 		at_once *= 2;
 		now = next;

@@ -12,16 +12,16 @@ struct planner *manager__new_planner(const struct manager *mgr, const struct mod
 
 void manager__update_planner(struct manager *mgr, const struct model *m)
 {
-	if (mgr->planner && !planner_follow(mgr->planner, m))
+	if (mgr->planner && !planner_sync_with_model(mgr->planner, m))
 		mgr->planner = planner_free(mgr->planner);
 	if (!mgr->planner)
 		mgr->planner = manager__new_planner(mgr, m);
-	model_forget_changes(m, MODEL_SET_NEW_TO_PLANNER);
+	model_clear_changes(m, MODEL_SET_NEW_TO_PLANNER);
 }
 
 static void allocate_places(struct manager *mgr, const struct model *m);
 
-struct planner *manager__planner(struct manager *mgr, const struct model *m)
+struct planner *manager__get_planner(struct manager *mgr, const struct model *m)
 {
 	if (mgr->planner_is_current)
 		return mgr->planner;
@@ -31,12 +31,12 @@ struct planner *manager__planner(struct manager *mgr, const struct model *m)
 	return mgr->planner;
 }
 
-Gantry__CmdMigrateStart *manager__move(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-				       const Gantry__Host *to, uint64_t state, const char *why)
+Gantry__CmdMigrateStart *manager__propose_migration(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+						    const Gantry__Host *to, uint64_t state, const char *why)
 {
 	Gantry__Command *c;
 
-	planner_allocate(manager__planner(mgr, m), d, to);
+	planner_allocate(manager__get_planner(mgr, m), d, to);
 	if (!manager__may_propose(mgr, "move", d->spec->uuid, state))
 		return NULL;
 	c = manager__propose(mgr, "%s moves from %s to %s: %s", d->spec->name, d->host, to->name, why);
@@ -47,21 +47,22 @@ Gantry__CmdMigrateStart *manager__move(struct manager *mgr, const struct model *
 	return c->migrate_start;
 }
 
-const Gantry__Host *manager__place_proposed(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+const Gantry__Host *manager__proposed_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
-	const struct pending *p = manager__pending(mgr, "place", d->spec->uuid);
+	const struct pending *p = manager__get_pending_entry(mgr, "place", d->spec->uuid);
 
-	return p->state == (d->generation << 8 | d->state) && mgr->now_ms < p->again_ms && !manager__is_off(m)
+	return p->state == (d->generation << 8 | d->state) && mgr->now_ms < p->again_ms && !manager__is_ha_disarmed(m)
 		       ? model_host_by_node(m, p->host)
 		       : NULL;
 }
 
-void manager__allocate_place(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const Gantry__Host *h)
+void manager__reserve_for_start(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				const Gantry__Host *h)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
 
-	if (!model_task_starts(task) || !task->stays_stopped)
-		planner_allocate(manager__planner(mgr, m), d, h);
+	if (!model_task_starts_domain(task) || !task->stays_stopped)
+		planner_allocate(manager__get_planner(mgr, m), d, h);
 }
 
 /* Tells the new planner of a step which starts have been proposed but not applied yet. */
@@ -69,9 +70,9 @@ static void allocate_places(struct manager *mgr, const struct model *m)
 {
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
-		const Gantry__Host *h = model_domain_wants_place(d) ? manager__place_proposed(mgr, m, d) : NULL;
+		const Gantry__Host *h = model_domain_needs_placement(d) ? manager__proposed_host(mgr, m, d) : NULL;
 
 		if (h)
-			manager__allocate_place(mgr, m, d, h);
+			manager__reserve_for_start(mgr, m, d, h);
 	}
 }

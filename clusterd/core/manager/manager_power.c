@@ -23,8 +23,8 @@
 #define FULL 0.8 /* of the processors: such hosts receive no more domains */
 #define CALM 0.5 /* at least one remaining host must be below this */
 
-static void propose_mode(struct manager *mgr, const Gantry__Host *h, Gantry__HostMode mode, bool gives_up,
-			 const char *why)
+static void propose_host_mode(struct manager *mgr, const Gantry__Host *h, Gantry__HostMode mode, bool gives_up,
+			      const char *why)
 {
 	Gantry__Command *c;
 
@@ -45,7 +45,7 @@ static void propose_mode(struct manager *mgr, const Gantry__Host *h, Gantry__Hos
 
 static const struct sched_hosts none;
 
-static struct sched_hosts only(size_t i)
+static struct sched_hosts single_host_set(size_t i)
 {
 	return sched_hosts_with(none, (int)i);
 }
@@ -66,16 +66,16 @@ static bool keeps_quorum(const struct manager *mgr, const struct model *m, struc
 }
 
 /* Returns whether the quorum can do without this host, and then without one more. */
-static bool quorum_spares(const struct manager *mgr, const struct model *m, const Gantry__Host *h)
+static bool can_quorum_spare_host(const struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	return h->worker || keeps_quorum(mgr, m, only(model_host_position(m, h->name)), 1);
+	return h->worker || keeps_quorum(mgr, m, single_host_set(model_host_position(m, h->name)), 1);
 }
 
 /* ---- off -------------------------------------------------------------------------- */
 
 /* Returns why a host that is going to sleep must stay, or NULL. */
-static const char *is_needed(const struct manager *mgr, const struct model *m, const Gantry__Host *h,
-			     const struct fence_state *f)
+static const char *host_needed_reason(const struct manager *mgr, const struct model *m, const Gantry__Host *h,
+				      const struct fence_state *f)
 {
 	if (f->confirmed)
 		return "its fence device says that it is off, and it is here";
@@ -87,105 +87,106 @@ static const char *is_needed(const struct manager *mgr, const struct model *m, c
 		return "it is not empty";
 	if (h->node_id == m->state->leader)
 		return "it leads the cluster now";
-	if (manager__is_off(m))
+	if (manager__is_ha_disarmed(m))
 		return "automatic action is off";
-	return quorum_spares(mgr, m, h) ? NULL : "without it the quorum would hang on every single host";
+	return can_quorum_spare_host(mgr, m, h) ? NULL : "without it the quorum would hang on every single host";
 }
 
-static void switch_off(struct manager *mgr, const Gantry__Host *h, struct fence_state *f, bool here)
+static void power_off_host(struct manager *mgr, const Gantry__Host *h, struct fence_state *f, bool here)
 {
 	if (mgr->now_ms < f->again_ms || mgr->n_actions >= LIMIT_MANAGER_ACTIONS)
 		return;
 	f->running = true;
 	f->came_back = here;
-	manager__action(mgr, MANAGER_ACTION_FENCE, "it is empty, and switched off to save power")->host = h->name;
+	manager__add_action(mgr, MANAGER_ACTION_FENCE, "it is empty, and switched off to save power")->host = h->name;
 }
 
-void manager__fall_asleep(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+void manager__enter_standby(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	struct fence_state *f = manager__fence_of(mgr, h);
-	bool here = manager__is_alive(mgr, h);
-	uint64_t since =
-		manager__since(mgr, "sleep", h->name, h->incarnation << 3 | f->running << 2 | f->confirmed << 1 | here);
+	struct fence_state *f = manager__get_fence_state(mgr, h);
+	bool here = manager__is_host_alive(mgr, h);
+	uint64_t since = manager__state_since_ms(mgr, "sleep", h->name,
+						 h->incarnation << 3 | f->running << 2 | f->confirmed << 1 | here);
 	const char *why;
 
-	if (f->running || (!here && manager__is_off(m)))
+	if (f->running || (!here && manager__is_ha_disarmed(m)))
 		return;
 	if (f->confirmed && !here) {
-		manager__propose_host(mgr, h, HOST(DEAD), f->text, f->text);
+		manager__propose_host_state(mgr, h, HOST(DEAD), f->text, f->text);
 		return;
 	}
-	why = is_needed(mgr, m, h, f);
+	why = host_needed_reason(mgr, m, h, f);
 	/* A host that has left must be confirmed off first, even if it is needed. */
 	if (!why || (!here && f->failures < OFF_TRIES))
-		switch_off(mgr, h, f, here);
+		power_off_host(mgr, h, f, here);
 	else if (!here || mgr->now_ms - since >= SETTLE_MS)
-		propose_mode(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ACTIVE, true, why);
+		propose_host_mode(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ACTIVE, true, why);
 }
 
 /* ---- on --------------------------------------------------------------------------- */
 
 /* A watchdog cannot switch a host on, and a disk can do neither. */
-static bool has_switch(const Gantry__Host *h)
+static bool has_power_control(const Gantry__Host *h)
 {
 	for (size_t i = 0; i < h->n_fence && h->fence[i]->level == h->fence[0]->level; i++)
-		if (model_is(h->fence[i]->agent, MODEL_WATCHDOG_DEVICE) ||
-		    model_is(h->fence[i]->agent, MODEL_DISK_DEVICE))
+		if (model_str_equal(h->fence[i]->agent, MODEL_WATCHDOG_DEVICE) ||
+		    model_str_equal(h->fence[i]->agent, MODEL_DISK_DEVICE))
 			return false;
 	return h->n_fence;
 }
 
-bool manager__boots(const Gantry__Host *h)
+bool manager__is_fenced_for_reboot(const Gantry__Host *h)
 {
 	return h->state == HOST(DEAD) && h->mode == GANTRY__HOST_MODE__HOST_MODE_MAINTENANCE && h->mode_until_boot &&
-	       h->drain && h->drain->boots && has_switch(h);
+	       h->drain && h->drain->boots && has_power_control(h);
 }
 
-void manager__wake(struct manager *mgr, const Gantry__Host *h)
+void manager__wake_host(struct manager *mgr, const Gantry__Host *h)
 {
-	struct fence_state *f = manager__fence_of(mgr, h);
+	struct fence_state *f = manager__get_fence_state(mgr, h);
 
-	if (f->running || (f->wakes && mgr->now_ms < f->again_ms) || manager__is_alive(mgr, h) ||
+	if (f->running || (f->wakes && mgr->now_ms < f->again_ms) || manager__is_host_alive(mgr, h) ||
 	    mgr->n_actions >= LIMIT_MANAGER_ACTIONS)
 		return;
 	if (f->wakes == WAKE_TRIES) {
 		if (model_is_asleep(h))
-			propose_mode(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ACTIVE, true, f->text);
+			propose_host_mode(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ACTIVE, true, f->text);
 		return;
 	}
 	f->wakes++;
 	f->running = true;
-	manager__action(mgr, MANAGER_ACTION_SWITCH_ON,
-			model_is_asleep(h) ? "it is needed again" : "it was rebooting when it had to be fenced")
+	manager__add_action(mgr, MANAGER_ACTION_SWITCH_ON,
+			    model_is_asleep(h) ? "it is needed again" : "it was rebooting when it had to be fenced")
 		->host = h->name;
 }
 
-void manager__woken(struct manager *mgr, const Gantry__Host *h, struct fence_state *f, int rc, const char *text)
+void manager__on_power_on_result(struct manager *mgr, const Gantry__Host *h, struct fence_state *f, int rc,
+				 const char *text)
 {
 	char note[ERR_TEXT_MAX];
 
 	f->again_ms = mgr->now_ms + (rc == 0 ? BOOT_MS : WAKE_AGAIN_MS);
 	snprintf(f->text, sizeof(f->text), "%s", rc == 0 ? "it was switched on, and has not come" : text ? text : "");
-	if (rc == 0 || !(model_is_asleep(h) || manager__boots(h)))
+	if (rc == 0 || !(model_is_asleep(h) || manager__is_fenced_for_reboot(h)))
 		return;
 	snprintf(note, sizeof(note), "it cannot be switched on (attempt %u of %d): %s", f->wakes, WAKE_TRIES, f->text);
-	manager__note(mgr, ERROR, "host", h->name, "wake-failed", note);
+	manager__log_event(mgr, ERROR, "host", h->name, "wake-failed", note);
 }
 
 /* ---- hosts that are needed --------------------------------------------------------------- */
 
 /* Counts the HA domains that could not restart after a loss if these hosts, too, were on (or off). */
-static size_t gaps(struct manager *mgr, const struct model *m, struct sched_hosts hosts, bool on)
+static size_t count_failover_gaps(struct manager *mgr, const struct model *m, struct sched_hosts hosts, bool on)
 {
 	if (!mgr->plain_planner)
 		mgr->plain_planner = planner_new(m);
-	return planner_gaps_if(mgr->plain_planner, &hosts, on);
+	return planner_count_failover_gaps(mgr->plain_planner, &hosts, on);
 }
 
 /* Returns whether its domains have used this share of its processors for some time. */
-static bool uses(const struct manager *mgr, const Gantry__Host *h, double share)
+static bool is_cpu_load_above(const struct manager *mgr, const Gantry__Host *h, double share)
 {
-	const Gantry__HostSoft *soft = planner_load_of(&mgr->loads, h);
+	const Gantry__HostSoft *soft = planner_host_load(&mgr->loads, h);
 	uint64_t load_1m = 0, load_10m = 0;
 
 	for (size_t i = 0; soft && i < soft->n_domains; i++) {
@@ -196,23 +197,23 @@ static bool uses(const struct manager *mgr, const Gantry__Host *h, double share)
 }
 
 /* Returns whether this holds for every host that is on, except these. */
-static bool all_use(const struct manager *mgr, const struct model *m, struct sched_hosts off, double share)
+static bool are_all_hosts_loaded(const struct manager *mgr, const struct model *m, struct sched_hosts off, double share)
 {
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
 		if (!sched_hosts_has(&off, (int)i) && h->state == HOST(ONLINE) && !model_is_cordoned(h) &&
-		    !uses(mgr, h, share))
+		    !is_cpu_load_above(mgr, h, share))
 			return false;
 	}
 	return true;
 }
 
-/* Returns a domain that finds no room and would fit on this host. */
-static const Gantry__Domain *wanted_by(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+/* Returns a domain that finds no capacity and would fit on this host. */
+static const Gantry__Domain *find_domain_needing_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	Gantry__Host room;
-	const Gantry__Host *awake = placement_awake(h, &room);
+	Gantry__Host scratch;
+	const Gantry__Host *awake = placement_host_if_awake(h, &scratch);
 
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
@@ -221,12 +222,13 @@ static const Gantry__Domain *wanted_by(struct manager *mgr, const struct model *
 		char text[256];
 		bool fits;
 
-		if (d->state != DOM(WAITING) || !model_domain_wants_place(d) ||
-		    manager__pending(mgr, "no-room", d->spec->uuid)->state != d->generation ||
-		    (model_task_starts(task) && *task->destination && !model_is(task->destination, h->name)))
+		if (d->state != DOM(WAITING) || !model_domain_needs_placement(d) ||
+		    manager__get_pending_entry(mgr, "no-capacity", d->spec->uuid)->state != d->generation ||
+		    (model_task_starts_domain(task) && *task->destination &&
+		     !model_str_equal(task->destination, h->name)))
 			continue;
 		fits = !placement_obstacle(m, awake, d->spec, text, sizeof(text)) &&
-		       !planner_rule_against(manager__planner(mgr, m), d, h, &why);
+		       !planner_rule_forbids_host(manager__get_planner(mgr, m), d, h, &why);
 		buf_free(&why);
 		if (fits)
 			return d;
@@ -234,30 +236,30 @@ static const Gantry__Domain *wanted_by(struct manager *mgr, const struct model *
 	return NULL;
 }
 
-static void wake(struct manager *mgr, const Gantry__Host *h, const char *why)
+static void propose_wake_host(struct manager *mgr, const Gantry__Host *h, const char *why)
 {
-	propose_mode(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ACTIVE, false, why);
+	propose_host_mode(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ACTIVE, false, why);
 }
 
 /* Wakes the host if a domain needs it. Returns whether one does. */
 static bool wake_for_domain(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	const Gantry__Domain *d = wanted_by(mgr, m, h);
+	const Gantry__Domain *d = find_domain_needing_host(mgr, m, h);
 	char why[LIMIT_NAME_CHARS + 32];
 
 	if (!d)
 		return false;
-	snprintf(why, sizeof(why), "%s finds no room", d->spec->name);
+	snprintf(why, sizeof(why), "%s finds no capacity", d->spec->name);
 	if (!h->waking)
-		wake(mgr, h, why);
+		propose_wake_host(mgr, h, why);
 	return true;
 }
 
 /* Wakes one host if the others do not suffice. The next step checks again. */
-static void wake_one(struct manager *mgr, const struct model *m, bool loads)
+static void wake_one_host(struct manager *mgr, const struct model *m, bool loads)
 {
-	size_t without = loads ? gaps(mgr, m, none, true) : 0;
-	bool fragile = !keeps_quorum(mgr, m, none, 1), busy = loads && all_use(mgr, m, none, FULL);
+	size_t without = loads ? count_failover_gaps(mgr, m, none, true) : 0;
+	bool fragile = !keeps_quorum(mgr, m, none, 1), busy = loads && are_all_hosts_loaded(mgr, m, none, FULL);
 
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
@@ -267,25 +269,25 @@ static void wake_one(struct manager *mgr, const struct model *m, bool loads)
 			continue;
 		if (fragile && !h->worker)
 			why = "the quorum would hang on every single host";
-		else if (without && gaps(mgr, m, only(i), true) < without)
-			why = "the room that is kept for HA domains gets short";
+		else if (without && count_failover_gaps(mgr, m, single_host_set(i), true) < without)
+			why = "the capacity reserved for HA domains gets short";
 		else if (busy)
 			why = "the others are busy, or take no domains";
 		if (!why)
 			continue;
-		wake(mgr, h, why);
+		propose_wake_host(mgr, h, why);
 		return;
 	}
 }
 
 /* Returns whether hosts that are not needed should be switched off. */
-static bool saves_power(const Gantry__ClusterModel *s)
+static bool is_power_saving_on(const Gantry__ClusterModel *s)
 {
 	return SETTING(s, BALANCE_POWER) && !SETTING(s, BALANCE_MODE) &&
 	       SETTING(s, BALANCE) == GANTRY__BALANCE_POLICY__BALANCE_POLICY_PACK;
 }
 
-static void decide_waking(struct manager *mgr, const struct model *m, bool loads)
+static void decide_power_on(struct manager *mgr, const struct model *m, bool loads)
 {
 	const Gantry__Host **hosts = mgr->watched;
 	bool asleep = false, waking = false;
@@ -294,12 +296,12 @@ static void decide_waking(struct manager *mgr, const struct model *m, bool loads
 		asleep = asleep || model_is_asleep(hosts[i]);
 		waking = waking || hosts[i]->waking;
 	}
-	if (!asleep || manager__is_off(m))
+	if (!asleep || manager__is_ha_disarmed(m))
 		return;
 	for (size_t i = 0; i < mgr->n_watched; i++)
-		if (model_is_asleep(hosts[i]) && !hosts[i]->waking && !saves_power(m->state))
-			wake(mgr, hosts[i], "hosts are not switched off any more");
-	if (!saves_power(m->state))
+		if (model_is_asleep(hosts[i]) && !hosts[i]->waking && !is_power_saving_on(m->state))
+			propose_wake_host(mgr, hosts[i], "hosts are not switched off any more");
+	if (!is_power_saving_on(m->state))
 		return;
 	/* Hosts that are already starting come first, because they may suffice. */
 	for (int on = 1; on >= 0; on--)
@@ -307,48 +309,50 @@ static void decide_waking(struct manager *mgr, const struct model *m, bool loads
 			if (model_is_asleep(hosts[i]) && hosts[i]->waking == on && wake_for_domain(mgr, m, hosts[i]))
 				return;
 	if (!waking)
-		wake_one(mgr, m, loads);
+		wake_one_host(mgr, m, loads);
 }
 
 /* ---- hosts that are not needed --------------------------------------------------------------- */
 
 /* Returns whether domains may need something that only this host has, or will return to it. */
-static bool has_ties(const struct model *m, const Gantry__Host *h)
+static bool has_dependent_domains(const struct model *m, const Gantry__Host *h)
 {
 	struct buf what = {0};
-	bool ties = model_host_has_alone(m, h->name, &what) || model_replicas_with(m, h->name, &what);
+	bool ties = model_host_has_unique_data(m, h->name, &what) || model_count_host_replicas(m, h->name, &what);
 
 	buf_free(&what);
 	for (size_t i = 0; !ties && i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		ties = (d->replica && model_is(d->replica->host, h->name)) ||
-		       (!model_empty(d->home) && model_is(d->home, h->name)) ||
-		       (!*d->host && model_is(d->last_host, h->name) &&
-			(d->ended_by_host || manager__has_own_files(d->spec)));
+		ties = (d->replica && model_str_equal(d->replica->host, h->name)) ||
+		       (!model_str_empty(d->home) && model_str_equal(d->home, h->name)) ||
+		       (!*d->host && model_str_equal(d->last_host, h->name) &&
+			(d->ended_by_host || manager__uses_local_files(d->spec)));
 	}
 	return ties;
 }
 
 /* Returns whether the host is empty and the domains do not need it while these are off, too. */
-static bool is_spare(struct manager *mgr, const struct model *m, size_t i, struct sched_hosts off)
+static bool is_spare_host(struct manager *mgr, const struct model *m, size_t i, struct sched_hosts off)
 {
 	const Gantry__Host *h = m->state->hosts[i];
 
 	sched_hosts_put(&off, (int)i, true);
 	return h->state == HOST(ONLINE) && !model_is_cordoned(h) && (model_is_drained(m, h) || MUTANT(sleeps_full)) &&
-	       !has_ties(m, h) && !wanted_by(mgr, m, h) && !all_use(mgr, m, off, CALM) && !gaps(mgr, m, off, false);
+	       !has_dependent_domains(m, h) && !find_domain_needing_host(mgr, m, h) &&
+	       !are_all_hosts_loaded(mgr, m, off, CALM) && !count_failover_gaps(mgr, m, off, false);
 }
 
-static bool can_sleep(struct manager *mgr, const struct model *m, size_t i)
+static bool can_power_off(struct manager *mgr, const struct model *m, size_t i)
 {
 	const Gantry__Host *h = m->state->hosts[i];
 
-	return h->node_id != m->state->leader && has_switch(h) && quorum_spares(mgr, m, h) && is_spare(mgr, m, i, none);
+	return h->node_id != m->state->leader && has_power_control(h) && can_quorum_spare_host(mgr, m, h) &&
+	       is_spare_host(mgr, m, i, none);
 }
 
 /* If administrators switch hosts off themselves, an event lists the spare ones, once per change. */
-static void name_spare(struct manager *mgr, const struct model *m)
+static void report_spare_hosts(struct manager *mgr, const struct model *m)
 {
 	char names[ERR_TEXT_MAX / 2], text[ERR_TEXT_MAX];
 	struct sched_hosts off = {0};
@@ -356,7 +360,7 @@ static void name_spare(struct manager *mgr, const struct model *m)
 	int n = 0;
 
 	for (size_t i = m->state->n_hosts; i-- > 0 && (size_t)n < sizeof(names);) {
-		if (!keeps_quorum(mgr, m, sched_hosts_with(off, (int)i), 0) || !is_spare(mgr, m, i, off))
+		if (!keeps_quorum(mgr, m, sched_hosts_with(off, (int)i), 0) || !is_spare_host(mgr, m, i, off))
 			continue;
 		n += snprintf(names + n, sizeof(names) - (size_t)n, "%s%s", n ? ", " : "", m->state->hosts[i]->name);
 		sched_hosts_put(&off, (int)i, true);
@@ -369,13 +373,13 @@ static void name_spare(struct manager *mgr, const struct model *m)
 		 "off%s",
 		 names,
 		 !voters || keeps_quorum(mgr, m, off, 1) ? "" : ", but then the quorum hangs on every single host");
-	manager__note(mgr, INFO, "cluster", m->state->cluster_name, "hosts-spare", text);
+	manager__log_event(mgr, INFO, "cluster", m->state->cluster_name, "hosts-spare", text);
 }
 
 /* After any host has joined, all stay on for as long as a moved domain rests. */
-static bool has_rested(const struct manager *mgr, const struct model *m)
+static bool is_cooldown_over(const struct manager *mgr, const struct model *m)
 {
-	uint64_t rest_ms = planner_balancing(m).rest_s * UINT64_C(1000);
+	uint64_t rest_ms = planner_balance_policy(m).rest_s * UINT64_C(1000);
 
 	for (size_t i = 0; i < m->state->n_hosts; i++)
 		if (m->state->hosts[i]->state == HOST(ONLINE) &&
@@ -384,29 +388,29 @@ static bool has_rested(const struct manager *mgr, const struct model *m)
 	return true;
 }
 
-static void decide_sleeping(struct manager *mgr, const struct model *m)
+static void decide_power_off(struct manager *mgr, const struct model *m)
 {
-	if (SETTING(m->state, BALANCE) != GANTRY__BALANCE_POLICY__BALANCE_POLICY_PACK || !manager__is_quiet(mgr, m) ||
-	    !has_rested(mgr, m))
+	if (SETTING(m->state, BALANCE) != GANTRY__BALANCE_POLICY__BALANCE_POLICY_PACK ||
+	    !manager__is_cluster_idle(mgr, m) || !is_cooldown_over(mgr, m))
 		return;
-	if (!saves_power(m->state)) {
-		name_spare(mgr, m);
+	if (!is_power_saving_on(m->state)) {
+		report_spare_hosts(mgr, m);
 		return;
 	}
 	for (size_t i = m->state->n_hosts; i-- > 0;) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (!can_sleep(mgr, m, i) ||
+		if (!can_power_off(mgr, m, i) ||
 		    !manager__may_repeat(mgr, "retry sleep", h->name, h->incarnation, SLEEP_AGAIN_MS))
 			continue;
-		propose_mode(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ASLEEP, false, "it is empty, and not needed");
+		propose_host_mode(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ASLEEP, false, "it is empty, and not needed");
 		return;
 	}
 }
 
 void manager__decide_power(struct manager *mgr, const struct model *m, bool loads)
 {
-	decide_waking(mgr, m, loads);
+	decide_power_on(mgr, m, loads);
 	if (loads)
-		decide_sleeping(mgr, m);
+		decide_power_off(mgr, m);
 }

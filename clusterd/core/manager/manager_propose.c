@@ -17,7 +17,7 @@ static const char *text_new(struct manager *mgr, const char *fmt, va_list args)
 	return mgr->texts[mgr->n_texts++] = str_dup(text);
 }
 
-struct manager_action *manager__action(struct manager *mgr, enum manager_action_type type, const char *reason)
+struct manager_action *manager__add_action(struct manager *mgr, enum manager_action_type type, const char *reason)
 {
 	struct manager_action *a;
 
@@ -27,7 +27,7 @@ struct manager_action *manager__action(struct manager *mgr, enum manager_action_
 	return a;
 }
 
-struct pending *manager__pending(struct manager *mgr, const char *kind, const char *name)
+struct pending *manager__get_pending_entry(struct manager *mgr, const char *kind, const char *name)
 {
 	/* Called for each waiting domain after each command. Two letters tell most kinds apart. */
 	uint32_t hash = hash_string(name) + 31u * (uint8_t)kind[0] + (uint8_t)kind[1];
@@ -35,7 +35,7 @@ struct pending *manager__pending(struct manager *mgr, const char *kind, const ch
 
 	HASH_TABLE_EACH_MATCH (e, &mgr->pending, hash) {
 		p = e->item;
-		if ((p->kind == kind || model_is(p->kind, kind)) && model_is(p->name, name))
+		if ((p->kind == kind || model_str_equal(p->kind, kind)) && model_str_equal(p->name, name))
 			return p;
 	}
 	p = mem_alloc(sizeof(*p));
@@ -46,7 +46,7 @@ struct pending *manager__pending(struct manager *mgr, const char *kind, const ch
 
 bool manager__may_repeat(struct manager *mgr, const char *kind, const char *name, uint64_t state, uint64_t pause_ms)
 {
-	struct pending *p = manager__pending(mgr, kind, name);
+	struct pending *p = manager__get_pending_entry(mgr, kind, name);
 
 	/* Decisions above the limit of a step are made in the next one. */
 	if (mgr->n_actions >= LIMIT_MANAGER_ACTIONS || (p->state == state && mgr->now_ms < p->again_ms))
@@ -73,12 +73,12 @@ Gantry__Command *manager__propose(struct manager *mgr, const char *fmt, ...)
 	c->epoch = mgr->epoch;
 	mgr->commands = mem_realloc(mgr->commands, (mgr->n_commands + 1) * sizeof(*mgr->commands));
 	mgr->commands[mgr->n_commands++] = c;
-	manager__action(mgr, MANAGER_ACTION_PROPOSE, reason)->command = c;
+	manager__add_action(mgr, MANAGER_ACTION_PROPOSE, reason)->command = c;
 	return c;
 }
 
-void manager__note(struct manager *mgr, Gantry__EventSeverity severity, const char *subject, const char *name,
-		   const char *kind, const char *text)
+void manager__log_event(struct manager *mgr, Gantry__EventSeverity severity, const char *subject, const char *name,
+			const char *kind, const char *text)
 {
 	Gantry__Command *c = manager__propose(mgr, "%s: %s", name, text);
 	char what[LIMIT_NAME_CHARS + 16];
@@ -92,9 +92,9 @@ void manager__note(struct manager *mgr, Gantry__EventSeverity severity, const ch
 	pb_set_string(&c->event_note->text, text);
 }
 
-uint64_t manager__since(struct manager *mgr, const char *kind, const char *name, uint64_t state)
+uint64_t manager__state_since_ms(struct manager *mgr, const char *kind, const char *name, uint64_t state)
 {
-	struct pending *p = manager__pending(mgr, kind, name);
+	struct pending *p = manager__get_pending_entry(mgr, kind, name);
 
 	/* again_ms: the last call; since_ms: the beginning of the state. */
 	if (p->state != state || mgr->now_ms - p->again_ms > SINCE_GAP_MS) {

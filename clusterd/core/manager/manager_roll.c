@@ -1,6 +1,6 @@
 /* Decides when a step of a rolling maintenance is complete, and what blocks the next one. The roll's state is in the
  * model (clusterd/core/model/hosts/model_roll.c); only waiting times start again with a new leader. Automatic action
- * stays on. If a host is lost meanwhile, its domains need the room and the roll is paused. */
+ * stays on. If a host is lost meanwhile, its domains need the capacity and the roll is paused. */
 #include <stdlib.h>
 
 #include "lib/cluster/derived.h"
@@ -9,24 +9,24 @@
 #include "clusterd/core/sched/sched.h"
 
 #define STEP(x) GANTRY__ROLL_STEP__ROLL_STEP_##x
-#define BLOCKED_MS 10000  /* moves of other domains may make room meanwhile */
-#define BOOT_MS 1200000	  /* servers with much memory test it for minutes */
-#define STAYS_TOLD 32	  /* domains that cannot leave their host, in a huge cluster */
-#define HEALTHY_MS 300000 /* from joining until it can run domains */
+#define BLOCKED_MS 10000       /* moves of other domains may free capacity meanwhile */
+#define BOOT_MS 1200000	       /* servers with much memory test it for minutes */
+#define MAX_UNMOVABLE_SHOWN 32 /* domains that cannot leave their host, in a huge cluster */
+#define HEALTHY_MS 300000      /* from joining until it can run domains */
 
 /* ---- what blocks the roll --------------------------------------------------------------------- */
 
-static bool is_lost(const Gantry__Host *h)
+static bool is_host_lost(const Gantry__Host *h)
 {
 	return h->state == HOST(LOST) || h->state == HOST(FENCING) || h->state == HOST(DEAD);
 }
 
-static bool other_is_lost(const struct manager *mgr, const Gantry__Host *h, struct buf *why)
+static bool is_other_host_lost(const struct manager *mgr, const Gantry__Host *h, struct buf *why)
 {
 	for (size_t i = 0; i < mgr->n_watched; i++) {
 		const Gantry__Host *other = mgr->watched[i];
 
-		if (other == h || !is_lost(other) || other->mode != MODE(ACTIVE))
+		if (other == h || !is_host_lost(other) || other->mode != MODE(ACTIVE))
 			continue;
 		buf_printf(why, "%s is %s", other->name, model_host_state_string(other->state));
 		return true;
@@ -34,16 +34,16 @@ static bool other_is_lost(const struct manager *mgr, const Gantry__Host *h, stru
 	return false;
 }
 
-static uint64_t waited(struct manager *mgr, const struct model *m, const Gantry__Host *h, const char *what)
+static uint64_t waited_ms(struct manager *mgr, const struct model *m, const Gantry__Host *h, const char *what)
 {
-	return mgr->now_ms - manager__since(mgr, what, h->name, m->state->roll->step_index);
+	return mgr->now_ms - manager__state_since_ms(mgr, what, h->name, m->state->roll->step_index);
 }
 
-static const char *not_healthy(const struct manager *mgr, const Gantry__Host *h)
+static const char *unhealthy_reason(const struct manager *mgr, const Gantry__Host *h)
 {
 	if (h->state != HOST(ONLINE) || !manager__is_member(mgr, h))
 		return "it is not in the cluster";
-	if (!manager__contains(mgr->synced, mgr->n_synced, h->node_id))
+	if (!manager__contains_id(mgr->synced, mgr->n_synced, h->node_id))
 		return "it does not have the whole log yet";
 	if (!h->agent_connected)
 		return "its agent does not answer";
@@ -55,19 +55,19 @@ static const char *not_healthy(const struct manager *mgr, const Gantry__Host *h)
 static bool drain_is_blocked(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *why)
 {
 	struct buf who = {0};
-	bool blocked = !m->state->roll->may_stop && manager__drain_stays(mgr, m, h, &who);
+	bool blocked = !m->state->roll->may_stop && manager__only_unmovable_remain(mgr, m, h, &who);
 
 	/* Calling it each time restarts the waiting time when a domain could move meanwhile. */
-	blocked = blocked && waited(mgr, m, h, "roll-blocked") >= BLOCKED_MS;
+	blocked = blocked && waited_ms(mgr, m, h, "roll-blocked") >= BLOCKED_MS;
 	if (blocked)
 		buf_printf(why, "%s", buf_str(&who));
 	buf_free(&who);
 	return blocked;
 }
 
-static bool is_in_hand(const struct model *m, uint32_t node_id)
+static bool is_in_current_batch(const struct model *m, uint32_t node_id)
 {
-	for (size_t i = 0; i < derived_in_hand(m->state->roll); i++)
+	for (size_t i = 0; i < derived_roll_batch_size(m->state->roll); i++)
 		if (model_roll_host(m, i) && model_roll_host(m, i)->node_id == node_id)
 			return true;
 	return false;
@@ -75,37 +75,37 @@ static bool is_in_hand(const struct model *m, uint32_t node_id)
 
 /* Returns whether the quorum needs these hosts: without it, every host would end its HA domains. Half of the voters
  * continue once the others are confirmed dead. */
-static bool are_needed(const struct manager *mgr, const struct model *m)
+static bool are_needed_for_quorum(const struct manager *mgr, const struct model *m)
 {
 	size_t others = 0;
 
 	for (size_t i = 0; i < m->state->n_voters; i++)
-		others += !is_in_hand(m, m->state->voters[i]) &&
-			  manager__contains(mgr->members, mgr->n_members, m->state->voters[i]);
+		others += !is_in_current_batch(m, m->state->voters[i]) &&
+			  manager__contains_id(mgr->members, mgr->n_members, m->state->voters[i]);
 	return 2 * others < m->state->n_voters;
 }
 
-static bool are_home(const struct model *m, const Gantry__Host *h)
+static bool have_domains_returned(const struct model *m, const Gantry__Host *h)
 {
 	MODEL_EACH (i, m, MODEL_SET_LEADER)
-		if (model_is(m->state->domains[i]->home, h->name))
+		if (model_str_equal(m->state->domains[i]->home, h->name))
 			return false;
 	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS)
 		if (m->state->tasks[i]->state == TASK(RUNNING) && m->state->tasks[i]->kind == KIND(MIGRATE) &&
-		    model_is(m->state->tasks[i]->destination, h->name))
+		    model_str_equal(m->state->tasks[i]->destination, h->name))
 			return false;
 	return true;
 }
 
-static bool is_in_the_way(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *why)
+static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *why)
 {
 	Gantry__RollStep step = m->state->roll->step;
 	const char *ill;
 
-	if (other_is_lost(mgr, h, why))
+	if (is_other_host_lost(mgr, h, why))
 		return true;
 	if (m->state->roll->reboot && step <= STEP(WORK) && model_is_voter(m->state, h->node_id) &&
-	    are_needed(mgr, m)) {
+	    are_needed_for_quorum(mgr, m)) {
 		buf_printf(why, "%s cannot be rebooted: without it there is no quorum", h->name);
 		return true;
 	}
@@ -114,21 +114,21 @@ static bool is_in_the_way(struct manager *mgr, const struct model *m, const Gant
 		buf_printf(why, "somebody has ended the maintenance of %s", h->name);
 		return true;
 	}
-	if ((step == STEP(DRAIN) || step == STEP(WORK) || step == STEP(RETURN)) && is_lost(h)) {
+	if ((step == STEP(DRAIN) || step == STEP(WORK) || step == STEP(RETURN)) && is_host_lost(h)) {
 		buf_printf(why, "%s is %s", h->name, model_host_state_string(h->state));
 		return true;
 	}
 	if (step == STEP(DRAIN))
 		return drain_is_blocked(mgr, m, h, why);
-	if (step == STEP(RETURN) && model_is_cordoned(h) && !are_home(m, h)) {
+	if (step == STEP(RETURN) && model_is_cordoned(h) && !have_domains_returned(m, h)) {
 		buf_printf(why, "%s is %s again, and not all of its domains are back: 'clusterctl host %s %s' first",
-			   h->name, model_mode_string(h), model_mode_end(h), h->name);
+			   h->name, model_mode_string(h), model_mode_exit_command(h), h->name);
 		return true;
 	}
-	ill = step == STEP(HEALTH) ? not_healthy(mgr, h) : NULL;
-	if (ill && waited(mgr, m, h, "roll-health") >= HEALTHY_MS)
+	ill = step == STEP(HEALTH) ? unhealthy_reason(mgr, h) : NULL;
+	if (ill && waited_ms(mgr, m, h, "roll-health") >= HEALTHY_MS)
 		buf_printf(why, "%s stays in maintenance: %s", h->name, ill);
-	if (step == STEP(REBOOT) && waited(mgr, m, h, "roll-boot") >= BOOT_MS)
+	if (step == STEP(REBOOT) && waited_ms(mgr, m, h, "roll-boot") >= BOOT_MS)
 		buf_printf(why, "%s has not booted again", h->name);
 	return why->len;
 }
@@ -136,13 +136,13 @@ static bool is_in_the_way(struct manager *mgr, const struct model *m, const Gant
 /* ---- how many at the same time ------------------------------------------------------------------ */
 
 /* Counts the HA domains that could not restart after a loss. */
-static size_t gaps(const struct model *m, struct planner *p)
+static size_t count_failover_gaps(const struct model *m, struct planner *p)
 {
-	return SETTING(m->state, RESERVE_HOSTS) ? sched_reserve(planner_sched(p), NULL, 0) : 0;
+	return SETTING(m->state, RESERVE_HOSTS) ? sched_check_reserve(planner_sched(p), NULL, 0) : 0;
 }
 
 /* Returns whether all domains of these hosts fit on the others and leave no more gaps than there were before. */
-static bool can_be_spared(const struct model *m, char *const *hosts, size_t n, size_t before, struct buf *why)
+static bool can_spare_hosts(const struct model *m, char *const *hosts, size_t n, size_t before, struct buf *why)
 {
 	const Gantry__Host *to = NULL;
 	struct sched_hosts away = {0};
@@ -150,34 +150,35 @@ static bool can_be_spared(const struct model *m, char *const *hosts, size_t n, s
 
 	for (size_t i = 0; i < n; i++)
 		sched_hosts_put(&away, (int)model_host_position(m, hosts[i]), true);
-	p = planner_new_without(m, &away);
+	p = planner_new_without_hosts(m, &away);
 	for (size_t i = 0; i < m->state->n_domains && !why->len; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 		struct buf text = {0};
 
-		if (model_empty(d->host) || !sched_hosts_has(&away, (int)model_host_position(m, d->host)))
+		if (model_str_empty(d->host) || !sched_hosts_has(&away, (int)model_host_position(m, d->host)))
 			continue;
-		to = manager__can_leave(p, m, d, to, &text);
+		to = manager__find_drain_target(p, m, d, to, &text);
 		if (to)
 			planner_allocate(p, d, to);
 		else
 			buf_printf(why, "%s would have no place: %s", d->spec->name, buf_str(&text));
 		buf_free(&text);
 	}
-	if (!why->len && gaps(m, p) > before)
-		buf_printf(why, "the room that is kept for HA domains would be gone");
+	if (!why->len && count_failover_gaps(m, p) > before)
+		buf_printf(why, "the capacity reserved for HA domains would be gone");
 	planner_free(p);
 	return !why->len;
 }
 
-/* Returns how many voters can boot at the same time. If the quorum needs even one, are_needed() pauses the roll. */
-static size_t voters_spared(const struct model *m)
+/* Returns how many voters can boot at the same time. If the quorum needs even one, are_needed_for_quorum() pauses the
+ * roll. */
+static size_t count_spare_voters(const struct model *m)
 {
 	return m->state->n_voters > 2 ? (m->state->n_voters - 1) / 2 : 1;
 }
 
 /* A host that does not exist counts as a voter. */
-static bool votes(const struct model *m, const char *host)
+static bool is_voter(const struct model *m, const char *host)
 {
 	const Gantry__Host *h = model_host(m, host);
 
@@ -185,35 +186,35 @@ static bool votes(const struct model *m, const char *host)
 }
 
 /* Returns how many of these hosts, from the first one on, can boot at the same time. */
-static size_t quorum_spares(const struct model *m, char *const *hosts, size_t n)
+static size_t max_batch_for_quorum(const struct model *m, char *const *hosts, size_t n)
 {
 	size_t k = 0, voters = 0;
 
-	while (k < n && (voters += votes(m, hosts[k])) <= voters_spared(m))
+	while (k < n && (voters += is_voter(m, hosts[k])) <= count_spare_voters(m))
 		k++;
 	return k;
 }
 
 /* Returns how many of these hosts, from the first one on, can be maintained at the same time. ret_why: why not as many
  * as requested. */
-static size_t at_once(const struct model *m, char *const *hosts, size_t n, size_t wanted, bool reboot,
-		      struct buf *ret_why)
+static size_t max_batch_size(const struct model *m, char *const *hosts, size_t n, size_t wanted, bool reboot,
+			     struct buf *ret_why)
 {
 	size_t most = wanted < n ? wanted : n, k, before;
 	struct planner *p;
 
 	if (reboot)
-		most = quorum_spares(m, hosts, most);
+		most = max_batch_for_quorum(m, hosts, most);
 	for (size_t i = 0; i < most; i++)
 		if (!model_host(m, hosts[i]))
 			return 1;
 	p = planner_new(m);
-	before = gaps(m, p);
+	before = count_failover_gaps(m, p);
 	planner_free(p);
 	/* Each try makes a planner. */
-	for (k = most; k > 1; k = manager__is_huge(m) ? k / 2 : k - 1) {
+	for (k = most; k > 1; k = manager__is_huge_cluster(m) ? k / 2 : k - 1) {
 		struct buf why = {0};
-		bool spare = can_be_spared(m, hosts, k, before, &why);
+		bool spare = can_spare_hosts(m, hosts, k, before, &why);
 
 		if (!spare && !ret_why->len)
 			buf_printf(ret_why, "not all of the next %zu hosts are maintained at the same time: %s", k,
@@ -225,13 +226,13 @@ static size_t at_once(const struct model *m, char *const *hosts, size_t n, size_
 	return k ? k : 1;
 }
 
-static size_t next_in_hand(const struct model *m, struct buf *ret_why)
+static size_t next_host_batch(const struct model *m, struct buf *ret_why)
 {
 	const Gantry__Roll *roll = m->state->roll;
-	size_t at = roll->at + derived_in_hand(roll);
+	size_t at = roll->at + derived_roll_batch_size(roll);
 
 	return at < roll->n_hosts
-		       ? at_once(m, roll->hosts + at, roll->n_hosts - at, roll->at_once, roll->reboot, ret_why)
+		       ? max_batch_size(m, roll->hosts + at, roll->n_hosts - at, roll->at_once, roll->reboot, ret_why)
 		       : 1;
 }
 
@@ -247,22 +248,22 @@ static Gantry__RollStep next_step(const struct manager *mgr, const struct model 
 	case STEP(DRAIN):
 		return h->mode == MODE(MAINTENANCE) ? STEP(WORK) : STEP(NONE);
 	case STEP(REBOOT):
-		return h->state == HOST(ONLINE) && model_roll_booted(m, i) ? STEP(HEALTH) : STEP(NONE);
+		return h->state == HOST(ONLINE) && model_roll_has_rebooted(m, i) ? STEP(HEALTH) : STEP(NONE);
 	case STEP(HEALTH):
-		return not_healthy(mgr, h) ? STEP(NONE) : STEP(RETURN);
+		return unhealthy_reason(mgr, h) ? STEP(NONE) : STEP(RETURN);
 	case STEP(RETURN):
-		return are_home(m, h) ? STEP(DRAIN) : STEP(NONE);
+		return have_domains_returned(m, h) ? STEP(DRAIN) : STEP(NONE);
 	default:
 		return STEP(NONE);
 	}
 }
 
 /* All hosts in hand take the next step together. */
-static Gantry__RollStep next_step_of_all(const struct manager *mgr, const struct model *m)
+static Gantry__RollStep next_batch_step(const struct manager *mgr, const struct model *m)
 {
 	Gantry__RollStep next = STEP(DRAIN);
 
-	for (size_t i = 0; i < derived_in_hand(m->state->roll) && next != STEP(NONE); i++)
+	for (size_t i = 0; i < derived_roll_batch_size(m->state->roll) && next != STEP(NONE); i++)
 		if (model_roll_host(m, i))
 			next = next_step(mgr, m, i);
 	return next;
@@ -291,15 +292,15 @@ static void propose_step(struct manager *mgr, const struct model *m, Gantry__Rol
 
 	if (!manager__may_propose(mgr, "roll", "step", roll->step_index))
 		return;
-	c = manager__propose(mgr, "roll, %s: %s", model_roll_names(roll, names, sizeof(names)), step_string(next));
+	c = manager__propose(mgr, "roll, %s: %s", model_roll_host_names(roll, names, sizeof(names)), step_string(next));
 	c->body_case = GANTRY__COMMAND__BODY_ROLL_STEP;
 	c->roll_step = PB_NEW(Gantry__CmdRollStep, gantry__cmd_roll_step__init);
 	c->roll_step->step_index = roll->step_index;
 	c->roll_step->next = next;
 	if (next == STEP(DRAIN) && roll->at_once > 1)
-		c->roll_step->in_hand = (uint32_t)next_in_hand(m, &why);
+		c->roll_step->in_hand = (uint32_t)next_host_batch(m, &why);
 	if (why.len)
-		manager__note(mgr, INFO, "cluster", m->state->cluster_name, "roll-fewer", buf_str(&why));
+		manager__log_event(mgr, INFO, "cluster", m->state->cluster_name, "roll-fewer", buf_str(&why));
 	buf_free(&why);
 }
 
@@ -318,10 +319,10 @@ static void propose_pause(struct manager *mgr, const struct model *m, const char
 }
 
 /* An intentional bug for the simulator: only a leader that has seen the roll begin knows of it. */
-static bool is_forgotten(struct manager *mgr, const struct model *m)
+static bool mutant_forgets_roll(struct manager *mgr, const struct model *m)
 {
 	const Gantry__Roll *roll = m->state->roll;
-	struct pending *p = MUTANT(roll_forgotten) ? manager__pending(mgr, "roll", "known") : NULL;
+	struct pending *p = MUTANT(roll_forgotten) ? manager__get_pending_entry(mgr, "roll", "known") : NULL;
 
 	if (p && p->state == PENDING_NONE)
 		p->state = roll->at || roll->step != STEP(DRAIN);
@@ -330,10 +331,10 @@ static bool is_forgotten(struct manager *mgr, const struct model *m)
 	return p && p->state;
 }
 
-static bool any_is_in_the_way(struct manager *mgr, const struct model *m, struct buf *why)
+static bool is_batch_blocked(struct manager *mgr, const struct model *m, struct buf *why)
 {
-	for (size_t i = 0; i < derived_in_hand(m->state->roll); i++)
-		if (model_roll_host(m, i) && is_in_the_way(mgr, m, model_roll_host(m, i), why))
+	for (size_t i = 0; i < derived_roll_batch_size(m->state->roll); i++)
+		if (model_roll_host(m, i) && is_maintenance_blocked(mgr, m, model_roll_host(m, i), why))
 			return true;
 	return false;
 }
@@ -343,10 +344,10 @@ void manager__decide_roll(struct manager *mgr, const struct model *m)
 	Gantry__RollStep next;
 	struct buf why = {0};
 
-	if (!model_roll_goes_on(m) || m->state->roll->paused || is_forgotten(mgr, m))
+	if (!model_roll_is_active(m) || m->state->roll->paused || mutant_forgets_roll(mgr, m))
 		return;
-	next = next_step_of_all(mgr, m);
-	if (any_is_in_the_way(mgr, m, &why))
+	next = next_batch_step(mgr, m);
+	if (is_batch_blocked(mgr, m, &why))
 		propose_pause(mgr, m, buf_str(&why));
 	else if (next != STEP(NONE))
 		propose_step(mgr, m, next);
@@ -367,7 +368,7 @@ static void check_host(const struct model *m, struct check *check, const Gantry_
 		const Gantry__Domain *d = m->state->domains[i];
 		struct buf why = {0};
 
-		check->to = manager__can_leave(check->planner, m, d, check->to, &why);
+		check->to = manager__find_drain_target(check->planner, m, d, check->to, &why);
 		if (check->to)
 			planner_allocate(check->planner, d, check->to);
 		else
@@ -380,24 +381,24 @@ static void check_host(const struct model *m, struct check *check, const Gantry_
 }
 
 /* Finds the first hosts to maintain. Returns false if the requested number is never possible. */
-static bool first_in_hand(const struct model *m, Gantry__CmdRollStart *c, struct buf *ret_refusal)
+static bool first_host_batch(const struct model *m, Gantry__CmdRollStart *c, struct buf *ret_refusal)
 {
 	char **hosts = mem_alloc((m->state->n_hosts + 1) * sizeof(*hosts));
-	size_t spared = voters_spared(m), n = c->n_hosts;
+	size_t spared = count_spare_voters(m), n = c->n_hosts;
 	struct buf why = {0};
 	bool all_vote = true;
 
 	for (size_t i = 0; !c->n_hosts && i < m->state->n_hosts; i++)
 		hosts[n++] = m->state->hosts[i]->name;
 	for (size_t i = 0; i < n; i++)
-		all_vote = all_vote && votes(m, c->n_hosts ? c->hosts[i] : hosts[i]);
+		all_vote = all_vote && is_voter(m, c->n_hosts ? c->hosts[i] : hosts[i]);
 	if (c->reboot && all_vote && c->at_once > spared)
 		buf_printf(ret_refusal,
 			   "%u hosts cannot be rebooted at the same time: without them there is no quorum; "
 			   "--at-once %zu is the most",
 			   c->at_once, spared);
 	else
-		c->in_hand = (uint32_t)at_once(m, c->n_hosts ? c->hosts : hosts, n, c->at_once, c->reboot, &why);
+		c->in_hand = (uint32_t)max_batch_size(m, c->n_hosts ? c->hosts : hosts, n, c->at_once, c->reboot, &why);
 	buf_free(&why);
 	free(hosts);
 	return !ret_refusal->len;
@@ -407,16 +408,16 @@ bool manager_roll_check(const struct model *m, Gantry__CmdRollStart *c, struct b
 {
 	struct check check = {0};
 
-	if (c->at_once > 1 && !model_roll_goes_on(m) && !first_in_hand(m, c, ret_stays))
+	if (c->at_once > 1 && !model_roll_is_active(m) && !first_host_batch(m, c, ret_stays))
 		return false;
 	check.planner = planner_new(m);
 	/* The model refuses a second roll. */
-	for (size_t i = 0; i < m->state->n_hosts && !model_roll_goes_on(m); i++) {
+	for (size_t i = 0; i < m->state->n_hosts && !model_roll_is_active(m); i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (c->n_hosts && !pb_string_among(c->hosts, c->n_hosts, h->name))
+		if (c->n_hosts && !pb_strings_contain(c->hosts, c->n_hosts, h->name))
 			continue;
-		if (manager__is_huge(m) && check.stays >= STAYS_TOLD) {
+		if (manager__is_huge_cluster(m) && check.stays >= MAX_UNMOVABLE_SHOWN) {
 			buf_printf(ret_stays, "\nthe hosts from %s on were not checked", h->name);
 			break;
 		}

@@ -10,28 +10,28 @@
 
 #define REPLICA_AGAIN_MS 60000 /* after a host could not create it */
 
-static const Gantry__Host *worker_of(const struct manager *mgr, const struct model *m, const char *pool)
+static const Gantry__Host *choose_volume_host(const struct manager *mgr, const struct model *m, const char *pool)
 {
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
-		bool reaches = manager__can_work(mgr, h);
+		bool reaches = manager__is_host_ready(mgr, h);
 
 		for (size_t k = 0; k < h->n_lost_pools; k++)
-			reaches = reaches && !model_is(h->lost_pools[k], pool);
+			reaches = reaches && !model_str_equal(h->lost_pools[k], pool);
 		if (reaches)
 			return h;
 	}
 	return NULL;
 }
 
-static void decide_volume(struct manager *mgr, const struct model *m, const Gantry__Volume *v)
+static void reassign_volume_task(struct manager *mgr, const struct model *m, const Gantry__Volume *v)
 {
 	const Gantry__Host *h, *next;
 	const Gantry__Pool *p;
 	char id[24];
 	Gantry__Command *c;
 
-	if (!model_volume_in_work(v))
+	if (!model_volume_is_busy(v))
 		return;
 	h = model_host(m, v->host);
 	if (h && h->state != HOST(DEAD))
@@ -39,7 +39,7 @@ static void decide_volume(struct manager *mgr, const struct model *m, const Gant
 	p = model_pool(m, v->pool);
 	if (model_volume_waits_for_host(m, v))
 		return;
-	next = p && p->shared ? worker_of(mgr, m, v->pool) : NULL;
+	next = p && p->shared ? choose_volume_host(mgr, m, v->pool) : NULL;
 	snprintf(id, sizeof(id), "%" PRIu64, v->task_id);
 	/* Without such a host the volume waits for the first one that can. */
 	if ((p && p->shared && !next) || !manager__may_propose(mgr, "volume", id, next ? next->node_id : 0))
@@ -47,7 +47,7 @@ static void decide_volume(struct manager *mgr, const struct model *m, const Gant
 	c = manager__propose(mgr,
 			     next ? "%s/%s is %s by %s: %s died"
 				  : "%s/%s is not %s%s any more: %s died, and no other host can reach it",
-			     v->pool, v->name, model_volume_doing(v), next ? next->name : "", v->host);
+			     v->pool, v->name, model_volume_activity_string(v), next ? next->name : "", v->host);
 	c->body_case = GANTRY__COMMAND__BODY_VOLUME_TAKE_OVER;
 	c->volume_take_over = PB_NEW(Gantry__CmdVolumeTakeOver, gantry__cmd_volume_take_over__init);
 	c->volume_take_over->task_id = v->task_id;
@@ -60,7 +60,7 @@ static void decide_volume(struct manager *mgr, const struct model *m, const Gant
 
 /* Returns whether the volume needs another host for its secondary replica. beside: the host with the replicas of the
  * domain's first volume, or NULL; the domain can only start where all of them are. */
-static bool needs_host(struct manager *mgr, const struct model *m, const Gantry__Volume *v, const char *beside)
+static bool needs_replica_host(struct manager *mgr, const struct model *m, const Gantry__Volume *v, const char *beside)
 {
 	const Gantry__Host *h = v->replica ? model_host(m, v->replica->host) : NULL;
 	char id[2 * LIMIT_NAME_CHARS + 2];
@@ -68,25 +68,25 @@ static bool needs_host(struct manager *mgr, const struct model *m, const Gantry_
 	if (!h)
 		return true;
 	if (h->state == HOST(ONLINE))
-		return beside && !model_is(h->name, beside) && !model_is(v->host, beside);
+		return beside && !model_str_equal(h->name, beside) && !model_str_equal(v->host, beside);
 	snprintf(id, sizeof(id), "%s/%s", v->pool, v->name);
-	return mgr->now_ms - manager__since(mgr, "replica-away", id, h->incarnation) >=
+	return mgr->now_ms - manager__state_since_ms(mgr, "replica-away", id, h->incarnation) >=
 	       SETTING(m->state, REPLICA_TIMEOUT) * 1000;
 }
 
-static void decide_replica(struct manager *mgr, const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d,
-			   const char *beside)
+static void place_replica(struct manager *mgr, const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d,
+			  const char *beside)
 {
 	char id[2 * LIMIT_NAME_CHARS + 2];
 	const char *host;
 	Gantry__Command *c;
 
 	if (v->state != VOL(READY) || v->move_task || !pool_is_replicated(model_pool(m, v->pool)) ||
-	    !needs_host(mgr, m, v, beside))
+	    !needs_replica_host(mgr, m, v, beside))
 		return;
 	snprintf(id, sizeof(id), "%s/%s", v->pool, v->name);
-	host = model_replica_host(m, v, d);
-	if (!host || (v->replica && model_is(host, v->replica->host)) ||
+	host = model_choose_replica_host(m, v, d);
+	if (!host || (v->replica && model_str_equal(host, v->replica->host)) ||
 	    !manager__may_repeat(mgr, "replica", id, m->state->applied_epoch, REPLICA_AGAIN_MS))
 		return;
 	c = manager__propose(mgr, "%s gets a replica of %s%s%s", host, id, v->replica ? " instead of " : "",
@@ -99,7 +99,7 @@ static void decide_replica(struct manager *mgr, const struct model *m, const Gan
 	pb_set_string(&c->secondary_place->instead_of, v->replica ? v->replica->host : NULL);
 }
 
-static void decide_replicas(struct manager *mgr, const struct model *m)
+static void place_replicas(struct manager *mgr, const struct model *m)
 {
 	bool any = false;
 
@@ -115,7 +115,7 @@ static void decide_replicas(struct manager *mgr, const struct model *m)
 
 			if (!v)
 				continue;
-			decide_replica(mgr, m, v, d, beside);
+			place_replica(mgr, m, v, d, beside);
 			beside = beside || !v->replica ? beside : v->replica->host;
 		}
 	}
@@ -124,6 +124,6 @@ static void decide_replicas(struct manager *mgr, const struct model *m)
 void manager__decide_volumes(struct manager *mgr, const struct model *m)
 {
 	MODEL_EACH (i, m, MODEL_SET_VOLUMES)
-		decide_volume(mgr, m, m->state->volumes[i]);
-	decide_replicas(mgr, m);
+		reassign_volume_task(mgr, m, m->state->volumes[i]);
+	place_replicas(mgr, m);
 }

@@ -27,7 +27,7 @@ struct draft {
 
 /* Sets a text of at most max bytes. Texts of users and guests may have control characters, and one that was cut may end
  * within a character. */
-static void set_clean(Gantry__Notice *notice, char **field, struct buf *text, size_t max, bool lines)
+static void set_sanitized_text(Gantry__Notice *notice, char **field, struct buf *text, size_t max, bool lines)
 {
 	_cleanup_free_ char *clean = str_printf("%.*s", (int)max, buf_str(text));
 
@@ -48,13 +48,13 @@ static struct draft draft_begin(void)
 
 static Gantry__Notice *draft_end(struct draft *d)
 {
-	set_clean(d->notice, &d->notice->title, &d->title, LIMIT_NOTIFY_TITLE_CHARS, false);
-	set_clean(d->notice, &d->notice->text, &d->text, LIMIT_NOTIFY_TEXT_BYTES, true);
+	set_sanitized_text(d->notice, &d->notice->title, &d->title, LIMIT_NOTIFY_TITLE_CHARS, false);
+	set_sanitized_text(d->notice, &d->notice->text, &d->text, LIMIT_NOTIFY_TEXT_BYTES, true);
 	return d->notice;
 }
 
 /* Ends the present list and begins another one; NULL: none. */
-static void list(struct draft *d, const char *heading)
+static void begin_list(struct draft *d, const char *heading)
 {
 	if (d->left_out)
 		buf_printf(&d->text, "- and %zu more\n", d->left_out);
@@ -89,7 +89,7 @@ static void raise_severity(struct draft *d, Gantry__EventSeverity severity)
 }
 
 /* The first of the worst things becomes the title. */
-static void offer_title(struct draft *d, Gantry__EventSeverity severity, const char *subject, const char *text)
+static void set_title_if_worse(struct draft *d, Gantry__EventSeverity severity, const char *subject, const char *text)
 {
 	raise_severity(d, severity);
 	if (d->items++ && severity <= d->title_severity)
@@ -100,7 +100,7 @@ static void offer_title(struct draft *d, Gantry__EventSeverity severity, const c
 }
 
 /* Returns "07:30:12 UTC". */
-static const char *clock_text(uint64_t ms, char ret[16])
+static const char *format_utc_time(uint64_t ms, char ret[16])
 {
 	unsigned s = (unsigned)(ms / 1000 % DAY_S);
 
@@ -121,7 +121,7 @@ static size_t count_domains(const struct model *m, const char *host)
 	size_t n = 0;
 
 	for (size_t i = 0; i < m->state->n_domains; i++)
-		n += model_is(m->state->domains[i]->host, host);
+		n += model_str_equal(m->state->domains[i]->host, host);
 	return n;
 }
 
@@ -134,7 +134,7 @@ static bool write_host(struct draft *d, const struct model *m, const Gantry__Inc
 	struct buf line = {0};
 	char at[16];
 
-	buf_printf(&line, "%s was lost at %s.", h->name, clock_text(h->lost_ms, at));
+	buf_printf(&line, "%s was lost at %s.", h->name, format_utc_time(h->lost_ms, at));
 	if (h->dead_ms)
 		buf_printf(&line, " It was fenced after %s (%s).", dead,
 			   now && *now->confirmation ? now->confirmation : "confirmed off");
@@ -150,10 +150,10 @@ static bool write_host(struct draft *d, const struct model *m, const Gantry__Inc
 	return open;
 }
 
-static void write_down(struct draft *d, const struct model *m, const Gantry__IncidentDomain *lost)
+static void write_down_domains(struct draft *d, const struct model *m, const Gantry__IncidentDomain *lost)
 {
 	const Gantry__Domain *now = model_domain_by_uuid(m, lost->uuid);
-	_cleanup_free_ char *why = !now ? NULL : now->why ? reason_words(now->why) : str_dup(now->reason);
+	_cleanup_free_ char *why = !now ? NULL : now->why ? reason_to_string(now->why) : str_dup(now->reason);
 
 	if (now)
 		item(d, "%s is %s%s%s", lost->name, model__domain_state_string(now->state), *why ? ": " : "", why);
@@ -166,16 +166,16 @@ static void write_incident(struct draft *d, const struct model *m, const Gantry_
 	size_t down = 0, up = 0, open = 0, back = 0;
 
 	raise_severity(d, WARNING);
-	list(d, "Hosts");
+	begin_list(d, "Hosts");
 	for (size_t i = 0; i < incident->n_hosts; i++) {
 		open += write_host(d, m, incident->hosts[i]);
 		back += incident->hosts[i]->back_ms != 0;
 	}
-	list(d, "Domains that DO NOT RUN");
+	begin_list(d, "Domains that DO NOT RUN");
 	for (size_t i = 0; i < incident->n_domains; i++)
 		if (!incident->domains[i]->runs_ms && ++down)
-			write_down(d, m, incident->domains[i]);
-	list(d, "Domains that run again");
+			write_down_domains(d, m, incident->domains[i]);
+	begin_list(d, "Domains that run again");
 	for (size_t i = 0; i < incident->n_domains; i++) {
 		const Gantry__IncidentDomain *x = incident->domains[i];
 		_cleanup_free_ char *took = time_between(x->lost_ms, x->runs_ms);
@@ -205,7 +205,7 @@ bool notice_text_has_event(const Gantry__Event *e)
 				    "domain-crashed domain-restarting domain-memory-lost domain-evicted fence-failed "
 				    "fence-held host-unfenceable host-given-up host-sleeps-on roll-paused drain-stuck";
 
-	return e->severity != INFO && model__has_word(kinds, e->kind);
+	return e->severity != INFO && model__has_token(kinds, e->kind);
 }
 
 /* Of events with the same kind and subject only the last one is shown. */
@@ -217,14 +217,15 @@ static void write_events(struct draft *d, const Gantry__ClusterModel *s)
 	for (size_t i = 0; i < s->n_events; i++)
 		if (s->events[i]->id >= s->notify->next_event_id && notice_text_has_event(s->events[i]))
 			events[n++] = s->events[i];
-	list(d, "Events");
+	begin_list(d, "Events");
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__Event *e = events[i];
 		size_t count = 0, last = i;
 		char at[16], times[32] = "";
 
 		for (size_t k = 0; k < n && last <= i; k++)
-			if (model_is(events[k]->subject, e->subject) && model_is(events[k]->kind, e->kind)) {
+			if (model_str_equal(events[k]->subject, e->subject) &&
+			    model_str_equal(events[k]->kind, e->kind)) {
 				count++;
 				last = k;
 			}
@@ -232,14 +233,14 @@ static void write_events(struct draft *d, const Gantry__ClusterModel *s)
 			continue;
 		if (count > 1)
 			snprintf(times, sizeof(times), " (%zu times)", count);
-		item(d, "%s, %s: %s%s", clock_text(e->time_ms, at), e->subject, e->text, times);
-		offer_title(d, e->severity, e->subject, e->text);
+		item(d, "%s, %s: %s%s", format_utc_time(e->time_ms, at), e->subject, e->text, times);
+		set_title_if_worse(d, e->severity, e->subject, e->text);
 	}
 }
 
 /* ---- notices */
 
-static void write_found(struct draft *d, const Gantry__CmdNotifyQueue *c, Gantry__EventSeverity severity)
+static void write_new_findings(struct draft *d, const Gantry__CmdNotifyQueue *c, Gantry__EventSeverity severity)
 {
 	for (size_t i = 0; i < c->n_found; i++) {
 		const Gantry__Finding *f = c->found[i];
@@ -248,18 +249,18 @@ static void write_found(struct draft *d, const Gantry__CmdNotifyQueue *c, Gantry
 			continue;
 		item(d, "%s %s: %s%s%s", severity == ERROR ? "ERROR" : "WARNING", f->subject, f->text,
 		     *f->remedy ? ". Remedy: " : "", f->remedy);
-		offer_title(d, severity, f->subject, f->text);
+		set_title_if_worse(d, severity, f->subject, f->text);
 	}
 }
 
-static void write_gone(struct draft *d, const Gantry__CmdNotifyQueue *c)
+static void write_resolved_findings(struct draft *d, const Gantry__CmdNotifyQueue *c)
 {
-	list(d, "Problems that are gone");
+	begin_list(d, "Problems that are gone");
 	for (size_t i = 0; i < c->n_gone; i++) {
 		item(d, "%s: %s", c->gone[i]->subject, c->gone[i]->text);
 		raise_severity(d, c->gone[i]->severity);
 		if (d->notice->resolved)
-			offer_title(d, c->gone[i]->severity, c->gone[i]->subject, c->gone[i]->text);
+			set_title_if_worse(d, c->gone[i]->severity, c->gone[i]->subject, c->gone[i]->text);
 	}
 }
 
@@ -274,12 +275,12 @@ Gantry__Notice *notice_text(const struct model *m, const Gantry__CmdNotifyQueue 
 		d.title = (struct buf){0};
 	}
 	write_events(&d, m->state);
-	list(&d, "New problems");
-	write_found(&d, c, ERROR);
-	write_found(&d, c, WARNING);
+	begin_list(&d, "New problems");
+	write_new_findings(&d, c, ERROR);
+	write_new_findings(&d, c, WARNING);
 	d.notice->resolved = !c->incident_index && !d.items;
-	write_gone(&d, c);
-	list(&d, NULL);
+	write_resolved_findings(&d, c);
+	begin_list(&d, NULL);
 	if (c->incident_index) {
 		buf_free(&d.title);
 		d.title = incident_title;
@@ -291,7 +292,7 @@ Gantry__Notice *notice_text(const struct model *m, const Gantry__CmdNotifyQueue 
 	return draft_end(&d);
 }
 
-Gantry__Notice *notice_text_alone(const char *host, const char *state)
+Gantry__Notice *notice_text_no_quorum(const char *host, const char *state)
 {
 	struct draft d = draft_begin();
 

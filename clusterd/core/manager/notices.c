@@ -30,7 +30,7 @@ struct notices {
 	uint64_t changed_ms, untold_ms, due_ms; /* of the incident; 0: it is not */
 	uint64_t event_id, event_ms;		/* the oldest event that has to be told, and when it was seen */
 	uint64_t notice_id, notice_ms;		/* the last notice, and when it was seen */
-	uint64_t told_events_ms;
+	uint64_t reported_events_ms;
 };
 
 struct notices *notices_new(void)
@@ -52,7 +52,7 @@ void notices_free(struct notices *n)
 	free(n);
 }
 
-static uint64_t after_ms(const struct model *m)
+static uint64_t notify_delay_ms(const struct model *m)
 {
 	return SETTING(m->state, NOTIFY_AFTER) * 1000;
 }
@@ -64,22 +64,23 @@ static size_t count_kind(Gantry__Finding *const *list, size_t n, const Gantry__F
 	size_t count = 0;
 
 	for (size_t i = 0; i < n; i++)
-		count += model_is(list[i]->kind, f->kind);
+		count += model_str_equal(list[i]->kind, f->kind);
 	return count;
 }
 
 /* Adds a finding to `all`, where each has its own severity, kind and subject. `fresh` has those that are not told. */
-static void merge_one(const Gantry__NotifyState *s, Gantry__Findings *all, Gantry__Findings *fresh, Gantry__Finding f)
+static void merge_finding(const Gantry__NotifyState *s, Gantry__Findings *all, Gantry__Findings *fresh,
+			  Gantry__Finding f)
 {
-	size_t at = notify_finding_at(all->findings, all->n_findings, &f);
-	bool known = at < all->n_findings || notify_finding_at(s->told, s->n_told, &f) < s->n_told;
+	size_t at = notify_finding_index(all->findings, all->n_findings, &f);
+	bool known = at < all->n_findings || notify_finding_index(s->reported, s->n_reported, &f) < s->n_reported;
 
-	if (!known && count_kind(s->told, s->n_told, &f) + count_kind(fresh->findings, fresh->n_findings, &f) >=
+	if (!known && count_kind(s->reported, s->n_reported, &f) + count_kind(fresh->findings, fresh->n_findings, &f) >=
 			      LIMIT_NOTIFY_OF_KIND) {
 		f.subject = (char *)OTHERS;
 		f.text = (char *)"there are more findings of the same kind";
 		f.remedy = (char *)"see 'clusterctl cluster verify'";
-		if (notify_finding_at(all->findings, all->n_findings, &f) == all->n_findings)
+		if (notify_finding_index(all->findings, all->n_findings, &f) == all->n_findings)
 			PB_APPEND(all, findings, pb_clone(&f));
 	} else if (at < all->n_findings) {
 		_cleanup_free_ char *both = str_printf("%s; %s", all->findings[at]->text, f.text);
@@ -101,39 +102,39 @@ static void add_change(const struct notices *n, struct notices *next, const Gant
 	struct change c = {.finding = pb_clone(f), .gone = gone, .since_ms = now_ms};
 
 	for (size_t i = 0; i < n->n_changes; i++)
-		if (n->changes[i].gone == gone && notify_finding_at(&n->changes[i].finding, 1, f) == 0)
+		if (n->changes[i].gone == gone && notify_finding_index(&n->changes[i].finding, 1, f) == 0)
 			c.since_ms = n->changes[i].since_ms;
-	next->changes = mem_realloc(next->changes, mem_room(next->n_changes + 1) * sizeof(c));
+	next->changes = mem_realloc(next->changes, mem_grow_array(next->n_changes + 1) * sizeof(c));
 	next->changes[next->n_changes++] = c;
 }
 
-static void compare(const struct notices *n, const Gantry__NotifyState *s, const Gantry__Findings *found,
-		    uint64_t begun_ms, struct notices *next)
+static void diff_findings(const struct notices *n, const Gantry__NotifyState *s, const Gantry__Findings *found,
+			  uint64_t begun_ms, struct notices *next)
 {
 	Gantry__Findings *all = PB_NEW(Gantry__Findings, gantry__findings__init), fresh = GANTRY__FINDINGS__INIT;
 
 	for (size_t i = 0; i < found->n_findings; i++)
-		merge_one(s, all, &fresh, *found->findings[i]);
+		merge_finding(s, all, &fresh, *found->findings[i]);
 	for (size_t i = 0; i < all->n_findings; i++) {
-		size_t at = notify_finding_at(s->told, s->n_told, all->findings[i]);
+		size_t at = notify_finding_index(s->reported, s->n_reported, all->findings[i]);
 
-		if (at == s->n_told || all->findings[i]->more > s->told[at]->more)
+		if (at == s->n_reported || all->findings[i]->more > s->reported[at]->more)
 			add_change(n, next, all->findings[i], false, begun_ms);
 	}
-	for (size_t i = 0; i < s->n_told; i++)
-		if (notify_finding_at(all->findings, all->n_findings, s->told[i]) == all->n_findings)
-			add_change(n, next, s->told[i], true, begun_ms);
+	for (size_t i = 0; i < s->n_reported; i++)
+		if (notify_finding_index(all->findings, all->n_findings, s->reported[i]) == all->n_findings)
+			add_change(n, next, s->reported[i], true, begun_ms);
 	free(fresh.findings);
 	gantry__findings__free_unpacked(all, NULL);
 }
 
-void notices_verified(struct notices *n, const struct model *m, const Gantry__Findings *found, uint64_t begun_ms,
-		      uint64_t now_ms)
+void notices_on_verify_result(struct notices *n, const struct model *m, const Gantry__Findings *found,
+			      uint64_t begun_ms, uint64_t now_ms)
 {
 	struct notices next = {0};
 
 	if (found && m->state->notify) {
-		compare(n, m->state->notify, found, begun_ms, &next);
+		diff_findings(n, m->state->notify, found, begun_ms, &next);
 		n->verified_id = m->state->notify->last_id;
 	}
 	changes_free(n->changes, n->n_changes);
@@ -145,7 +146,7 @@ void notices_verified(struct notices *n, const struct model *m, const Gantry__Fi
 
 bool notices_want_verify(const struct notices *n, const struct model *m, uint64_t now_ms)
 {
-	uint64_t pause_ms = after_ms(m) / 2 < VERIFY_PAUSE_MAX_MS ? after_ms(m) / 2 : VERIFY_PAUSE_MAX_MS;
+	uint64_t pause_ms = notify_delay_ms(m) / 2 < VERIFY_PAUSE_MAX_MS ? notify_delay_ms(m) / 2 : VERIFY_PAUSE_MAX_MS;
 
 	if (!m->state->n_notify_targets)
 		return false;
@@ -166,16 +167,16 @@ static void add_changes(const struct notices *n, const struct model *m, bool at_
 		const struct change *x = &n->changes[i];
 		uint64_t lasted_ms = n->verified_ms - x->since_ms;
 
-		if (x->gone && lasted_ms >= NOTICES_GONE * after_ms(m))
+		if (x->gone && lasted_ms >= NOTICES_GONE * notify_delay_ms(m))
 			PB_APPEND(c, gone, pb_clone(x->finding));
-		else if (!x->gone && (at_once || lasted_ms >= after_ms(m)))
+		else if (!x->gone && (at_once || lasted_ms >= notify_delay_ms(m)))
 			PB_APPEND(c, found, pb_clone(x->finding));
 	}
 }
 
 /* ---- the incident */
 
-static bool hosts_are_decided(const struct model *m, const Gantry__Incident *incident)
+static bool are_lost_hosts_resolved(const struct model *m, const Gantry__Incident *incident)
 {
 	for (size_t i = 0; i < incident->n_hosts; i++)
 		if (!incident->hosts[i]->dead_ms && !incident->hosts[i]->back_ms &&
@@ -185,7 +186,7 @@ static bool hosts_are_decided(const struct model *m, const Gantry__Incident *inc
 }
 
 /* Returns whether nothing more will happen by itself. */
-static bool is_over(const struct model *m, const Gantry__Incident *incident)
+static bool is_incident_over(const struct model *m, const Gantry__Incident *incident)
 {
 	for (size_t i = 0; i < incident->n_domains; i++) {
 		const Gantry__Domain *d =
@@ -194,7 +195,7 @@ static bool is_over(const struct model *m, const Gantry__Incident *incident)
 		if (d && d->goal != GOAL(STOPPED))
 			return false;
 	}
-	return hosts_are_decided(m, incident);
+	return are_lost_hosts_resolved(m, incident);
 }
 
 static void watch_incident(struct notices *n, const struct model *m, uint64_t now_ms)
@@ -207,10 +208,10 @@ static void watch_incident(struct notices *n, const struct model *m, uint64_t no
 		n->changed_ms = now_ms;
 	}
 	n->untold_ms = incident && incident->untold ? n->untold_ms ?: now_ms : 0;
-	due = incident && is_over(m, incident);
+	due = incident && is_incident_over(m, incident);
 	if (n->untold_ms)
 		due = due || now_ms >= n->untold_ms + NOTICES_INCIDENT_MS ||
-		      (hosts_are_decided(m, incident) && now_ms >= n->changed_ms + NOTICES_QUIET_MS);
+		      (are_lost_hosts_resolved(m, incident) && now_ms >= n->changed_ms + NOTICES_QUIET_MS);
 	n->due_ms = due ? n->due_ms ?: now_ms : 0;
 }
 
@@ -232,8 +233,8 @@ static bool events_are_due(struct notices *n, const struct model *m, uint64_t no
 	/* Before the cluster forgets it. */
 	if (s->next_event_id - oldest->id > LIMIT_EVENTS_KEPT / 2)
 		return true;
-	return now_ms >= n->event_ms + after_ms(m) &&
-	       (!n->told_events_ms || now_ms >= n->told_events_ms + NOTICES_EVENTS * after_ms(m));
+	return now_ms >= n->event_ms + notify_delay_ms(m) &&
+	       (!n->reported_events_ms || now_ms >= n->reported_events_ms + NOTICES_EVENTS * notify_delay_ms(m));
 }
 
 /* ---- the decision */
@@ -245,7 +246,7 @@ static void watch_notices(struct notices *n, const Gantry__NotifyState *s, uint6
 	n->notice_id = s->last_id;
 	n->notice_ms = now_ms;
 	if (n->event_ms && n->event_id < s->next_event_id) {
-		n->told_events_ms = now_ms;
+		n->reported_events_ms = now_ms;
 		n->event_ms = 0;
 	}
 }
@@ -263,7 +264,7 @@ Gantry__CmdNotifyQueue *notices_next(struct notices *n, const struct model *m, u
 	events = events_are_due(n, m, now_ms);
 	/* The incident's notice has the findings that it causes, so that they get none of their own. */
 	if (n->due_ms ? n->verified_ms < n->due_ms && now_ms < n->due_ms + NOTICES_VERIFY_MS
-		      : n->untold_ms || (n->notice_ms && now_ms < n->notice_ms + after_ms(m)))
+		      : n->untold_ms || (n->notice_ms && now_ms < n->notice_ms + notify_delay_ms(m)))
 		return NULL;
 	c = PB_NEW(Gantry__CmdNotifyQueue, gantry__cmd_notify_queue__init);
 	add_changes(n, m, n->due_ms && n->verified_ms >= n->due_ms, c);
@@ -273,7 +274,7 @@ Gantry__CmdNotifyQueue *notices_next(struct notices *n, const struct model *m, u
 	}
 	c->next_event_id = m->state->next_event_id;
 	c->incident_index = n->due_ms ? s->incident->index : 0;
-	c->incident_over = n->due_ms && is_over(m, s->incident);
+	c->incident_over = n->due_ms && is_incident_over(m, s->incident);
 	c->notice = notice_text(m, c);
 	c->notice->id = s->last_id + 1;
 	return c;
@@ -290,7 +291,8 @@ uint64_t notices_backoff_ms(unsigned failures)
 	return ms < BACKOFF_MAX_MS ? ms : BACKOFF_MAX_MS;
 }
 
-bool notices_speaks_alone(uint32_t node_id, const uint32_t *members, size_t n_members, uint64_t without_quorum_ms)
+bool notices_reports_quorum_loss(uint32_t node_id, const uint32_t *members, size_t n_members,
+				 uint64_t without_quorum_ms)
 {
 	for (size_t i = 0; i < n_members; i++)
 		if (members[i] < node_id)

@@ -34,7 +34,7 @@ struct planner_allocation {
 
 struct planner {
 	const struct model *m;
-	uint64_t layout; /* model_layout() */
+	uint64_t layout; /* model_layout_version() */
 	uint64_t wall_ms;
 	struct sched_hosts absent;
 	struct sched_hosts emptied; /* by the migrations of a drain */
@@ -50,7 +50,7 @@ struct planner {
 	struct planner_constraints *all_constraints; /* NULL: not needed yet */
 	uint8_t *devices;			     /* planner_devices.h */
 	/* of the current question */
-	const Gantry__Domain *asked;
+	const Gantry__Domain *requested;
 	const struct planner_request *request; /* NULL: none is open */
 	struct sched_result *results;	       /* by host */
 };
@@ -63,43 +63,43 @@ static inline enum sched_pages planner_pages(Gantry__HugePages pages)
 
 static inline int planner_position(const struct model *m, const char *host)
 {
-	size_t i = model_empty(host) ? m->state->n_hosts : model_host_position(m, host);
+	size_t i = model_str_empty(host) ? m->state->n_hosts : model_host_position(m, host);
 
 	return i < m->state->n_hosts ? (int)i : SCHED_NOWHERE;
 }
 
-size_t planner_breaches(const struct planner *p)
+size_t planner_count_violations(const struct planner *p)
 {
-	return sched_breaches(p->sched, NULL, 0);
+	return sched_rule_violations(p->sched, NULL, 0);
 }
 
 /* ---- a question ------------------------------------------------------------------- */
 
-static const char *excluded(const struct planner_request *request, const char *host)
+static const char *exclusion_reason(const struct planner_request *request, const char *host)
 {
 	for (size_t i = 0; i < 2; i++)
-		if (!model_empty(request->exclude[i]) && model_is(request->exclude[i], host))
+		if (!model_str_empty(request->exclude[i]) && model_str_equal(request->exclude[i], host))
 			return request->exclude_why[i];
 	return NULL;
 }
 
 /* Returns a constraint that only the model knows, or NULL. */
-static const char *constraint(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
-			      const struct planner_request *request, char *buf)
+static const char *model_constraint(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
+				    const struct planner_request *request, char *buf)
 {
 	Gantry__Host awake;
-	const Gantry__Host *on = placement_awake(h, &awake); /* asleep: its mode is the reason */
-	const char *why = excluded(request, h->name);
+	const Gantry__Host *on = placement_host_if_awake(h, &awake); /* asleep: its mode is the reason */
+	const char *why = exclusion_reason(request, h->name);
 
 	if (!why)
-		why = request->replicas_follow ? placement_move_hindrance(m, on, d->spec, buf, PLANNER_WHY_MAX)
-					       : placement_hindrance(m, on, d->spec, buf, PLANNER_WHY_MAX);
+		why = request->replicas_follow ? placement_migration_blocker(m, on, d->spec, buf, PLANNER_WHY_MAX)
+					       : placement_incompatibility(m, on, d->spec, buf, PLANNER_WHY_MAX);
 	if (!why && !request->disks_only)
-		why = devices_obstacle(m, on, d->spec, buf, PLANNER_WHY_MAX);
+		why = devices_unavailable_reason(m, on, d->spec, buf, PLANNER_WHY_MAX);
 	if (!why && request->image)
 		why = placement_image_obstacle(m, request->image, d->spec, h, buf, PLANNER_WHY_MAX);
 	if (!why && request->live)
-		why = model_migration_unlike(m, h, d, buf, PLANNER_WHY_MAX);
+		why = model_migration_incompatibility(m, h, d, buf, PLANNER_WHY_MAX);
 	if (!why && request->constraint)
 		why = request->constraint(request->constraint_data, m, h, buf, PLANNER_WHY_MAX);
 	return why;
@@ -114,21 +114,21 @@ static bool planner_constraint(void *data, size_t domain, int host, bool runs, c
 	const char *found = NULL;
 
 	if (p->request)
-		found = constraint(p->m, p->asked, h, p->request, text);
+		found = model_constraint(p->m, p->requested, h, p->request, text);
 	else if (domain == p->m->state->n_domains)
-		found = constraint(p->m, p->newcomer, h, &plain, text);
+		found = model_constraint(p->m, p->newcomer, h, &plain, text);
 	else if (p->all_constraints)
-		return planner_constraints_keep_from(p->all_constraints, domain, (size_t)host, runs, why, size);
+		return planner_constraints_exclude(p->all_constraints, domain, (size_t)host, runs, why, size);
 	if (found && why)
 		snprintf(why, size, "%s", found);
 	return found;
 }
 
-static void open_cordoned(struct planner *p, bool open);
+static void allow_cordoned_hosts(struct planner *p, bool open);
 
-/* Applies the request to the planner's copy of the domain until question_close(). */
-static struct sched_domain question_open(struct planner *p, const Gantry__Domain *d,
-					 const struct planner_request *request)
+/* Applies the request to the planner's copy of the domain until end_placement_query(). */
+static struct sched_domain begin_placement_query(struct planner *p, const Gantry__Domain *d,
+						 const struct planner_request *request)
 {
 	size_t i = model_domain_position(p->m, d->id);
 	struct sched_domain *s = &p->domains[i], before = *s;
@@ -138,38 +138,38 @@ static struct sched_domain question_open(struct planner *p, const Gantry__Domain
 		s->memory_bytes = s->vcpus = 0;
 	s->n_devices = request->disks_only ? 0 : s->n_devices;
 	if (request->to_cordoned)
-		open_cordoned(p, true);
-	p->asked = d;
+		allow_cordoned_hosts(p, true);
+	p->requested = d;
 	p->request = request;
 	return before;
 }
 
-static void question_close(struct planner *p, const Gantry__Domain *d, const struct planner_request *request,
-			   const struct sched_domain *before)
+static void end_placement_query(struct planner *p, const Gantry__Domain *d, const struct planner_request *request,
+				const struct sched_domain *before)
 {
 	p->domains[model_domain_position(p->m, d->id)] = *before;
 	p->request = NULL;
 	if (request->to_cordoned)
-		open_cordoned(p, false);
+		allow_cordoned_hosts(p, false);
 }
 
 /* Returns the requested host, the preferred one or the best one, in this order. results: one per host, or NULL, which
  * is much faster. */
-static int ask(struct planner *p, const Gantry__Domain *d, const struct planner_request *request,
-	       struct sched_result *results)
+static int select_host(struct planner *p, const Gantry__Domain *d, const struct planner_request *request,
+		       struct sched_result *results)
 {
 	size_t i = model_domain_position(p->m, d->id);
-	const struct sched_domain before = question_open(p, d, request);
-	int named = planner_position(p->m, model_empty(request->host) ? request->prefer : request->host),
+	const struct sched_domain before = begin_placement_query(p, d, request);
+	int named = planner_position(p->m, model_str_empty(request->host) ? request->prefer : request->host),
 	    best = results ? sched_place(p->sched, i, results) : SCHED_NOWHERE;
 
 	if (named >= 0 && !sched_obstacle(p->sched, i, named))
 		best = named;
-	else if (!model_empty(request->host))
+	else if (!model_str_empty(request->host))
 		best = SCHED_NOWHERE;
 	else if (!results)
 		best = sched_place(p->sched, i, NULL);
-	question_close(p, d, request, &before);
+	end_placement_query(p, d, request, &before);
 	return best;
 }
 
@@ -182,18 +182,19 @@ static void add_reason(const struct planner *p, const Gantry__Domain *d, size_t 
 	uint32_t vcpus;
 
 	/* Adds the remedy if huge pages are missing. */
-	if (model_is(v->filter, "memory")) {
-		planner_room(p, h, d->spec->huge_pages, &memory, &vcpus);
-		placement_say_memory(h, d->spec, memory, text, sizeof(text));
+	if (model_str_equal(v->filter, "memory")) {
+		planner_free_capacity(p, h, d->spec->huge_pages, &memory, &vcpus);
+		placement_describe_memory(h, d->spec, memory, text, sizeof(text));
 	}
-	buf_printf(why, "%s%s: %s", why->len ? "; " : "", h->name, model_is(v->filter, "memory") ? text : v->why);
+	buf_printf(why, "%s%s: %s", why->len ? "; " : "", h->name,
+		   model_str_equal(v->filter, "memory") ? text : v->why);
 }
 
-/* Returns whether no host can run it and some only lack room. */
-static bool lacks_room(const struct planner *p)
+/* Returns whether no host can run it and some only lack capacity. */
+static bool lacks_capacity(const struct planner *p)
 {
 	for (size_t i = 0; i < p->cluster.n_hosts; i++)
-		if (model_is(p->results[i].filter, "memory") || model_is(p->results[i].filter, "vcpus"))
+		if (model_str_equal(p->results[i].filter, "memory") || model_str_equal(p->results[i].filter, "vcpus"))
 			return true;
 	return false;
 }
@@ -204,18 +205,18 @@ static void add_reasons(const struct planner *p, const Gantry__Domain *d, const 
 {
 	int wanted = planner_position(p->m, request->host);
 
-	if (model_empty(request->host) && p->cluster.n_hosts > PLANNER_REASONS_MAX && lacks_room(p)) {
+	if (model_str_empty(request->host) && p->cluster.n_hosts > PLANNER_REASONS_MAX && lacks_capacity(p)) {
 		buf_printf(ret,
-			   "no host that may take it has room for its %" PRIu64
+			   "no host that may take it has capacity for its %" PRIu64
 			   " MiB and %u vCPUs ('clusterctl plan start %s' has each host's reason)",
 			   d->spec->memory_bytes >> 20, d->spec->vcpus, d->spec->name);
 		return;
 	}
 	if (wanted >= 0)
 		add_reason(p, d, (size_t)wanted, ret);
-	for (size_t i = 0; model_empty(request->host) && i < p->cluster.n_hosts && i < LIMIT_HOST_REASONS; i++)
+	for (size_t i = 0; model_str_empty(request->host) && i < p->cluster.n_hosts && i < LIMIT_HOST_REASONS; i++)
 		add_reason(p, d, i, ret);
-	if (model_empty(request->host) && p->cluster.n_hosts > LIMIT_HOST_REASONS)
+	if (model_str_empty(request->host) && p->cluster.n_hosts > LIMIT_HOST_REASONS)
 		buf_printf(ret, "; and %zu more hosts ('clusterctl plan start %s' has each host's reason)",
 			   p->cluster.n_hosts - LIMIT_HOST_REASONS, d->spec->name);
 	if (!ret->len)
@@ -224,31 +225,32 @@ static void add_reasons(const struct planner *p, const Gantry__Domain *d, const 
 
 /* Returns whether the reason for a choice counts the possible hosts. In a large cluster that would cost more than the
  * choice, which only examines the hosts that could be the best one. */
-static bool judges_all(const struct planner *p)
+static bool should_score_all_hosts(const struct planner *p)
 {
 	return p->cluster.n_hosts <= LIMIT_HOST_REASONS;
 }
 
-static void describe_best(const struct planner *p, const Gantry__Domain *d, const Gantry__Host *h,
-			  const struct planner_request *request, struct buf *ret)
+static void describe_best_host(const struct planner *p, const Gantry__Domain *d, const Gantry__Host *h,
+			       const struct planner_request *request, struct buf *ret)
 {
 	unsigned fitting = 0;
 	uint64_t memory;
 	uint32_t vcpus;
 
-	planner_room(p, h, d->spec->huge_pages, &memory, &vcpus);
+	planner_free_capacity(p, h, d->spec->huge_pages, &memory, &vcpus);
 	if (!request->disks_only)
 		memory -= memory < d->spec->memory_bytes ? memory : d->spec->memory_bytes;
 	buf_printf(ret, "%s suits it best", h->name);
-	for (size_t i = 0; judges_all(p) && i < p->cluster.n_hosts; i++)
+	for (size_t i = 0; should_score_all_hosts(p) && i < p->cluster.n_hosts; i++)
 		fitting += !p->results[i].filter;
-	if (judges_all(p))
-		buf_printf(ret, " of %u host%s with room", fitting, fitting == 1 ? "" : "s");
+	if (should_score_all_hosts(p))
+		buf_printf(ret, " of %u host%s with capacity", fitting, fitting == 1 ? "" : "s");
 	buf_printf(ret, " (%" PRIu64 " MiB are free there after it)", memory >> 20);
 }
 
 /* Returns the best host that leaves the reserve intact and that the request allows. */
-static int best_for_reserve(struct planner *p, const Gantry__Domain *d, struct planner_request request, int best)
+static int best_host_keeping_reserve(struct planner *p, const Gantry__Domain *d, struct planner_request request,
+				     int best)
 {
 	bool reserve;
 	int kept;
@@ -259,88 +261,88 @@ static int best_for_reserve(struct planner *p, const Gantry__Domain *d, struct p
 	if (kept < 0 || kept == best)
 		return best;
 	request.host = p->hosts[kept].name;
-	return ask(p, d, &request, NULL) >= 0 ? kept : best;
+	return select_host(p, d, &request, NULL) >= 0 ? kept : best;
 }
 
-const Gantry__Host *planner_choose(struct planner *p, const Gantry__Domain *d, const struct planner_request *request,
-				   struct buf *ret_reason)
+const Gantry__Host *planner_choose_host(struct planner *p, const Gantry__Domain *d,
+					const struct planner_request *request, struct buf *ret_reason)
 {
-	int best = ask(p, d, request, ret_reason && judges_all(p) ? p->results : NULL);
+	int best = select_host(p, d, request, ret_reason && should_score_all_hosts(p) ? p->results : NULL);
 	const Gantry__Host *h;
 	struct buf why = {0};
 
-	if (request->keeps_reserve && ret_reason && model_empty(request->host) &&
+	if (request->keeps_reserve && ret_reason && model_str_empty(request->host) &&
 	    best != planner_position(p->m, request->prefer))
-		best = best_for_reserve(p, d, *request, best);
+		best = best_host_keeping_reserve(p, d, *request, best);
 	h = best < 0 ? NULL : p->m->state->hosts[best];
 	if (!ret_reason)
 		return h;
 	if (!h) {
-		if (!judges_all(p))
-			ask(p, d, request, p->results);
+		if (!should_score_all_hosts(p))
+			select_host(p, d, request, p->results);
 		add_reasons(p, d, request, &why);
 		buf_printf(ret_reason, "%s", buf_str(&why));
 		buf_free(&why);
-	} else if (!model_empty(request->host)) {
+	} else if (!model_str_empty(request->host)) {
 		buf_printf(ret_reason, "%s was asked for", h->name);
 	} else if (best == planner_position(p->m, request->prefer)) {
 		buf_printf(ret_reason, "%s", request->prefer_why);
 	} else {
-		describe_best(p, d, h, request, ret_reason);
+		describe_best_host(p, d, h, request, ret_reason);
 	}
 	return h;
 }
 
-const Gantry__Host *planner_choose_move(struct planner *p, const Gantry__Domain *d, struct planner_request request,
-					struct buf *ret_reason)
+const Gantry__Host *planner_choose_migration_host(struct planner *p, const Gantry__Domain *d,
+						  struct planner_request request, struct buf *ret_reason)
 {
 	request.replicas_follow = true;
 	request.prefer = model_replicas_host(p->m, d->spec);
 	request.prefer_why = "it has the other replicas of the domain's volumes";
-	return planner_choose(p, d, &request, ret_reason);
+	return planner_choose_host(p, d, &request, ret_reason);
 }
 
-bool planner_lacks_only_room(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h,
-			     const struct planner_request *request)
+bool planner_lacks_only_capacity(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h,
+				 const struct planner_request *request)
 {
 	struct planner_request roomless = *request;
 
-	if (!model_empty(request->host) && !model_is(request->host, h->name))
+	if (!model_str_empty(request->host) && !model_str_equal(request->host, h->name))
 		return false;
 	roomless.roomless = true;
 	roomless.host = h->name;
-	return ask(p, d, &roomless, NULL) >= 0;
+	return select_host(p, d, &roomless, NULL) >= 0;
 }
 
 /* ---- the reserve --------------------------------------------------------------------- */
 
-#define GAPS_TOLD 5
+#define MAX_GAPS_SHOWN 5
 
 /* Waiting domains get a host before the one in question. */
-static void settle_waiting(struct planner *p, size_t but)
+static void place_waiting_domains(struct planner *p, size_t but)
 {
 	for (size_t i = 0; i < p->m->state->n_domains; i++) {
 		if (i == but || !p->domains[i].wanted || p->domains[i].host >= 0)
 			continue;
 		p->domains[i].host = sched_place(p->sched, i, NULL);
-		sched_follow(p->sched, i);
+		sched_update_domain(p->sched, i);
 	}
 }
 
-static void describe_gaps(struct planner *p, size_t i, int host, struct buf *ret)
+static void describe_failover_gaps(struct planner *p, size_t i, int host, struct buf *ret)
 {
-	struct sched_gap gaps[GAPS_TOLD];
-	size_t n = sched_reserve_with(p->sched, i, host, gaps, GAPS_TOLD);
+	struct sched_gap gaps[MAX_GAPS_SHOWN];
+	size_t n = sched_check_reserve_with(p->sched, i, host, gaps, MAX_GAPS_SHOWN);
 	uint32_t lost = n ? gaps[0].lost.n : 0;
 
 	buf_printf(ret, "if ");
 	for (uint32_t k = 0; k < lost; k++)
 		buf_printf(ret, "%s%s", k ? " and " : "", p->hosts[gaps[0].lost.hosts[k]].name);
 	buf_printf(ret, "%s failed, ", lost ? "" : "nothing");
-	for (size_t k = 0; k < n && k < GAPS_TOLD; k++)
+	for (size_t k = 0; k < n && k < MAX_GAPS_SHOWN; k++)
 		buf_printf(ret, "%s%s", k ? ", " : "", p->domains[gaps[k].domain].name);
-	if (n > GAPS_TOLD)
-		buf_printf(ret, " and %zu more", n - GAPS_TOLD);
+	if (n > MAX_GAPS_SHOWN)
+		buf_printf(ret, " and %zu more", n - MAX_GAPS_SHOWN);
 	buf_printf(ret, " would have no place");
 }
 
@@ -353,7 +355,7 @@ bool planner_breaks_reserve(struct planner *p, const Gantry__Domain *d, const ch
 
 	if (!p->cluster.reserve_hosts)
 		return false;
-	settle_waiting(p, i);
+	place_waiting_domains(p, i);
 	best = sched_place(s, i, p->results);
 	if (wanted >= 0)
 		best = p->results[wanted].filter ? SCHED_NOWHERE : wanted;
@@ -361,11 +363,11 @@ bool planner_breaks_reserve(struct planner *p, const Gantry__Domain *d, const ch
 	if (best < 0)
 		return false;
 	if (wanted >= 0)
-		breaks = sched_reserve_with(s, i, wanted, NULL, 0) > sched_reserve(s, NULL, 0);
+		breaks = sched_check_reserve_with(s, i, wanted, NULL, 0) > sched_check_reserve(s, NULL, 0);
 	else
 		breaks = sched_admit(s, i, &breaks) < 0;
 	if (breaks)
-		describe_gaps(p, i, best, ret_refusal);
+		describe_failover_gaps(p, i, best, ret_refusal);
 	return breaks;
 }
 
@@ -378,7 +380,7 @@ _Static_assert((int)GANTRY__HUGE_PAGES__HUGE_PAGES_2M == SCHED_PAGES_2M &&
 	       "kinds of pages have the same numbers");
 
 /* Returns the hosts from which a drain is moving domains. */
-static struct sched_hosts being_emptied(const struct model *m)
+static struct sched_hosts draining_hosts(const struct model *m)
 {
 	struct sched_hosts hosts = {0};
 
@@ -392,19 +394,19 @@ static struct sched_hosts being_emptied(const struct model *m)
 	return hosts;
 }
 
-static enum sched_mode mode_of(struct planner *p, size_t i)
+static enum sched_mode to_sched_host_mode(struct planner *p, size_t i)
 {
 	const Gantry__Host *h = p->m->state->hosts[i];
 	char *why = p->more[i].mode_why;
 
-	if (placement_host_hindrance(h, why, PLANNER_WHY_MAX))
+	if (placement_host_blocker(h, why, PLANNER_WHY_MAX))
 		return h->state == HOST(ONLINE) && !model_is_asleep(h) ? SCHED_CORDONED : SCHED_LOST;
 	if (sched_hosts_has(&p->absent, (int)i)) {
 		snprintf(why, PLANNER_WHY_MAX, "awaited: it is not a member now");
 		return SCHED_CORDONED;
 	}
 	/* A host that is away intentionally is one of the losses that the reserve covers. */
-	if (placement_cordon(h, why, PLANNER_WHY_MAX))
+	if (placement_cordon_reason(h, why, PLANNER_WHY_MAX))
 		return h->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING ||
 				       h->mode == GANTRY__HOST_MODE__HOST_MODE_MAINTENANCE
 			       ? SCHED_MAINTENANCE
@@ -412,7 +414,7 @@ static enum sched_mode mode_of(struct planner *p, size_t i)
 	if (!sched_hosts_has(&p->emptied, (int)i))
 		return SCHED_ACTIVE;
 	snprintf(why, PLANNER_WHY_MAX, "it is being drained itself (task %" PRIu64 ")",
-		 model_emptied_by(p->m, h->name)->id);
+		 model_find_drain_task(p->m, h->name)->id);
 	return SCHED_CORDONED;
 }
 
@@ -425,7 +427,7 @@ static void add_host(struct planner *p, size_t i)
 		.name = h->name,
 		.labels = (const char *const *)h->labels,
 		.n_labels = h->n_labels,
-		.mode = mode_of(p, i),
+		.mode = to_sched_host_mode(p, i),
 		.mode_why = p->more[i].mode_why,
 		.memory_bytes = {h->memory_bytes, h->huge_2m_bytes, h->huge_1g_bytes},
 		.cpus = h->cpus,
@@ -433,11 +435,12 @@ static void add_host(struct planner *p, size_t i)
 	};
 }
 
-/* During a migration a domain uses room on both hosts. That includes post-copy, while memory is still on the source. */
-static void set_hosts(const struct model *m, const Gantry__Domain *d, struct sched_domain *s)
+/* During a migration a domain uses space on both hosts. That includes post-copy, while memory is still on the source.
+ */
+static void set_domain_hosts(const struct model *m, const Gantry__Domain *d, struct sched_domain *s)
 {
 	const Gantry__Task *task = model_domain_migration(m, d);
-	int also = task ? planner_position(m, model_migration_room(task)) : SCHED_NOWHERE;
+	int also = task ? planner_position(m, model_migration_reserved_host(task)) : SCHED_NOWHERE;
 
 	s->host = planner_position(m, d->host);
 	s->moving_to = also;
@@ -448,7 +451,7 @@ static void set_hosts(const struct model *m, const Gantry__Domain *d, struct sch
 }
 
 /* planner_sched() adds `stays` and `alike`, which only balancing and the reserve need. */
-static struct sched_domain domain_of(const struct planner *p, const Gantry__Domain *d)
+static struct sched_domain to_sched_domain(const struct planner *p, const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec, *next = *d->host && d->change ? d->change : spec;
 	struct sched_domain s = {
@@ -463,16 +466,16 @@ static struct sched_domain domain_of(const struct planner *p, const Gantry__Doma
 		.moving_to = SCHED_NOWHERE,
 		.rested_s = SCHED_NEVER,
 		.ha = d->ha,
-		.wanted = d != p->newcomer && model_domain_wants_place(d),
+		.wanted = d != p->newcomer && model_domain_needs_placement(d),
 	};
 
 	/* A host that only works on its disks does not run it. */
 	if (d != p->newcomer && !d->disks_only)
-		set_hosts(p->m, d, &s);
+		set_domain_hosts(p->m, d, &s);
 	return s;
 }
 
-static struct sched_rule rule_of(const struct model *m, const Gantry__PlacementRule *r)
+static struct sched_rule to_sched_rule(const struct model *m, const Gantry__PlacementRule *r)
 {
 	static const enum sched_rule_kind kinds[] = {
 		[GANTRY__RULE_KIND__RULE_TOGETHER] = SCHED_TOGETHER,
@@ -503,14 +506,14 @@ static void add_rules(struct planner *p, const Gantry__PlacementRule *thought_of
 	const Gantry__ClusterModel *s = p->m->state;
 
 	p->rules = mem_alloc((s->n_rules + 1) * sizeof(*p->rules));
-	for (size_t i = 0; i < s->n_rules && !MUTANT(rules_not_asked); i++)
-		p->rules[p->cluster.n_rules++] = rule_of(p->m, s->rules[i]);
+	for (size_t i = 0; i < s->n_rules && !MUTANT(rules_ignored); i++)
+		p->rules[p->cluster.n_rules++] = to_sched_rule(p->m, s->rules[i]);
 	if (thought_of)
-		p->rules[p->cluster.n_rules++] = rule_of(p->m, thought_of);
+		p->rules[p->cluster.n_rules++] = to_sched_rule(p->m, thought_of);
 	p->cluster.rules = p->rules;
 }
 
-static enum sched_policy policy_of(const struct model *m)
+static enum sched_policy to_sched_policy(const struct model *m)
 {
 	static const enum sched_policy policies[] = {
 		[GANTRY__BALANCE_POLICY__BALANCE_POLICY_RULES] = SCHED_RULES,
@@ -547,7 +550,7 @@ static void measure_host(struct planner *p, size_t i, const Gantry__HostSoft *so
 }
 
 /* Records the last attempt to move a domain, and how fast its guest wrote its memory then. */
-static void remember_move(struct planner *p, const Gantry__Task *task, uint64_t wall_ms)
+static void record_last_migration(struct planner *p, const Gantry__Task *task, uint64_t wall_ms)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(p->m, task->domain_uuid);
 	struct sched_domain *s = d ? &p->domains[model_domain_position(p->m, d->id)] : NULL;
@@ -561,7 +564,7 @@ static void remember_move(struct planner *p, const Gantry__Task *task, uint64_t 
 		s->dirty_bytes_per_s = (double)task->figures->prediction->dirty_rate_bytes_per_s;
 }
 
-static void measure(struct planner *p, const struct planner_loads *loads, uint64_t wall_ms)
+static void apply_measured_loads(struct planner *p, const struct planner_loads *loads, uint64_t wall_ms)
 {
 	for (size_t i = 0; i < loads->n; i++) {
 		const Gantry__Host *h = model_host_by_node(p->m, loads->hosts[i]->node_id);
@@ -573,7 +576,7 @@ static void measure(struct planner *p, const struct planner_loads *loads, uint64
 		const Gantry__Task *task = p->m->state->tasks[i];
 
 		if (task->kind == KIND(MIGRATE) && task->state != TASK(RUNNING))
-			remember_move(p, task, wall_ms);
+			record_last_migration(p, task, wall_ms);
 	}
 }
 
@@ -586,14 +589,14 @@ struct besides {
 	uint64_t wall_ms;		   /* the time of the loads */
 };
 
-static struct planner *make(const struct model *m, const struct besides *more)
+static struct planner *build_planner(const struct model *m, const struct besides *more)
 {
 	struct planner *p = mem_alloc(sizeof(*p));
 
 	*p = (struct planner){.m = m,
-			      .layout = model_layout(m),
+			      .layout = model_layout_version(m),
 			      .wall_ms = more->wall_ms,
-			      .emptied = being_emptied(m),
+			      .emptied = draining_hosts(m),
 			      .newcomer = more->newcomer,
 			      .hosts = mem_alloc(m->state->n_hosts * sizeof(*p->hosts)),
 			      .more = mem_alloc(m->state->n_hosts * sizeof(*p->more)),
@@ -609,9 +612,9 @@ static struct planner *make(const struct model *m, const struct besides *more)
 		snprintf(p->more[i].mode_why, PLANNER_WHY_MAX, "it would be in maintenance, too");
 	}
 	for (size_t i = 0; i < m->state->n_domains; i++)
-		p->domains[i] = domain_of(p, m->state->domains[i]);
+		p->domains[i] = to_sched_domain(p, m->state->domains[i]);
 	if (more->newcomer)
-		p->domains[m->state->n_domains] = domain_of(p, more->newcomer);
+		p->domains[m->state->n_domains] = to_sched_domain(p, more->newcomer);
 	p->cluster = (struct sched_cluster){
 		.hosts = p->hosts,
 		.n_hosts = m->state->n_hosts,
@@ -619,13 +622,13 @@ static struct planner *make(const struct model *m, const struct besides *more)
 		.n_domains = m->state->n_domains + (more->newcomer != NULL),
 		.constraint = planner_constraint,
 		.constraint_data = p,
-		.policy = policy_of(m),
+		.policy = to_sched_policy(m),
 		.reserve_hosts = (uint32_t)SETTING(m->state, RESERVE_HOSTS),
 	};
 	p->devices = planner_devices_add(m, more->newcomer, &p->cluster, p->hosts, p->domains);
 	add_rules(p, more->rule);
 	if (more->loads)
-		measure(p, more->loads, more->wall_ms);
+		apply_measured_loads(p, more->loads, more->wall_ms);
 	p->sched = sched_new(&p->cluster);
 	assert(p->sched);
 	return p;
@@ -633,29 +636,29 @@ static struct planner *make(const struct model *m, const struct besides *more)
 
 struct planner *planner_new(const struct model *m)
 {
-	return make(m, &(struct besides){0});
+	return build_planner(m, &(struct besides){0});
 }
 
-struct planner *planner_new_without(const struct model *m, const struct sched_hosts *maintained)
+struct planner *planner_new_without_hosts(const struct model *m, const struct sched_hosts *maintained)
 {
-	return make(m, &(struct besides){.maintained = maintained});
+	return build_planner(m, &(struct besides){.maintained = maintained});
 }
 
-struct planner *planner_new_with(const struct model *m, const Gantry__Domain *newcomer)
+struct planner *planner_new_with_domain(const struct model *m, const Gantry__Domain *newcomer)
 {
-	return make(m, &(struct besides){.newcomer = newcomer});
+	return build_planner(m, &(struct besides){.newcomer = newcomer});
 }
 
 /* Returns a planner with one more rule, or NULL: none. */
 static struct planner *new_with_rule(const struct model *m, const Gantry__PlacementRule *rule)
 {
-	return make(m, &(struct besides){.rule = rule});
+	return build_planner(m, &(struct besides){.rule = rule});
 }
 
 struct planner *planner_new_measured(const struct model *m, const struct sched_hosts *absent,
 				     const struct planner_loads *loads, uint64_t wall_ms)
 {
-	return make(m, &(struct besides){.absent = absent, .loads = loads, .wall_ms = wall_ms});
+	return build_planner(m, &(struct besides){.absent = absent, .loads = loads, .wall_ms = wall_ms});
 }
 
 struct planner *planner_free(struct planner *p)
@@ -678,7 +681,7 @@ struct planner *planner_free(struct planner *p)
 /* ---- other modes of hosts ------------------------------------------------------------ */
 
 /* Opens or closes hosts that an administrator has cordoned. */
-static void open_cordoned(struct planner *p, bool open)
+static void allow_cordoned_hosts(struct planner *p, bool open)
 {
 	bool any = false;
 
@@ -686,44 +689,44 @@ static void open_cordoned(struct planner *p, bool open)
 		const Gantry__Host *h = p->m->state->hosts[i];
 		char text[PLANNER_WHY_MAX];
 
-		if (!model_is_cordoned(h) || placement_host_hindrance(h, text, sizeof(text)) ||
+		if (!model_is_cordoned(h) || placement_host_blocker(h, text, sizeof(text)) ||
 		    sched_hosts_has(&p->absent, (int)i))
 			continue;
-		p->hosts[i].mode = open ? SCHED_ACTIVE : mode_of(p, i);
+		p->hosts[i].mode = open ? SCHED_ACTIVE : to_sched_host_mode(p, i);
 		any = true;
 	}
 	if (any)
-		sched_follow_hosts(p->sched);
+		sched_update_hosts(p->sched);
 }
 
-void planner_switch(struct planner *p, const struct sched_hosts *hosts, bool on)
+void planner_assume_power(struct planner *p, const struct sched_hosts *hosts, bool on)
 {
 	for (size_t i = 0; i < p->cluster.n_hosts; i++)
 		if (sched_hosts_has(hosts, (int)i))
 			p->hosts[i].mode = on ? SCHED_ACTIVE : SCHED_LOST;
 	if (sched_hosts_count(hosts))
-		sched_follow_hosts(p->sched);
+		sched_update_hosts(p->sched);
 }
 
-size_t planner_gaps_if(struct planner *p, const struct sched_hosts *hosts, bool on)
+size_t planner_count_failover_gaps(struct planner *p, const struct sched_hosts *hosts, bool on)
 {
 	size_t n;
 
-	planner_switch(p, hosts, on);
-	n = sched_reserve(planner_sched(p), NULL, 0);
+	planner_assume_power(p, hosts, on);
+	n = sched_check_reserve(planner_sched(p), NULL, 0);
 	for (size_t i = 0; i < p->cluster.n_hosts; i++)
 		if (sched_hosts_has(hosts, (int)i))
-			p->hosts[i].mode = mode_of(p, i);
-	sched_follow_hosts(p->sched);
+			p->hosts[i].mode = to_sched_host_mode(p, i);
+	sched_update_hosts(p->sched);
 	return n;
 }
 
 /* ---- following the model ------------------------------------------------------------- */
 
 /* Takes the domain from the model again. It keeps what was measured. */
-static void renew_domain(struct planner *p, size_t i)
+static void refresh_domain(struct planner *p, size_t i)
 {
-	struct sched_domain *s = &p->domains[i], now = domain_of(p, p->m->state->domains[i]);
+	struct sched_domain *s = &p->domains[i], now = to_sched_domain(p, p->m->state->domains[i]);
 
 	now.devices = s->devices;
 	now.n_devices = s->n_devices;
@@ -733,7 +736,7 @@ static void renew_domain(struct planner *p, size_t i)
 	now.rested_s = s->rested_s;
 	now.stays = s->stays;
 	now.alike = s->alike;
-	sched_replace(p->sched, s, &now);
+	sched_replace_domain(p->sched, s, &now);
 }
 
 void planner_forget_allocations(struct planner *p)
@@ -743,40 +746,40 @@ void planner_forget_allocations(struct planner *p)
 
 		memset(p->more[last->host].memory, 0, sizeof(p->more->memory));
 		p->more[last->host].vcpus = 0;
-		renew_domain(p, last->domain);
+		refresh_domain(p, last->domain);
 	}
 }
 
 /* A host that is no longer emptied, or by another task, has another mode or another reason for it. */
-static void renew_emptied(struct planner *p)
+static void refresh_draining_hosts(struct planner *p)
 {
 	const struct sched_hosts before = p->emptied;
 	bool other = false;
 
-	p->emptied = being_emptied(p->m);
+	p->emptied = draining_hosts(p->m);
 	if (!sched_hosts_count(&before) && !sched_hosts_count(&p->emptied))
 		return;
 	for (size_t i = 0; i < p->cluster.n_hosts; i++) {
 		enum sched_mode was = p->hosts[i].mode;
 
 		if (sched_hosts_has(&before, (int)i) || sched_hosts_has(&p->emptied, (int)i))
-			p->hosts[i].mode = mode_of(p, i);
+			p->hosts[i].mode = to_sched_host_mode(p, i);
 		other |= p->hosts[i].mode != was;
 	}
 	if (other)
-		sched_follow_hosts(p->sched);
+		sched_update_hosts(p->sched);
 }
 
-bool planner_follow(struct planner *p, const struct model *m)
+bool planner_sync_with_model(struct planner *p, const struct model *m)
 {
 	/* The devices that a host has for domains depend on which ones its domains hold. */
-	if (m != p->m || !p->layout || p->layout != model_layout(m) || p->devices)
+	if (m != p->m || !p->layout || p->layout != model_layout_version(m) || p->devices)
 		return false;
 	p->all_constraints = planner_constraints_free(p->all_constraints);
 	planner_forget_allocations(p);
 	MODEL_EACH (i, m, MODEL_SET_NEW_TO_PLANNER)
-		renew_domain(p, i);
-	renew_emptied(p);
+		refresh_domain(p, i);
+	refresh_draining_hosts(p);
 	return true;
 }
 
@@ -790,7 +793,7 @@ static bool same_domain(const struct sched_domain *a, const struct sched_domain 
 static bool same_host(const struct sched_host *a, const struct sched_host *b)
 {
 	return a->name == b->name && a->labels == b->labels && a->mode == b->mode && a->cpus == b->cpus &&
-	       (a->mode == SCHED_ACTIVE || model_is(a->mode_why, b->mode_why)) &&
+	       (a->mode == SCHED_ACTIVE || model_str_equal(a->mode_why, b->mode_why)) &&
 	       memcmp(a->memory_bytes, b->memory_bytes, sizeof(a->memory_bytes)) == 0;
 }
 
@@ -809,7 +812,7 @@ bool planner_equals(const struct planner *a, const struct planner *b)
 
 /* ---- rules -------------------------------------------------------------------------- */
 
-bool planner_rule_against(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h, struct buf *ret_why)
+bool planner_rule_forbids_host(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h, struct buf *ret_why)
 {
 	int i = planner_position(p->m, h->name);
 	char why[SCHED_TEXT_MAX];
@@ -820,11 +823,11 @@ bool planner_rule_against(struct planner *p, const Gantry__Domain *d, const Gant
 	return true;
 }
 
-bool planner_rule_holds(const struct model *m, const Gantry__PlacementRule *rule, struct buf *ret_refusal)
+bool planner_is_rule_satisfiable(const struct model *m, const Gantry__PlacementRule *rule, struct buf *ret_refusal)
 {
 	size_t at = 0, i = 0;
 
-	while (at < m->state->n_rules && !model_is(m->state->rules[at]->name, rule->name))
+	while (at < m->state->n_rules && !model_str_equal(m->state->rules[at]->name, rule->name))
 		at++;
 	struct planner *p = new_with_rule(m, at < m->state->n_rules ? NULL : rule);
 	struct sched_conflict found[LIMIT_RULES];
@@ -848,14 +851,14 @@ struct sched *planner_sched(struct planner *p)
 		return p->sched;
 	p->all_constraints = planner_constraints_new(p->m);
 	for (size_t i = 0; i < p->m->state->n_domains; i++) {
-		p->domains[i].alike = planner_constraints_alike(p->all_constraints, i);
+		p->domains[i].alike = planner_constraints_class(p->all_constraints, i);
 		p->domains[i].stays =
-			planner_constraints_stays(p->m, p->m->state->domains[i], &p->domains[i], p->wall_ms);
+			planner_constraints_is_pinned(p->m, p->m->state->domains[i], &p->domains[i], p->wall_ms);
 	}
 	return p->sched;
 }
 
-/* ---- room --------------------------------------------------------------------------- */
+/* ---- capacity --------------------------------------------------------------------------- */
 
 void planner_allocate(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h)
 {
@@ -863,7 +866,7 @@ void planner_allocate(struct planner *p, const Gantry__Domain *d, const Gantry__
 	int to = planner_position(p->m, h->name);
 	struct sched_domain *s = &p->domains[i];
 
-	p->allocations = mem_realloc(p->allocations, mem_room(p->n_allocations + 1) * sizeof(*p->allocations));
+	p->allocations = mem_realloc(p->allocations, mem_grow_array(p->n_allocations + 1) * sizeof(*p->allocations));
 	p->allocations[p->n_allocations++] = (struct planner_allocation){i, to};
 	p->more[to].memory[s->pages] += s->memory_bytes;
 	p->more[to].vcpus += s->vcpus;
@@ -871,17 +874,17 @@ void planner_allocate(struct planner *p, const Gantry__Domain *d, const Gantry__
 		s->host = to;
 	else
 		s->moving_to = to;
-	sched_follow(p->sched, i);
+	sched_update_domain(p->sched, i);
 }
 
-void planner_room(const struct planner *p, const Gantry__Host *h, Gantry__HugePages pages, uint64_t *ret_memory,
-		  uint32_t *ret_vcpus)
+void planner_free_capacity(const struct planner *p, const Gantry__Host *h, Gantry__HugePages pages,
+			   uint64_t *ret_memory, uint32_t *ret_vcpus)
 {
 	int i = planner_position(p->m, h->name);
 	uint64_t memory = p->more[i].memory[planner_pages(pages)];
 	uint32_t vcpus = p->more[i].vcpus;
 
-	placement_room(p->m, h, pages, ret_memory, ret_vcpus);
+	placement_free_capacity(p->m, h, pages, ret_memory, ret_vcpus);
 	*ret_memory -= *ret_memory < memory ? *ret_memory : memory;
 	*ret_vcpus -= *ret_vcpus < vcpus ? *ret_vcpus : vcpus;
 }

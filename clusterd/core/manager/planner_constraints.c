@@ -21,7 +21,7 @@ enum verdict { UNKNOWN, FREE, NOT_LIVE, NEVER };
 
 /* Domains with the same constraints. */
 struct kind {
-	uint64_t mark;	   /* mark_of() */
+	uint64_t mark;	   /* hash_constraints() */
 	uint32_t host;	   /* the position of their present host */
 	uint32_t alike;	   /* the same for kinds that differ only in their present host */
 	size_t first;	   /* the domain that stands for all of them */
@@ -37,7 +37,7 @@ struct planner_constraints {
 /* ---- similar domains ----------------------------------------------------------------- */
 
 /* FNV-1a, including the end of each text. */
-static uint64_t mix(uint64_t h, const char *text)
+static uint64_t hash_add_name(uint64_t h, const char *text)
 {
 	do
 		h = (h ^ (uint8_t)*text) * 0x100000001b3u;
@@ -45,7 +45,7 @@ static uint64_t mix(uint64_t h, const char *text)
 	return h ^ h >> 32;
 }
 
-static uint64_t mix_disks(const struct model *m, const Gantry__DomainSpec *spec, uint64_t h)
+static uint64_t hash_disks(const struct model *m, const Gantry__DomainSpec *spec, uint64_t h)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
@@ -53,24 +53,24 @@ static uint64_t mix_disks(const struct model *m, const Gantry__DomainSpec *spec,
 
 		if (!disk->empty && (disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW ||
 				     disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_VHD))
-			h = mix(h + disk->format, disk->vdev);
+			h = hash_add_name(h + disk->format, disk->vdev);
 		if (pool)
-			h = mix(mix(h, disk->pool), pool->shared ? "" : disk->volume);
+			h = hash_add_name(hash_add_name(h, disk->pool), pool->shared ? "" : disk->volume);
 	}
 	return h;
 }
 
-/* Hashes everything that verdict_of() reads of a domain, except its host. */
-static uint64_t mark_of(const struct model *m, const Gantry__Domain *d)
+/* Hashes everything that evaluate_constraints() reads of a domain, except its host. */
+static uint64_t hash_constraints(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec;
 	uint64_t h = 0xcbf29ce484222325u ^ spec->huge_pages << 2 ^ (uint64_t)(spec->nomigrate || spec->n_shares) << 1 ^
 		     (spec->memory_bytes % TCG_UNSAFE_RAM_ALIGN == 0);
 
-	h = mix(mix(mix(h, spec->accel), spec->cpu_model), spec->machine);
+	h = hash_add_name(hash_add_name(hash_add_name(h, spec->accel), spec->cpu_model), spec->machine);
 	if ((!*d->host && model_image_saved(m, d)) || devices_needed(m, spec))
-		h = mix(h, spec->uuid);
-	return mix_disks(m, spec, h);
+		h = hash_add_name(h, spec->uuid);
+	return hash_disks(m, spec, h);
 }
 
 /* Returns the position of the table's kind with this mark and host. If it has none, adds and returns that of the next
@@ -89,24 +89,24 @@ static size_t find_or_add(const struct planner_constraints *all, struct hash_tab
 /* ---- constraints ------------------------------------------------------------------------- */
 
 /* text receives the reason, and has WHY_MAX bytes. */
-static enum verdict verdict_of(const struct model *m, const Gantry__Domain *d, size_t host, char *text)
+static enum verdict evaluate_constraints(const struct model *m, const Gantry__Domain *d, size_t host, char *text)
 {
 	const Gantry__SavedImage *image = *d->host ? NULL : model_image_saved(m, d);
 	struct migration_findings findings; /* not zeroed, because it is large */
 	Gantry__Host awake;
-	const Gantry__Host *h = placement_awake(m->state->hosts[host], &awake);
+	const Gantry__Host *h = placement_host_if_awake(m->state->hosts[host], &awake);
 
 	/* The host's own state is part of its mode and applies to all domains. */
-	if (placement_host_hindrance(h, text, WHY_MAX))
+	if (placement_host_blocker(h, text, WHY_MAX))
 		return FREE;
-	if (placement_hindrance(m, h, d->spec, text, WHY_MAX) ||
+	if (placement_incompatibility(m, h, d->spec, text, WHY_MAX) ||
 	    (image && placement_image_obstacle(m, image, d->spec, h, text, WHY_MAX)))
 		return NEVER;
-	if (!*d->host || model_is(d->host, h->name))
+	if (!*d->host || model_str_equal(d->host, h->name))
 		return FREE;
 	findings.n = 0;
 	findings.failed_only = true;
-	migration_check_fit(m, d, h, &findings);
+	migration_check_compatible(m, d, h, &findings);
 	if (!findings.n)
 		return FREE;
 	snprintf(text, WHY_MAX, "%s", findings.v[0].text);
@@ -125,7 +125,7 @@ struct planner_constraints *planner_constraints_new(const struct model *m)
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 		struct kind kind = {
-			.mark = mark_of(m, d), .host = (uint32_t)model_host_position(m, d->host), .first = i};
+			.mark = hash_constraints(m, d), .host = (uint32_t)model_host_position(m, d->host), .first = i};
 
 		all->kind_of[i] = (uint32_t)find_or_add(all, &by_mark_and_host, kind.mark, kind.host);
 		if (all->kind_of[i] == all->n) {
@@ -138,13 +138,13 @@ struct planner_constraints *planner_constraints_new(const struct model *m)
 	return all;
 }
 
-uint32_t planner_constraints_alike(const struct planner_constraints *all, size_t domain)
+uint32_t planner_constraints_class(const struct planner_constraints *all, size_t domain)
 {
 	return all->kinds[all->kind_of[domain]].alike;
 }
 
-bool planner_constraints_keep_from(struct planner_constraints *all, size_t domain, size_t host, bool runs, char *why,
-				   size_t size)
+bool planner_constraints_exclude(struct planner_constraints *all, size_t domain, size_t host, bool runs, char *why,
+				 size_t size)
 {
 	struct kind *k = &all->kinds[all->kind_of[domain]];
 	char text[WHY_MAX];
@@ -152,7 +152,7 @@ bool planner_constraints_keep_from(struct planner_constraints *all, size_t domai
 	if (!k->verdicts)
 		k->verdicts = mem_alloc(all->m->state->n_hosts);
 	if (k->verdicts[host] == UNKNOWN || why)
-		k->verdicts[host] = (uint8_t)verdict_of(all->m, all->m->state->domains[k->first], host, text);
+		k->verdicts[host] = (uint8_t)evaluate_constraints(all->m, all->m->state->domains[k->first], host, text);
 	if (k->verdicts[host] == FREE || (k->verdicts[host] == NOT_LIVE && !runs))
 		return false;
 	if (why)
@@ -177,14 +177,14 @@ struct planner_constraints *planner_constraints_free(struct planner_constraints 
 /* Returns whether the domain should not be moved at this hour (UTC). */
 static bool is_off_hours(const struct model *m, const struct sched_domain *s, uint64_t wall_ms)
 {
-	const Gantry__Setting *hours = settings_list(m->state, GANTRY__SETTING_KEY__SETTING_BALANCE_HOURS);
+	const Gantry__Setting *hours = settings_get_list(m->state, GANTRY__SETTING_KEY__SETTING_BALANCE_HOURS);
 	uint32_t now = (uint32_t)(wall_ms / 3600000 % 24);
 	bool named = false, in = false;
 
-	for (size_t i = 0; hours && i < hours->n_words; i++) {
+	for (size_t i = 0; hours && i < hours->n_names; i++) {
 		uint32_t from = hours->hours[2 * i], to = hours->hours[2 * i + 1];
 
-		if (!sched_is_named(s, (const char *const *)&hours->words[i], 1))
+		if (!sched_rule_selects(s, (const char *const *)&hours->names[i], 1))
 			continue;
 		named = true;
 		in = in || (from < to ? now >= from && now < to : now >= from || now < to);
@@ -192,13 +192,13 @@ static bool is_off_hours(const struct model *m, const struct sched_domain *s, ui
 	return named && !in;
 }
 
-bool planner_constraints_stays(const struct model *m, const Gantry__Domain *d, const struct sched_domain *s,
-			       uint64_t wall_ms)
+bool planner_constraints_is_pinned(const struct model *m, const Gantry__Domain *d, const struct sched_domain *s,
+				   uint64_t wall_ms)
 {
-	const Gantry__Setting *never = settings_list(m->state, GANTRY__SETTING_KEY__SETTING_BALANCE_NEVER);
+	const Gantry__Setting *never = settings_get_list(m->state, GANTRY__SETTING_KEY__SETTING_BALANCE_NEVER);
 
 	return (d->state != DOM(RUNNING) && d->state != DOM(PAUSED)) || d->spec->nomigrate || d->spec->n_held ||
-	       d->spec->n_shares || model_domain_task(m, d) || model__volume_filling(m, d->spec) ||
-	       (never && sched_is_named(s, (const char *const *)never->words, never->n_words)) ||
+	       d->spec->n_shares || model_domain_task(m, d) || model__find_restoring_disk(m, d->spec) ||
+	       (never && sched_rule_selects(s, (const char *const *)never->names, never->n_names)) ||
 	       is_off_hours(m, s, wall_ms);
 }

@@ -3,7 +3,7 @@
 #include "clusterd/core/manager/planner.h"
 #include "clusterd/core/model/model_internal.h"
 
-const Gantry__HostSoft *planner_load_of(const struct planner_loads *loads, const Gantry__Host *h)
+const Gantry__HostSoft *planner_host_load(const struct planner_loads *loads, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < loads->n; i++)
 		if (loads->hosts[i]->node_id == h->node_id)
@@ -11,7 +11,7 @@ const Gantry__HostSoft *planner_load_of(const struct planner_loads *loads, const
 	return NULL;
 }
 
-bool planner_is_measured(const struct model *m, const struct planner_loads *loads)
+bool planner_has_load_data(const struct model *m, const struct planner_loads *loads)
 {
 	uint64_t warmup_s = SETTING(m->state, BALANCE_WARMUP);
 	size_t missing = 0;
@@ -27,7 +27,7 @@ bool planner_is_measured(const struct model *m, const struct planner_loads *load
 	return !missing;
 }
 
-struct sched_balance planner_balancing(const struct model *m)
+struct sched_balance planner_balance_policy(const struct model *m)
 {
 	struct sched_balance how = sched_balance_default;
 
@@ -40,10 +40,11 @@ const Gantry__Host *planner_destination(struct planner *p, const Gantry__Domain 
 {
 	const struct planner_request request = {.live = true};
 
-	return planner_choose_move(p, d, request, ret_reason);
+	return planner_choose_migration_host(p, d, request, ret_reason);
 }
 
-bool planner_complete(struct planner *p, const Gantry__Domain *d, Gantry__CmdMigrateStart *c, struct buf *ret_refusal)
+bool planner_fill_destination(struct planner *p, const Gantry__Domain *d, Gantry__CmdMigrateStart *c,
+			      struct buf *ret_refusal)
 {
 	struct buf why = {0};
 	const Gantry__Host *h = planner_destination(p, d, &why);

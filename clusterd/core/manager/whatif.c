@@ -15,8 +15,8 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/deadlines.h"
 
-#define FATE(x) GANTRY__PLAN_FATE__PLAN_FATE_##x
-#define NAMES_SAID 5
+#define OUTCOME(x) GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_##x
+#define MAX_NAMES_SHOWN 5
 #define STEPS_MAX 200
 #define STEP_MS 700000 /* between two steps: longer than every pause */
 
@@ -29,7 +29,7 @@ struct future {
 	char **why; /* the leader's last reason for each domain's host, by position in `before`; NULL: not started */
 };
 
-static void apply(struct future *f, Gantry__Command *c)
+static void apply_command(struct future *f, Gantry__Command *c)
 {
 	Gantry__CommandResult *result = NULL;
 	struct buf packed = {0};
@@ -44,7 +44,7 @@ static void apply(struct future *f, Gantry__Command *c)
 }
 
 /* Keeps the reason, because a running domain has none in the model. */
-static void note_place(struct future *f, const Gantry__CmdDomainPlace *c)
+static void record_placement(struct future *f, const Gantry__CmdDomainPlace *c)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(f->before, c->uuid);
 
@@ -52,7 +52,7 @@ static void note_place(struct future *f, const Gantry__CmdDomainPlace *c)
 		str_set(&f->why[model_domain_position(f->before, d->id)], c->reason);
 }
 
-static void host_goes(struct future *f, const Gantry__Host *h, Gantry__HostState state)
+static void simulate_host_failure(struct future *f, const Gantry__Host *h, Gantry__HostState state)
 {
 	Gantry__Command c = GANTRY__COMMAND__INIT;
 	Gantry__CmdHostState s = GANTRY__CMD_HOST_STATE__INIT;
@@ -63,10 +63,10 @@ static void host_goes(struct future *f, const Gantry__Host *h, Gantry__HostState
 	s.reason = s.confirmation = (char *)"what if it died";
 	c.body_case = GANTRY__COMMAND__BODY_HOST_STATE;
 	c.host_state = &s;
-	apply(f, &c);
+	apply_command(f, &c);
 }
 
-static void report(struct future *f, const Gantry__Domain *d, Gantry__DomainState state)
+static void simulate_domain_report(struct future *f, const Gantry__Domain *d, Gantry__DomainState state)
 {
 	Gantry__Command c = GANTRY__COMMAND__INIT;
 	Gantry__CmdDomainReport r = GANTRY__CMD_DOMAIN_REPORT__INIT;
@@ -78,11 +78,11 @@ static void report(struct future *f, const Gantry__Domain *d, Gantry__DomainStat
 	r.ready = state == DOM(RUNNING);
 	c.body_case = GANTRY__COMMAND__BODY_DOMAIN_REPORT;
 	c.domain_report = &r;
-	apply(f, &c);
+	apply_command(f, &c);
 }
 
 /* Ends a guest whose memory was still on the failed host. */
-static void memory_goes(struct future *f, const Gantry__Task *task)
+static void simulate_post_copy_loss(struct future *f, const Gantry__Task *task)
 {
 	Gantry__Command c = GANTRY__COMMAND__INIT;
 	Gantry__CmdMigrateLost l = GANTRY__CMD_MIGRATE_LOST__INIT;
@@ -92,27 +92,27 @@ static void memory_goes(struct future *f, const Gantry__Task *task)
 	l.reason = task->source_lost;
 	c.body_case = GANTRY__COMMAND__BODY_MIGRATE_LOST;
 	c.migrate_lost = &l;
-	apply(f, &c);
+	apply_command(f, &c);
 }
 
 /* Simulates agents that reach their goals immediately. */
-static void hosts_obey(struct future *f)
+static void simulate_agents(struct future *f)
 {
 	for (size_t i = 0; i < f->m.state->n_tasks; i++)
-		if (f->m.state->tasks[i]->state == TASK(RUNNING) && !model_empty(f->m.state->tasks[i]->source_lost))
-			memory_goes(f, f->m.state->tasks[i]);
+		if (f->m.state->tasks[i]->state == TASK(RUNNING) && !model_str_empty(f->m.state->tasks[i]->source_lost))
+			simulate_post_copy_loss(f, f->m.state->tasks[i]);
 	for (size_t i = 0; i < f->m.state->n_domains; i++) {
 		const Gantry__Domain *d = f->m.state->domains[i];
 
 		if (*d->host && d->state == DOM(STARTING))
-			report(f, d, DOM(RUNNING));
+			simulate_domain_report(f, d, DOM(RUNNING));
 		else if (*d->host && d->state == DOM(STOPPING))
-			report(f, d, DOM(STOPPED));
+			simulate_domain_report(f, d, DOM(STOPPED));
 	}
 }
 
 /* Returns true if anything was decided. */
-static bool step(struct future *f, enum manager_event_type type, const uint32_t *members, size_t n)
+static bool step_manager(struct future *f, enum manager_event_type type, const uint32_t *members, size_t n)
 {
 	struct manager_event event = {
 		.type = type, .now_ms = f->now_ms, .wall_ms = f->now_ms, .epoch = f->m.state->applied_epoch};
@@ -132,62 +132,63 @@ static bool step(struct future *f, enum manager_event_type type, const uint32_t 
 			commands[n_commands++] = pb_clone(actions[i].command);
 	for (size_t i = 0; i < n_commands; i++) {
 		if (commands[i]->body_case == GANTRY__COMMAND__BODY_DOMAIN_PLACE)
-			note_place(f, commands[i]->domain_place);
-		apply(f, commands[i]);
+			record_placement(f, commands[i]->domain_place);
+		apply_command(f, commands[i]);
 		gantry__command__free_unpacked(commands[i], NULL);
 	}
 	free(commands);
-	hosts_obey(f);
+	simulate_agents(f);
 	f->now_ms += STEP_MS;
 	return n_commands;
 }
 
-static size_t survivors(const struct model *m, char *const *failed, size_t n, uint32_t *ret)
+static size_t surviving_hosts(const struct model *m, char *const *failed, size_t n, uint32_t *ret)
 {
 	size_t count = 0;
 
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		if (m->state->hosts[i]->state == HOST(ONLINE) && !pb_string_among(failed, n, m->state->hosts[i]->name))
+		if (m->state->hosts[i]->state == HOST(ONLINE) &&
+		    !pb_strings_contain(failed, n, m->state->hosts[i]->name))
 			ret[count++] = m->state->hosts[i]->node_id;
 	return count;
 }
 
-static void run(struct future *f, char *const *failed, size_t n)
+static void run_simulation(struct future *f, char *const *failed, size_t n)
 {
 	uint32_t members[LIMIT_HOSTS];
-	size_t n_members = survivors(&f->m, failed, n, members);
+	size_t n_members = surviving_hosts(&f->m, failed, n, members);
 
 	for (size_t i = 0; i < f->m.state->n_hosts; i++) {
 		const Gantry__Host *h = f->m.state->hosts[i];
 
-		if (!pb_string_among(failed, n, h->name))
+		if (!pb_strings_contain(failed, n, h->name))
 			continue;
-		host_goes(f, h, HOST(LOST));
-		host_goes(f, h, HOST(FENCING));
-		host_goes(f, h, HOST(DEAD));
+		simulate_host_failure(f, h, HOST(LOST));
+		simulate_host_failure(f, h, HOST(FENCING));
+		simulate_host_failure(f, h, HOST(DEAD));
 	}
 	if (!n_members)
 		return;
-	step(f, MANAGER_EVENT_MEMBERS, members, n_members);
-	for (unsigned i = 0; i < STEPS_MAX && step(f, MANAGER_EVENT_TICK, NULL, 0); i++)
+	step_manager(f, MANAGER_EVENT_MEMBERS, members, n_members);
+	for (unsigned i = 0; i < STEPS_MAX && step_manager(f, MANAGER_EVENT_TICK, NULL, 0); i++)
 		;
 }
 
 /* ---- the answer -------------------------------------------------------------------- */
 
-/* Returns whether no remaining host could run it, however much room there was. */
-static bool is_bound(const struct future *f, const Gantry__Domain *d)
+/* Returns whether no remaining host could run it, however much capacity there was. */
+static bool has_no_eligible_host(const struct future *f, const Gantry__Domain *d)
 {
 	char text[256];
 
 	for (size_t i = 0; i < f->m.state->n_hosts; i++)
-		if (!placement_hindrance(&f->m, f->m.state->hosts[i], d->spec, text, sizeof(text)))
+		if (!placement_incompatibility(&f->m, f->m.state->hosts[i], d->spec, text, sizeof(text)))
 			return false;
 	return true;
 }
 
 /* Returns what has become of a domain. NULL: it was arriving from another cluster, and was removed when that failed. */
-static Gantry__Domain *future_of(const struct future *f, const Gantry__Domain *was)
+static Gantry__Domain *predicted_domain(const struct future *f, const Gantry__Domain *was)
 {
 	size_t at = model_domain_position(&f->m, was->id);
 
@@ -198,40 +199,40 @@ static void add_moves(const struct model *before, const struct future *f, Gantry
 {
 	for (size_t i = 0; i < before->state->n_domains; i++) {
 		const Gantry__Domain *was = before->state->domains[i];
-		Gantry__Domain *is = future_of(f, was);
+		Gantry__Domain *is = predicted_domain(f, was);
 		Gantry__PlanMove *move;
 
 		/* Domains that are being stopped end in any case, perhaps only when their host is confirmed dead. */
 		if (!*was->host || was->goal == GOAL(STOPPED) ||
-		    (is->generation == was->generation && model_is(is->host, was->host)))
+		    (is->generation == was->generation && model_str_equal(is->host, was->host)))
 			continue;
 		move = PB_NEW(Gantry__PlanMove, gantry__plan_move__init);
 		pb_set_string(&move->domain, was->spec->name);
 		pb_set_string(&move->from, was->host);
 		pb_set_string(&move->to, is->host);
-		reason_show(is);
+		reason_fill_text(is);
 		pb_set_string(&move->reason, *is->host && f->why[i] ? f->why[i] : is->reason);
 		move->priority = was->policy->priority;
-		if (!*is->host && is->ha && is_bound(f, is))
-			move->fate = FATE(BOUND);
+		if (!*is->host && is->ha && has_no_eligible_host(f, is))
+			move->outcome = OUTCOME(BOUND);
 		PB_APPEND(plan, moves, move);
 	}
 }
 
 /* Without a quorum the remaining hosts start nothing and end their HA domains after a while. */
-static void add_ends(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
+static void add_self_fenced_domains(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
 {
 	for (size_t i = plan->n_moves; i-- > 0;) {
 		const Gantry__Domain *d = model_domain(m, plan->moves[i]->domain);
 
 		if (!d || !d->ha)
 			continue;
-		/* Domains that would have had to make room. */
-		if (!pb_string_among(failed, n, d->host)) {
+		/* Domains that would have had to free capacity. */
+		if (!pb_strings_contain(failed, n, d->host)) {
 			PB_REMOVE(plan, moves, i);
 			continue;
 		}
-		plan->moves[i]->fate = FATE(NO_QUORUM);
+		plan->moves[i]->outcome = OUTCOME(NO_QUORUM);
 		pb_set_string(&plan->moves[i]->to, NULL);
 		pb_set_string(&plan->moves[i]->reason, "no quorum is left to start it");
 	}
@@ -241,12 +242,12 @@ static void add_ends(const struct model *m, char *const *failed, size_t n, Gantr
 		Gantry__PlanMove *move;
 		char reason[LIMIT_NAME_CHARS + 64];
 
-		if (!h || pb_string_among(failed, n, h->name) || !model_ends_without_quorum(m, d))
+		if (!h || pb_strings_contain(failed, n, h->name) || !model_stops_on_quorum_loss(m, d))
 			continue;
 		snprintf(reason, sizeof(reason), "%s loses the quorum, and ends it after %d s", h->name,
 			 DEADLINE_KILL_MS / 1000);
 		move = PB_NEW(Gantry__PlanMove, gantry__plan_move__init);
-		move->fate = FATE(NO_QUORUM);
+		move->outcome = OUTCOME(NO_QUORUM);
 		move->priority = d->policy->priority;
 		pb_set_string(&move->domain, d->spec->name);
 		pb_set_string(&move->from, d->host);
@@ -255,7 +256,7 @@ static void add_ends(const struct model *m, char *const *failed, size_t n, Gantr
 	}
 }
 
-static void note(Gantry__CtlPlan *plan, const char *fmt, ...)
+static void add_note(Gantry__CtlPlan *plan, const char *fmt, ...)
 {
 	char text[ERR_TEXT_MAX];
 	va_list args;
@@ -266,33 +267,35 @@ static void note(Gantry__CtlPlan *plan, const char *fmt, ...)
 	pb_string_append(&plan->notes, &plan->n_notes, text);
 }
 
-static void add_fences(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
+static void add_fencing_notes(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
 {
 	size_t lost = 0, others = 0;
 
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
-		bool fails = pb_string_among(failed, n, h->name);
+		bool fails = pb_strings_contain(failed, n, h->name);
 
 		others += h->state == HOST(ONLINE);
 		lost += fails && h->state == HOST(ONLINE);
 		if (fails && h->state == HOST(ONLINE) && !h->n_fence)
-			note(plan,
-			     "%s has no fence device: its domains stay where they are until an administrator confirms "
-			     "that it is off",
-			     h->name);
+			add_note(plan,
+				 "%s has no fence device: its domains stay where they are until an administrator "
+				 "confirms "
+				 "that it is off",
+				 h->name);
 	}
 	/* The observing host is not one of the others. */
 	if (lost && others > 2 && lost * 100 > (others - 1) * SETTING(m->state, FENCE_SHARE))
-		note(plan,
-		     "so many hosts at once are not fenced (more than %u %% of the others): an administrator has to "
-		     "confirm that they are off",
-		     (unsigned)SETTING(m->state, FENCE_SHARE));
-	if (model_disarmed(m))
-		note(plan, "automatic action is off: nothing of this happens until it is on again");
+		add_note(
+			plan,
+			"so many hosts at once are not fenced (more than %u %% of the others): an administrator has to "
+			"confirm that they are off",
+			(unsigned)SETTING(m->state, FENCE_SHARE));
+	if (model_is_ha_disarmed(m))
+		add_note(plan, "automatic action is off: nothing of this happens until it is on again");
 }
 
-static void add_quorum(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
+static void add_quorum_notes(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
 {
 	size_t left = 0, voters = m->state->n_voters;
 	char text[160];
@@ -300,7 +303,7 @@ static void add_quorum(const struct model *m, char *const *failed, size_t n, Gan
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		left += h->state == HOST(ONLINE) && !pb_string_among(failed, n, h->name) &&
+		left += h->state == HOST(ONLINE) && !pb_strings_contain(failed, n, h->name) &&
 			model_is_voter(m->state, h->node_id);
 	}
 	plan->quorate = left * 2 > voters;
@@ -310,10 +313,10 @@ static void add_quorum(const struct model *m, char *const *failed, size_t n, Gan
 				      : ": no quorum, nothing is started until more are back");
 	pb_set_string(&plan->quorum_text, text);
 	if (left * 2 < voters || !left)
-		add_ends(m, failed, n, plan);
+		add_self_fenced_domains(m, failed, n, plan);
 }
 
-static const char *unknown(const struct model *m, char *const *failed, size_t n)
+static const char *find_unknown_host(const struct model *m, char *const *failed, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		if (!model_host(m, failed[i]))
@@ -322,46 +325,46 @@ static const char *unknown(const struct model *m, char *const *failed, size_t n)
 }
 
 /* Gives the asynchronous replicas their present age on the clock of the simulation. */
-static void keep_ages(struct future *f, uint64_t wall_ms)
+static void rebase_replica_ages(struct future *f, uint64_t wall_ms)
 {
 	for (size_t i = 0; i < f->m.state->n_domains; i++) {
 		Gantry__Domain *d = f->m.state->domains[i];
 
 		if (d->replica && d->replica->time_ms && *d->host && !d->disks_only) {
-			uint64_t lacks = async_replica_lacks_ms(d, wall_ms);
+			uint64_t lacks = async_replica_lag_ms(d, wall_ms);
 
 			d->replica->time_ms = lacks < f->now_ms ? f->now_ms - lacks : 1;
 		}
 	}
 }
 
-static void add_losses(const struct model *m, const struct future *f, uint64_t wall_ms, Gantry__CtlPlan *plan)
+static void add_data_loss_notes(const struct model *m, const struct future *f, uint64_t wall_ms, Gantry__CtlPlan *plan)
 {
 	for (size_t i = 0; i < m->state->n_domains; i++) {
-		const Gantry__Domain *was = m->state->domains[i], *is = future_of(f, was);
+		const Gantry__Domain *was = m->state->domains[i], *is = predicted_domain(f, was);
 
-		if (!was->replica || !is->replica || !model_is(was->replica->host, is->replica->from))
+		if (!was->replica || !is->replica || !model_str_equal(was->replica->host, is->replica->from))
 			continue;
-		_cleanup_free_ char *lost = units_format_ms(async_replica_lacks_ms(was, wall_ms));
-		note(plan, "%s would start from its replica on %s and lose the last %s", was->spec->name,
-		     was->replica->host, lost);
+		_cleanup_free_ char *lost = units_format_ms(async_replica_lag_ms(was, wall_ms));
+		add_note(plan, "%s would start from its replica on %s and lose the last %s", was->spec->name,
+			 was->replica->host, lost);
 	}
 }
 
 /* Returns the one host that would still have the domain's disks, if it is one of two now; or NULL. */
-static const char *last_host_of(const struct model *m, const Gantry__Domain *d, char *const *failed, size_t n)
+static const char *last_replica_host(const struct model *m, const Gantry__Domain *d, char *const *failed, size_t n)
 {
 	const char *first = d->replica ? d->replica->from : NULL, *second = d->replica ? d->replica->host : NULL;
 
 	if (d->replica)
-		return pb_string_among(failed, n, second) && !pb_string_among(failed, n, first) ? first : NULL;
+		return pb_strings_contain(failed, n, second) && !pb_strings_contain(failed, n, first) ? first : NULL;
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
 		const Gantry__Volume *v = *disk->volume ? model_volume(m, disk->pool, disk->volume) : NULL;
 
 		if (v && v->replica && v->replica->state == SECONDARY(CURRENT) &&
-		    pb_string_among(failed, n, v->host) != pb_string_among(failed, n, v->replica->host))
-			return pb_string_among(failed, n, v->host) ? v->replica->host : v->host;
+		    pb_strings_contain(failed, n, v->host) != pb_strings_contain(failed, n, v->replica->host))
+			return pb_strings_contain(failed, n, v->host) ? v->replica->host : v->host;
 	}
 	return NULL;
 }
@@ -373,27 +376,27 @@ static void add_last_replicas(const struct model *m, char *const *failed, size_t
 
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
-		const char *host = last_host_of(m, d, failed, n);
+		const char *host = last_replica_host(m, d, failed, n);
 
-		if (host && count++ < NAMES_SAID)
+		if (host && count++ < MAX_NAMES_SHOWN)
 			buf_printf(&names, "%s%s (on %s)", names.len ? ", " : "", d->spec->name, host);
 	}
-	if (count > NAMES_SAID)
-		buf_printf(&names, " and %zu more", count - NAMES_SAID);
+	if (count > MAX_NAMES_SHOWN)
+		buf_printf(&names, " and %zu more", count - MAX_NAMES_SHOWN);
 	if (count)
-		note(plan, "one replica of the disks would be left of %s", buf_str(&names));
+		add_note(plan, "one replica of the disks would be left of %s", buf_str(&names));
 	buf_free(&names);
 }
 
 /* The answer has to fit into a frame. */
-static void shorten(Gantry__CtlPlan *plan)
+static void truncate_reply(Gantry__CtlPlan *plan)
 {
 	size_t bytes = 0, n = 0;
 
 	while (n < plan->n_moves && bytes < LIMIT_API_ITEM_BYTES)
 		bytes += protobuf_c_message_get_packed_size(&plan->moves[n++]->base);
 	if (n < plan->n_moves)
-		note(plan, "%zu more domains are affected, and are not listed", plan->n_moves - n);
+		add_note(plan, "%zu more domains are affected, and are not listed", plan->n_moves - n);
 	while (plan->n_moves > n)
 		PB_REMOVE(plan, moves, plan->n_moves - 1);
 }
@@ -406,7 +409,7 @@ int whatif_fail(const struct model *m, char *const *failed, size_t n, Gantry__Ct
 int whatif_fail_at(const struct model *m, uint64_t wall_ms, char *const *failed, size_t n, Gantry__CtlPlan **ret,
 		   struct err *err)
 {
-	const char *nobody = unknown(m, failed, n);
+	const char *nobody = find_unknown_host(m, failed, n);
 	struct future f = {.m = {.state = NULL}};
 	Gantry__CtlPlan *plan;
 
@@ -428,14 +431,14 @@ int whatif_fail_at(const struct model *m, uint64_t wall_ms, char *const *failed,
 	/* Simulates with automatic action on; the answer mentions that it is off. */
 	if (f.m.state->ha)
 		f.m.state->ha->disarmed = false;
-	keep_ages(&f, wall_ms);
-	run(&f, failed, n);
+	rebase_replica_ages(&f, wall_ms);
+	run_simulation(&f, failed, n);
 	add_moves(m, &f, plan);
-	add_fences(m, failed, n, plan);
-	add_quorum(m, failed, n, plan);
-	add_losses(m, &f, wall_ms, plan);
+	add_fencing_notes(m, failed, n, plan);
+	add_quorum_notes(m, failed, n, plan);
+	add_data_loss_notes(m, &f, wall_ms, plan);
 	add_last_replicas(m, failed, n, plan);
-	shorten(plan);
+	truncate_reply(plan);
 	for (size_t i = 0; i < m->state->n_domains; i++)
 		free(f.why[i]);
 	free(f.why);

@@ -9,7 +9,7 @@
 
 /* ---- the queue ----------------------------------------------------------------- */
 
-static struct node_queued *dequeue(struct node *n)
+static struct node_queued *dequeue_event(struct node *n)
 {
 	struct node_queued *q = n->head;
 
@@ -19,7 +19,7 @@ static struct node_queued *dequeue(struct node *n)
 	return q;
 }
 
-static void queued_free(struct node_queued *q)
+static void queued_event_free(struct node_queued *q)
 {
 	buf_free(&q->bytes);
 	free(q->ids);
@@ -28,21 +28,21 @@ static void queued_free(struct node_queued *q)
 
 /* ---- the log's actions ------------------------------------------------------------ */
 
-static void act_commit(struct node *n, const struct clog_action *a)
+static void handle_commit(struct node *n, const struct clog_action *a)
 {
 	Gantry__CommandResult *result =
-		node__apply(n, a->u.commit.index, a->u.commit.epoch, a->u.commit.command, a->u.commit.len);
+		node__apply_entry(n, a->u.commit.index, a->u.commit.epoch, a->u.commit.command, a->u.commit.len);
 
 	if (!result)
 		return;
-	node__serve_applied(n);
-	if (a->u.commit.own && !node__serve_answer(n, a->u.commit.cookie, result, 0))
-		node__committed(n, a->u.commit.cookie, result);
+	node__stream_to_workers(n);
+	if (a->u.commit.own && !node__reply_to_worker(n, a->u.commit.cookie, result, 0))
+		node__on_proposal_committed(n, a->u.commit.cookie, result);
 	gantry__command_result__free_unpacked(result, NULL);
-	node__snapshot_applied(n);
+	node__snapshot_after_apply(n);
 }
 
-static void act_send(struct node *n, const struct clog_action *a)
+static void handle_send(struct node *n, const struct clog_action *a)
 {
 	struct node_action send = {.type = NODE_ACTION_SEND};
 
@@ -53,26 +53,26 @@ static void act_send(struct node *n, const struct clog_action *a)
 	send.u.send.data = a->u.send.data;
 	send.u.send.len = a->u.send.len;
 	send.u.send.reason = a->reason;
-	node__act(n, &send);
+	node__emit_action(n, &send);
 }
 
-static void act_soft(struct node *n, const struct clog_action *a)
+static void handle_gossip(struct node *n, const struct clog_action *a)
 {
 	if (a->u.soft.kind == NODE_SOFT_KIND_CHECKSUM)
-		node__checksum_heard(n, a->u.soft.sender, a->u.soft.data, a->u.soft.len);
+		node__on_peer_checksum(n, a->u.soft.sender, a->u.soft.data, a->u.soft.len);
 	else if (a->u.soft.kind == NODE_SOFT_KIND_COROSYNC_ENDED)
 		node__corosync_ended(n, a->u.soft.sender);
 	else if (a->u.soft.kind == NODE_SOFT_KIND_ROSTER)
-		node__roster_heard(n, a->u.soft.sender, a->u.soft.data, a->u.soft.len);
+		node__on_roster(n, a->u.soft.sender, a->u.soft.data, a->u.soft.len);
 	else
-		node__gossip_heard(n, a->u.soft.sender, a->u.soft.kind, a->u.soft.data, a->u.soft.len);
+		node__on_gossip(n, a->u.soft.sender, a->u.soft.kind, a->u.soft.data, a->u.soft.len);
 }
 
-static void act_phase(struct node *n, const struct clog_action *a)
+static void handle_phase_change(struct node *n, const struct clog_action *a)
 {
 	struct clog_status st;
 
-	node__note(n, NODE_DEBUG, "log: %s", a->reason);
+	node__log_message(n, NODE_DEBUG, "log: %s", a->reason);
 	n->membership_changed = true;
 	clog_get_status(n->clog, &st);
 	/* A member whose log has failed leaves the group, so that the others see that it decides nothing. */
@@ -80,36 +80,36 @@ static void act_phase(struct node *n, const struct clog_action *a)
 		node_stop(n, st.text);
 }
 
-static void act(struct node *n, const struct clog_action *a)
+static void handle_log_action(struct node *n, const struct clog_action *a)
 {
 	switch (a->type) {
 	case CLOG_ACTION_SEND:
-		act_send(n, a);
+		handle_send(n, a);
 		break;
 	case CLOG_ACTION_DISK: {
 		struct node_action disk = {.type = NODE_ACTION_DISK, .u.disk = a->u.disk};
 
-		node__act(n, &disk);
+		node__emit_action(n, &disk);
 		break;
 	}
 	case CLOG_ACTION_COMMIT:
-		act_commit(n, a);
+		handle_commit(n, a);
 		break;
 	case CLOG_ACTION_DROPPED:
-		if (!node__serve_answer(n, a->u.dropped.cookie, NULL, a->u.dropped.rc))
-			node__dropped(n, a->u.dropped.cookie, a->u.dropped.rc);
+		if (!node__reply_to_worker(n, a->u.dropped.cookie, NULL, a->u.dropped.rc))
+			node__on_proposal_dropped(n, a->u.dropped.cookie, a->u.dropped.rc);
 		break;
 	case CLOG_ACTION_NEED_SNAPSHOT:
-		node__give_snapshot(n);
+		node__provide_snapshot(n);
 		break;
 	case CLOG_ACTION_INSTALL:
-		node__install(n, a->u.install.data, a->u.install.len);
+		node__install_snapshot(n, a->u.install.data, a->u.install.len);
 		break;
 	case CLOG_ACTION_PHASE:
-		act_phase(n, a);
+		handle_phase_change(n, a);
 		break;
 	case CLOG_ACTION_SOFT:
-		act_soft(n, a);
+		handle_gossip(n, a);
 		break;
 	}
 }
@@ -122,12 +122,12 @@ static void step_log(struct node *n, struct clog_event *event)
 	event->now_ms = n->now_ms;
 	clog_step(n->clog, event, &actions, &count);
 	for (size_t i = 0; i < count; i++)
-		act(n, &actions[i]);
+		handle_log_action(n, &actions[i]);
 }
 
 /* ---- consequences of a change ------------------------------------------------------ */
 
-static void note_phase(struct node *n)
+static void track_phase(struct node *n)
 {
 	struct clog_status st;
 	struct buf text = {0};
@@ -138,16 +138,16 @@ static void note_phase(struct node *n)
 	n->noted_phase = st.phase;
 	node_state_text(n, &text);
 	if (st.phase == CLOG_NORMAL)
-		node__note(n, NODE_NOTICE,
-			   "log: normal, epoch %" PRIu64 ", leader node %" PRIu32 ", %zu of %zu members synced",
-			   st.epoch, st.leader, st.n_synced, st.n_members);
+		node__log_message(n, NODE_NOTICE,
+				  "log: normal, epoch %" PRIu64 ", leader node %" PRIu32 ", %zu of %zu members synced",
+				  st.epoch, st.leader, st.n_synced, st.n_members);
 	else
-		node__note(n, st.phase == CLOG_FAULTY ? NODE_ERROR : NODE_NOTICE, "log: %s", buf_str(&text));
+		node__log_message(n, st.phase == CLOG_FAULTY ? NODE_ERROR : NODE_NOTICE, "log: %s", buf_str(&text));
 	buf_free(&text);
 }
 
 /* Acts on a model that is current. */
-static void follow_model(struct node *n)
+static void react_to_model(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	const Gantry__Host *own = model_host(&n->model, n->host);
@@ -157,8 +157,8 @@ static void follow_model(struct node *n)
 	if (own && (n->worker ? !own->worker && !own->demoting : own->worker))
 		node__change_role(n);
 	if (n->forgetful) {
-		node__remember(n);
-		node__note(n, NODE_NOTICE, "the log was taken over from the other hosts");
+		node__mark_log_complete(n);
+		node__log_message(n, NODE_NOTICE, "the log was taken over from the other hosts");
 	}
 	if (s->n_hosts && !own) {
 		const Gantry__Host *known = model_host_by_node(&n->model, n->node_id);
@@ -177,53 +177,53 @@ static void follow_model(struct node *n)
 	}
 }
 
-static void follow(struct node *n)
+static void react_to_changes(struct node *n)
 {
 	bool model = n->model_changed, membership = n->membership_changed;
 	struct node_action changed = {.type = NODE_ACTION_CHANGED,
 				      .u.changed = {.model = model, .membership = membership}};
 
 	if (membership)
-		note_phase(n);
+		track_phase(n);
 	if (membership || n->review_wanted)
-		node__proposals_review(n);
+		node__dispatch_proposals(n);
 	n->model_changed = n->membership_changed = n->review_wanted = false;
 	if (!model && !membership)
 		return;
-	follow_model(n);
+	react_to_model(n);
 	if (membership && !n->worker) {
-		node__tie_membership(n);
-		node__lead_membership(n);
+		node__tiebreak_on_membership(n);
+		node__leader_on_membership(n);
 	}
 	if (membership)
-		node__agent_membership(n);
+		node__agent_on_membership(n);
 	if (model && !n->worker)
-		node__lead_model(n);
+		node__leader_on_model(n);
 	if (model)
-		node__agent_model(n);
-	node__act(n, &changed);
+		node__agent_on_model_change(n);
+	node__emit_action(n, &changed);
 }
 
-static void pump(struct node *n)
+static void drain_log_events(struct node *n)
 {
 	if (n->pumping)
 		return;
 	n->pumping = true;
 	while (n->head || n->model_changed || n->membership_changed || n->review_wanted) {
 		if (n->head) {
-			struct node_queued *q = dequeue(n);
+			struct node_queued *q = dequeue_event(n);
 
 			step_log(n, &q->event);
-			queued_free(q);
+			queued_event_free(q);
 		} else {
-			follow(n);
+			react_to_changes(n);
 		}
 	}
 	n->pumping = false;
 }
 
 /* Passes an event to the log at once, without copying it, unless other events come first. */
-static void deliver(struct node *n, struct clog_event *event)
+static void deliver_log_event(struct node *n, struct clog_event *event)
 {
 	if (!n->clog)
 		return;
@@ -234,7 +234,7 @@ static void deliver(struct node *n, struct clog_event *event)
 	n->pumping = true;
 	step_log(n, event);
 	n->pumping = false;
-	pump(n);
+	drain_log_events(n);
 }
 
 /* ---- events --------------------------------------------------------------------------- */
@@ -259,14 +259,14 @@ static void on_disconnected(struct node *n, const char *text, bool ended)
 
 	/* Before the log forgets the other members. */
 	if (ended && !n->stopped)
-		deliver(n, &notice);
+		deliver_log_event(n, &notice);
 	free(n->disconnected_why);
 	n->disconnected_why = str_dup(text);
 	n->connected = false;
 	n->n_heard = n->n_ring = n->n_returning = 0;
-	node__tie_ring(n);
+	node__tiebreak_on_ring(n);
 	n->membership_changed = true;
-	deliver(n, &(struct clog_event){.type = CLOG_EVENT_DISCONNECTED});
+	deliver_log_event(n, &(struct clog_event){.type = CLOG_EVENT_DISCONNECTED});
 }
 
 static void on_disk_done(struct node *n, const struct node_event *e)
@@ -283,7 +283,7 @@ static void on_disk_done(struct node *n, const struct node_event *e)
 	}
 	event.u.disk_done.serial = e->u.disk_done.serial;
 	event.u.disk_done.rc = e->u.disk_done.rc;
-	deliver(n, &event);
+	deliver_log_event(n, &event);
 }
 
 static void send_roster(struct node *n)
@@ -294,15 +294,15 @@ static void send_roster(struct node *n)
 	node_log_status(n, &st);
 	/* The leader's echo says that its manager knows of these workers. The log must get the manager's proposals
 	 * first, because the roster has its last index. */
-	echoes = st.leader != n->node_id || node__lead_workers(n);
-	pump(n);
+	echoes = st.leader != n->node_id || node__leader_on_workers(n);
+	drain_log_events(n);
 	node__roster_send(n, echoes);
 }
 
 static void on_tick(struct node *n)
 {
 	n->review_wanted = n->review_wanted || node__proposals_wait(n);
-	deliver(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
+	deliver_log_event(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
 	if (node_is_current(n))
 		n->current_wall_ms = n->wall_ms;
 	node__snapshot_tick(n);
@@ -311,10 +311,10 @@ static void on_tick(struct node *n)
 		node__worker_tick(n);
 	} else {
 		node__recover_tick(n);
-		node__tie_tick(n);
-		pump(n);
-		node__lead_tick(n);
-		pump(n);
+		node__tiebreak_tick(n);
+		drain_log_events(n);
+		node__leader_tick(n);
+		drain_log_events(n);
 		if (node__roster_is_due(n))
 			send_roster(n);
 		node__serve_tick(n);
@@ -322,7 +322,7 @@ static void on_tick(struct node *n)
 	node__agent_tick(n);
 }
 
-static void on_group(struct node *n, const struct node_event *e)
+static void on_group_event(struct node *n, const struct node_event *e)
 {
 	struct clog_event event = {0};
 
@@ -332,13 +332,13 @@ static void on_group(struct node *n, const struct node_event *e)
 		event.u.view.id = e->u.view.id;
 		event.u.view.members = e->u.view.members;
 		event.u.view.n_members = e->u.view.n_members;
-		deliver(n, &event);
+		deliver_log_event(n, &event);
 		break;
 	case NODE_EVENT_LINK:
 		event.type = CLOG_EVENT_LINK;
 		event.u.link.node = e->u.link.node_id;
 		event.u.link.up = e->u.link.up;
-		deliver(n, &event);
+		deliver_log_event(n, &event);
 		break;
 	case NODE_EVENT_MESSAGE:
 		if (!e->u.message.direct)
@@ -349,10 +349,10 @@ static void on_group(struct node *n, const struct node_event *e)
 		event.u.message.len = e->u.message.len;
 		event.u.message.read = e->u.message.read;
 		event.u.message.direct = e->u.message.direct;
-		deliver(n, &event);
+		deliver_log_event(n, &event);
 		break;
 	case NODE_EVENT_RING:
-		node__ring(n, e);
+		node__on_ring_change(n, e);
 		break;
 	case NODE_EVENT_VOTEQUORUM:
 		n->tie.corosync.known = e->u.votequorum.known;
@@ -365,7 +365,7 @@ static void on_group(struct node *n, const struct node_event *e)
 	}
 }
 
-static void on_soft(struct node *n, const struct node_event *e)
+static void on_gossip(struct node *n, const struct node_event *e)
 {
 	struct clog_event event = {.type = CLOG_EVENT_SOFT,
 				   .u.soft = {.kind = e->u.soft.kind, .data = e->u.soft.data, .len = e->u.soft.len}};
@@ -375,9 +375,9 @@ static void on_soft(struct node *n, const struct node_event *e)
 	if (n->worker)
 		node__worker_gossip(n, e->u.soft.kind, e->u.soft.data, e->u.soft.len);
 	else if (e->u.soft.to)
-		node__serve_gossip(n, e->u.soft.to, e->u.soft.sender, e->u.soft.kind, e->u.soft.data, e->u.soft.len);
+		node__relay_gossip(n, e->u.soft.to, e->u.soft.sender, e->u.soft.kind, e->u.soft.data, e->u.soft.len);
 	else
-		deliver(n, &event);
+		deliver_log_event(n, &event);
 }
 
 static void on_worker_message(struct node *n, const struct node_event *e)
@@ -390,9 +390,9 @@ static void on_worker_message(struct node *n, const struct node_event *e)
 	/* As with the log's actions, what callbacks ask for meanwhile is done afterwards. */
 	n->pumping = true;
 	if (n->worker)
-		node__worker_message(n, e->u.message.sender, m);
+		node__worker_on_message(n, e->u.message.sender, m);
 	else
-		node__serve_message(n, e->u.message.sender, m);
+		node__on_worker_message(n, e->u.message.sender, m);
 	n->pumping = pumping;
 	gantry__worker_message__free_unpacked(m, NULL);
 }
@@ -416,7 +416,7 @@ void node_step(struct node *n, const struct node_event *e)
 		on_disk_done(n, e);
 		break;
 	case NODE_EVENT_LOADS:
-		node__lead_loads(n, &e->u.loads);
+		node__leader_on_loads(n, &e->u.loads);
 		break;
 	case NODE_EVENT_SNAPSHOT_DONE:
 		node__snapshot_done(n, e->u.snapshot_done.index, e->u.snapshot_done.rc);
@@ -432,25 +432,26 @@ void node_step(struct node *n, const struct node_event *e)
 		node__agent_report(n, e->u.report.report);
 		break;
 	case NODE_EVENT_FENCED:
-		if (!node__tie_fenced(n, e->u.fenced.host, e->u.fenced.rc, e->u.fenced.text, e->u.fenced.confirmed_by))
-			node__lead_fenced(n, e->u.fenced.host, e->u.fenced.rc, e->u.fenced.text,
-					  e->u.fenced.confirmed_by);
+		if (!node__tiebreak_on_fenced(n, e->u.fenced.host, e->u.fenced.rc, e->u.fenced.text,
+					      e->u.fenced.confirmed_by))
+			node__leader_on_fenced(n, e->u.fenced.host, e->u.fenced.rc, e->u.fenced.text,
+					       e->u.fenced.confirmed_by);
 		break;
-	case NODE_EVENT_ANSWER:
-		node__recover_answered(n, e->u.answer.node_id, e->u.answer.rc);
-		node__membership_answered(n, e);
+	case NODE_EVENT_REPLY:
+		node__on_recovery_reply(n, e->u.reply.node_id, e->u.reply.rc);
+		node__on_membership_reply(n, e);
 		break;
 	case NODE_EVENT_RECOVER:
 		node__recover(n, e->u.recover.hosts, e->u.recover.n, e->u.recover.cb, e->u.recover.data);
 		break;
 	case NODE_EVENT_SOFT:
-		on_soft(n, e);
+		on_gossip(n, e);
 		break;
 	case NODE_EVENT_WORKER_LINK:
 		if (n->worker)
-			node__worker_link(n, e->u.link.node_id, e->u.link.up);
+			node__worker_on_link(n, e->u.link.node_id, e->u.link.up);
 		else
-			node__serve_link(n, e->u.link.node_id, e->u.link.up, e->u.link.closed);
+			node__on_worker_link(n, e->u.link.node_id, e->u.link.up, e->u.link.closed);
 		break;
 	case NODE_EVENT_WORKER_MESSAGE:
 		on_worker_message(n, e);
@@ -461,10 +462,10 @@ void node_step(struct node *n, const struct node_event *e)
 		break;
 	default:
 		if (!n->worker)
-			on_group(n, e);
+			on_group_event(n, e);
 		break;
 	}
-	pump(n);
+	drain_log_events(n);
 }
 
 /* ---- beginning and end ---------------------------------------------------------------------- */
@@ -481,15 +482,15 @@ struct node *node_new(const struct node_options *options)
 	n->tail = &n->head;
 	n->lead.cold = true;
 	model_init(&n->model);
-	n->model.speaks = options->speaks;
+	n->model.max_level = options->max_level;
 	n->model.own_host = n->host;
 	return n;
 }
 
-int node_install(struct node *n, const uint8_t *snapshot, size_t len, struct err *err)
+int node_load_snapshot(struct node *n, const uint8_t *snapshot, size_t len, struct err *err)
 {
 	assert(!n->clog);
-	return model_install(&n->model, snapshot, len, err);
+	return model_load_snapshot(&n->model, snapshot, len, err);
 }
 
 void node_begin(struct node *n, uint32_t node_id, struct clog_disk_state *disk, bool forgetful, uint64_t now_ms)
@@ -500,12 +501,12 @@ void node_begin(struct node *n, uint32_t node_id, struct clog_disk_state *disk, 
 	n->forgetful = forgetful;
 	n->snapshot_index = disk->snapshot_index;
 	n->agent.gone_since_ms = now_ms;
-	n->clog = clog_new(node_id, disk, model_voters_of);
-	clog_set_level(n->clog, model_speaks(&n->model));
+	n->clog = clog_new(node_id, disk, model_voters_after_command);
+	clog_set_level(n->clog, model_max_feature_level(&n->model));
 	node__check_state(n);
 	node__membership_begin(n);
 	/* Applies what is known to be committed, so that queries work without a quorum. */
-	deliver(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
+	deliver_log_event(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
 }
 
 void node_free(struct node *n)
@@ -513,8 +514,8 @@ void node_free(struct node *n)
 	if (!n)
 		return;
 	while (n->head)
-		queued_free(dequeue(n));
-	node__lead_free(n);
+		queued_event_free(dequeue_event(n));
+	node__leader_free(n);
 	node__agent_free(n);
 	node__worker_free(n);
 	node__serve_free(n);

@@ -46,10 +46,11 @@ enum node_event_type {
 	NODE_EVENT_DISCONNECTED, /* corosync has ended; text: the reason */
 	NODE_EVENT_VIEW,	 /* a new configuration of the group */
 	NODE_EVENT_RING,	 /* node ids whose corosync is in the ring, even if their clusterd does not run */
-	NODE_EVENT_VOTEQUORUM,	 /* the quorum according to corosync; only a quorum device's vote counts (node_tie.c) */
-	NODE_EVENT_MESSAGE,	 /* from the group or over a direct connection */
-	NODE_EVENT_LINK,	 /* a direct connection to another member began or ended */
-	NODE_EVENT_DISK_DONE,	 /* for NODE_ACTION_DISK, in order */
+	NODE_EVENT_VOTEQUORUM, /* the quorum according to corosync; only a quorum device's vote counts (node_tiebreak.c)
+				*/
+	NODE_EVENT_MESSAGE,    /* from the group or over a direct connection */
+	NODE_EVENT_LINK,       /* a direct connection to another member began or ended */
+	NODE_EVENT_DISK_DONE,  /* for NODE_ACTION_DISK, in order */
 	NODE_EVENT_SNAPSHOT_DONE, /* for NODE_ACTION_SNAPSHOT */
 	NODE_EVENT_PROPOSE,
 	NODE_EVENT_SOFT,    /* gossip to send */
@@ -57,7 +58,7 @@ enum node_event_type {
 	NODE_EVENT_REPORT,  /* from this host's agent */
 	NODE_EVENT_FENCED,  /* a fence run ended */
 	NODE_EVENT_LOADS,   /* the loads of all hosts, every DEADLINE_LOADS_MS */
-	NODE_EVENT_ANSWER,  /* to NODE_ACTION_ASK, exactly one each, within 3 s */
+	NODE_EVENT_REPLY,   /* to NODE_ACTION_REQUEST, exactly one each, within 3 s */
 	NODE_EVENT_RECOVER, /* an administrator gives hosts up, so that the others continue without a quorum */
 	/* The connections between workers and members: at most one to each node. Messages keep their order. */
 	NODE_EVENT_WORKER_LINK, /* one began or ended, or NODE_ACTION_WORKER_CONNECT failed */
@@ -151,7 +152,7 @@ struct node_event {
 			Gantry__Host *const *members;
 			size_t n_members;
 			const char *text;
-		} answer;
+		} reply;
 		/* hosts must name every missing host. cb: called exactly once, unless the node is freed before. */
 		struct {
 			char *const *hosts;
@@ -168,8 +169,8 @@ enum node_action_type {
 	NODE_ACTION_SNAPSHOT, /* store the model's state beside the log; older entries may then be removed */
 	NODE_ACTION_FENCE,    /* run the host's fence devices, or only query them (look); at most one run per host */
 	NODE_ACTION_FENCE_CANCEL, /* cancel all runs: this node is no longer the leader */
-	NODE_ACTION_ASK,	  /* ask another host's clusterd over TLS whether this host is still in the cluster
-				     (node_membership_of() there) */
+	NODE_ACTION_REQUEST,	  /* ask another host's clusterd over TLS whether this host is still in the cluster
+				     (node_is_host_expelled() there) */
 	NODE_ACTION_OUT,     /* this host is out: record it on the disk, so that the next start calls node_stop() */
 	NODE_ACTION_RANDOM,  /* fill these bytes with random ones immediately */
 	NODE_ACTION_GOALS,   /* to the agent */
@@ -210,13 +211,13 @@ struct node_action {
 		} snapshot;
 		struct {
 			const Gantry__Host *host;
-			bool look;
+			bool check;
 			bool on; /* switch the host on */
 		} fence;
 		struct {
 			const Gantry__Host *host;
-			const Gantry__CtlMembershipCheck *question;
-		} ask;
+			const Gantry__CtlMembershipCheck *query;
+		} request;
 		struct {
 			uint8_t *data;
 			size_t len;
@@ -264,13 +265,13 @@ struct node_options {
 	void *data;
 	uint64_t snapshot_every; /* applied commands between two snapshots; 0: LIMIT_STORE_SNAPSHOT_EVERY */
 	uint64_t checksum_every; /* applied commands between two comparisons of the state; 0: LIMIT_CHECKSUM_EVERY */
-	uint32_t speaks;	 /* the newest feature level of this program; 0: level_supported() */
+	uint32_t max_level;	 /* the newest feature level of this program; 0: feature_level_supported() */
 };
 
 struct node *node_new(const struct node_options *options);
 void node_free(struct node *n); /* does not answer pending proposals */
-/* Loads the model as of the snapshot on the disk. Call it before node_begin(). Fails like model_install(). */
-int node_install(struct node *n, const uint8_t *snapshot, size_t len, struct err *err);
+/* Loads the model as of the snapshot on the disk. Call it before node_begin(). Fails like model_load_snapshot(). */
+int node_load_snapshot(struct node *n, const uint8_t *snapshot, size_t len, struct err *err);
 /* Starts the log. Takes ownership of disk->entries and disk->voters. forgetful: the log was lost and must not take part
  * in decisions before it has been copied from the others. */
 void node_begin(struct node *n, uint32_t node_id, struct clog_disk_state *disk, bool forgetful, uint64_t now_ms);
@@ -289,18 +290,18 @@ const struct model *node_model(const struct node *n);
 const char *node_host(const struct node *n);
 uint32_t node_id(const struct node *n); /* 0: not started */
 bool node_is_stopped(const struct node *n);
-bool node_is_out(const struct node *n); /* after node_leave() */
+bool node_is_expelled(const struct node *n); /* after node_leave() */
 /* Returns the faults of the state (model_check_state()), as of the start or the last snapshot; "": none. */
 const char *node_faults(const struct node *n);
 /* Returns whether the agent has the goals that follow from the model; true without an agent or quorum. For tests, as it
  * derives all goals again. */
-bool node_goals_are_right(const struct node *n);
+bool node_goals_are_in_sync(const struct node *n);
 /* The same for what the manager keeps between its steps; true unless this node leads. */
-bool node_manager_is_right(const struct node *n);
+bool node_manager_cache_is_valid(const struct node *n);
 bool node_has_log(const struct node *n);
 bool node_is_worker(const struct node *n);
 /* Returns the node id of the member that this worker follows; 0: none. */
-uint32_t node_member(const struct node *n);
+uint32_t node_upstream_member(const struct node *n);
 /* Returns the i-th member that this worker knows; NULL: there are no more, or this node is a member. */
 const Gantry__Host *node_known_member(const struct node *n, size_t i);
 /* Returns zeros (phase IDLE) before the start. A worker returns what its member last said, and NORMAL while it has a
@@ -313,15 +314,15 @@ bool node_is_current(const struct node *n);
  * hanging corosync delivers nothing, and own messages alone do not count. */
 bool node_is_quorate(const struct node *n);
 /* Returns true if this host knows that the asking host is out of the cluster, and appends the reason to why. */
-bool node_membership_of(const struct node *n, const Gantry__CtlMembershipCheck *ask, struct buf *why);
+bool node_is_host_expelled(const struct node *n, const Gantry__CtlMembershipCheck *request, struct buf *why);
 /* Returns true if this host knows that the asking host is a worker. */
-bool node_demoted(const struct node *n, const Gantry__CtlMembershipCheck *ask);
+bool node_is_host_demoted(const struct node *n, const Gantry__CtlMembershipCheck *request);
 /* Returns the time up to which this host knows the cluster's state (wall clock, ms). */
-uint64_t node_current_until(const struct node *n);
-bool node_agent_reports(const struct node *n);
+uint64_t node_last_in_sync_ms(const struct node *n);
+bool node_is_agent_reporting(const struct node *n);
 const Gantry__AgentReport *node_agent_report(const struct node *n); /* NULL: none on this connection yet */
 /* Returns whether the agent will end HA domains because this host has no quorum, and in how many ms. */
-bool node_agent_ends_guests(const struct node *n, uint64_t *ret_ms);
+bool node_agent_will_self_fence(const struct node *n, uint64_t *ret_ms);
 /* Returns the state for users: "normal", "no quorum: 1 of 3 voters is here (hostA); hostB, hostC are missing", ... */
 const char *node_state_text(const struct node *n, struct buf *out);
 /* Returns which hosts keep the cluster below a feature level: "hostB runs 0.2.0, hostC was never seen"; "": none. */

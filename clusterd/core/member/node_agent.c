@@ -41,11 +41,11 @@ static void on_result(void *data, const Gantry__CommandResult *result)
 		return;
 	}
 	if (result->status != GANTRY__STATUS__STATUS_RETRY)
-		node__note(n, NODE_INFO, "what the agent reported was refused: %s", result->text);
+		node__log_message(n, NODE_INFO, "what the agent reported was refused: %s", result->text);
 	r->not_before_ms = n->now_ms + AGENT_REFUSED_MS;
 }
 
-static bool request_known(const struct node_agent *a, const struct buf *body)
+static bool is_request_pending(const struct node_agent *a, const struct buf *body)
 {
 	for (const struct node_agent_request *r = a->requests; r; r = r->next)
 		if (r->body.len == body->len && !memcmp(r->body.data, body->data, body->len))
@@ -53,7 +53,7 @@ static bool request_known(const struct node_agent *a, const struct buf *body)
 	return false;
 }
 
-static void requests_age(struct node *n)
+static void expire_requests(struct node *n)
 {
 	for (struct node_agent_request *r = n->agent.requests, *next; r; r = next) {
 		next = r->next;
@@ -68,7 +68,7 @@ static void propose_once(struct node *n, Gantry__Command *command)
 	struct node_agent_request *r;
 
 	pb_pack(command, &body);
-	if (request_known(&n->agent, &body)) {
+	if (is_request_pending(&n->agent, &body)) {
 		buf_free(&body);
 		return;
 	}
@@ -112,7 +112,7 @@ static void propose_agent_gone(struct node *n)
 
 /* An action may step the node, and so call this function again: the inner call only requests another pass of the outer
  * one. */
-static void evaluate(struct node *n)
+static void evaluate_agent_report(struct node *n)
 {
 	struct node_agent *a = &n->agent;
 
@@ -123,7 +123,7 @@ static void evaluate(struct node *n)
 	a->evaluating = true;
 	do {
 		a->evaluate_again = false;
-		requests_age(n);
+		expire_requests(n);
 		if (!node_is_current(n) || !model_host(&n->model, n->host))
 			break;
 		if (a->report)
@@ -160,17 +160,17 @@ static void send_goals(struct node *n)
 	if (!goals)
 		return;
 	action.u.goals = goals;
-	node__act(n, &action);
+	node__emit_action(n, &action);
 	model_goals_view_free(goals);
 	/* The report refers to the previous goals. */
 	if (a->report)
 		a->report->untaken_index = 0;
 }
 
-bool node_goals_are_right(const struct node *n)
+bool node_goals_are_in_sync(const struct node *n)
 {
 	return !may_send_goals(n) || !node_is_current(n) ||
-	       goals_sent_are_right(&n->agent.goals_sent, &n->model, n->host);
+	       goals_sent_are_in_sync(&n->agent.goals_sent, &n->model, n->host);
 }
 
 static void send_quorum(struct node *n)
@@ -185,10 +185,10 @@ static void send_quorum(struct node *n)
 	if (n->agent.sent_quorate)
 		n->agent.quorate_ms = n->now_ms;
 	action.u.quorum.epoch = st.epoch;
-	node__act(n, &action);
+	node__emit_action(n, &action);
 }
 
-bool node_agent_ends_guests(const struct node *n, uint64_t *ret_ms)
+bool node_agent_will_self_fence(const struct node *n, uint64_t *ret_ms)
 {
 	uint64_t passed = n->now_ms - n->agent.quorate_ms;
 	bool any = false;
@@ -197,14 +197,14 @@ bool node_agent_ends_guests(const struct node *n, uint64_t *ret_ms)
 		return false;
 	for (size_t i = 0; i < n->model.state->n_domains && !any; i++)
 		any = strcmp(n->model.state->domains[i]->host, n->host) == 0 &&
-		      model_ends_without_quorum(&n->model, n->model.state->domains[i]);
+		      model_stops_on_quorum_loss(&n->model, n->model.state->domains[i]);
 	if (any)
 		*ret_ms = passed < DEADLINE_KILL_MS ? DEADLINE_KILL_MS - passed : 0;
 	return any;
 }
 
 /* Most commands concern other hosts. */
-void node__agent_model(struct node *n)
+void node__agent_on_model_change(struct node *n)
 {
 	if (!n->model.touched || !node_is_current(n))
 		return;
@@ -213,14 +213,14 @@ void node__agent_model(struct node *n)
 	if (!n->agent.sent_quorate)
 		send_quorum(n);
 	send_goals(n);
-	evaluate(n);
+	evaluate_agent_report(n);
 }
 
-void node__agent_membership(struct node *n)
+void node__agent_on_membership(struct node *n)
 {
 	n->model.touched = true;
 	send_quorum(n);
-	node__agent_model(n);
+	node__agent_on_model_change(n);
 }
 
 void node__agent_tick(struct node *n)
@@ -231,7 +231,7 @@ void node__agent_tick(struct node *n)
 	send_quorum(n);
 	/* A new report and each change of the model were evaluated before; only refused proposals remain. */
 	if (!n->agent.report || n->agent.requests)
-		evaluate(n);
+		evaluate_agent_report(n);
 }
 
 /* ---- the connection --------------------------------------------------------------- */
@@ -247,7 +247,7 @@ void node__agent_connected(struct node *n, bool connected)
 		a->gone_since_ms = n->now_ms;
 	a->connected = connected;
 	/* A new connection needs all goals. */
-	goals_sent_forget(&a->goals_sent);
+	goals_sent_clear(&a->goals_sent);
 	if (!connected)
 		return;
 	send_quorum(n);
@@ -266,7 +266,7 @@ void node__agent_report(struct node *n, Gantry__AgentReport *report)
 	a->report = report;
 	if (report->host)
 		report->host->agent_connected = true;
-	evaluate(n);
+	evaluate_agent_report(n);
 }
 
 void node__agent_free(struct node *n)
@@ -282,5 +282,5 @@ void node__agent_free(struct node *n)
 	if (a->report)
 		gantry__agent_report__free_unpacked(a->report, NULL);
 	a->report = NULL;
-	goals_sent_forget(&a->goals_sent);
+	goals_sent_clear(&a->goals_sent);
 }

@@ -16,13 +16,13 @@
 /* index and hash, in little endian on all hosts. */
 #define CHECKSUM_BYTES 16
 
-static uint64_t mix(uint64_t h, uint64_t v)
+static uint64_t hash_add(uint64_t h, uint64_t v)
 {
 	h = (h ^ v) * 1099511628211ull;
 	return h ^ h >> 29;
 }
 
-static uint64_t mix_text(uint64_t h, const char *text)
+static uint64_t hash_add_text(uint64_t h, const char *text)
 {
 	for (; *text; text++)
 		h = (h ^ (uint8_t)*text) * 1099511628211ull;
@@ -35,12 +35,13 @@ static uint64_t owners_hash(const Gantry__ClusterModel *s, uint64_t h)
 	for (size_t i = 0; i < s->n_domains; i++) {
 		const Gantry__Domain *d = s->domains[i];
 
-		h = mix(h, d->id ^ (uint64_t)d->state << 32 ^ (uint64_t)d->goal << 40);
-		h = mix(h, d->generation ^ d->task_id << 32);
-		h = mix_text(mix(h, d->state_since_ms), d->host);
+		h = hash_add(h, d->id ^ (uint64_t)d->state << 32 ^ (uint64_t)d->goal << 40);
+		h = hash_add(h, d->generation ^ d->task_id << 32);
+		h = hash_add_text(hash_add(h, d->state_since_ms), d->host);
 	}
 	for (size_t i = 0; i < s->n_volumes; i++)
-		h = mix_text(mix(h, s->volumes[i]->task_id << 8 ^ (uint64_t)s->volumes[i]->state), s->volumes[i]->host);
+		h = hash_add_text(hash_add(h, s->volumes[i]->task_id << 8 ^ (uint64_t)s->volumes[i]->state),
+				  s->volumes[i]->host);
 	return h;
 }
 
@@ -83,23 +84,23 @@ static uint64_t state_hash(const struct model *m, bool whole, size_t *len)
 	Gantry__Task **running = mem_alloc((view.n_tasks + 1) * sizeof(*running));
 	char **others = mem_alloc((view.n_hosts + view.n_tasks + view.n_domains) * sizeof(texts));
 	struct buf packed = {0};
-	uint64_t h = 14695981039346656037ull, word;
+	uint64_t h = 14695981039346656037ull, chunk;
 	size_t i = 0, n_running = 0;
 
 	for (size_t k = 0; k < view.n_tasks; k++) {
 		if (view.tasks[k]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
 			running[n_running++] = view.tasks[k];
 		else
-			h = mix(h, view.tasks[k]->id ^ (uint64_t)view.tasks[k]->state << 40 ^
-					   view.tasks[k]->ended_ms << 8);
+			h = hash_add(h, view.tasks[k]->id ^ (uint64_t)view.tasks[k]->state << 40 ^
+						view.tasks[k]->ended_ms << 8);
 	}
 	view.tasks = running;
 	view.n_tasks = n_running;
 	for (size_t k = 0; k < view.n_events; k++)
-		h = mix(h, view.events[k]->id ^ view.events[k]->time_ms << 20);
+		h = hash_add(h, view.events[k]->id ^ view.events[k]->time_ms << 20);
 	for (size_t k = 0; k < view.n_requests; k++)
-		h = mix(h, view.requests[k]->seq ^ (uint64_t)view.requests[k]->result->status << 40 ^
-				   view.requests[k]->result->log_index << 8);
+		h = hash_add(h, view.requests[k]->seq ^ (uint64_t)view.requests[k]->result->status << 40 ^
+					view.requests[k]->result->log_index << 8);
 	view.n_events = view.n_requests = 0;
 	if (!whole) {
 		h = owners_hash(&view, h);
@@ -110,9 +111,9 @@ static uint64_t state_hash(const struct model *m, bool whole, size_t *len)
 	pb_pack(&view, &packed);
 	swap_texts(&view, others);
 	*len = packed.len;
-	for (; i + sizeof(word) <= packed.len; i += sizeof(word)) {
-		memcpy(&word, packed.data + i, sizeof(word));
-		h = mix(h, word);
+	for (; i + sizeof(chunk) <= packed.len; i += sizeof(chunk)) {
+		memcpy(&chunk, packed.data + i, sizeof(chunk));
+		h = hash_add(h, chunk);
 	}
 	for (; i < packed.len; i++)
 		h = (h ^ packed.data[i]) * 1099511628211ull;
@@ -146,25 +147,25 @@ static const uint64_t *own_hash(const struct node_checksum *a, uint64_t index)
 }
 
 /* Returns how many voters have sent this hash (hash NULL: any hash) for this entry, including this node. */
-static size_t count_claims(const struct node *n, uint64_t index, const uint64_t *hash, uint64_t own)
+static size_t count_hash_votes(const struct node *n, uint64_t index, const uint64_t *hash, uint64_t own)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	size_t votes = 0;
 
 	for (size_t i = 0; i < s->n_voters; i++) {
-		bool says = s->voters[i] == n->node_id && (!hash || own == *hash);
+		bool agrees = s->voters[i] == n->node_id && (!hash || own == *hash);
 
-		for (size_t k = 0; k < ARRAY_SIZE(n->checksum.claims) && !says; k++) {
+		for (size_t k = 0; k < ARRAY_SIZE(n->checksum.claims) && !agrees; k++) {
 			const struct node_checksum_claim *c = &n->checksum.claims[k];
 
-			says = c->index == index && c->node_id == s->voters[i] && (!hash || c->hash == *hash);
+			agrees = c->index == index && c->node_id == s->voters[i] && (!hash || c->hash == *hash);
 		}
-		votes += says;
+		votes += agrees;
 	}
 	return votes;
 }
 
-static void compare(struct node *n, const struct node_checksum_claim *claim)
+static void compare_checksums(struct node *n, const struct node_checksum_claim *claim)
 {
 	const uint64_t *own = own_hash(&n->checksum, claim->index);
 	const Gantry__Host *h = model_host_by_node(&n->model, claim->node_id);
@@ -173,16 +174,16 @@ static void compare(struct node *n, const struct node_checksum_claim *claim)
 
 	if (!own || *own == claim->hash || n->stopped)
 		return;
-	ours = count_claims(n, claim->index, own, *own);
-	theirs = count_claims(n, claim->index, &claim->hash, *own);
-	node__note(n, NODE_ERROR,
-		   "the state of host %s differs from ours as of command %" PRIu64 " (%016" PRIx64 ", ours %016" PRIx64
-		   ")",
-		   h ? h->name : "?", claim->index, claim->hash, *own);
+	ours = count_hash_votes(n, claim->index, own, *own);
+	theirs = count_hash_votes(n, claim->index, &claim->hash, *own);
+	node__log_message(n, NODE_ERROR,
+			  "the state of host %s differs from ours as of command %" PRIu64 " (%016" PRIx64
+			  ", ours %016" PRIx64 ")",
+			  h ? h->name : "?", claim->index, claim->hash, *own);
 	if (ours >= quorum)
 		return;
 	/* Members that have not sent a hash yet may still agree with this one. */
-	if (theirs < quorum && count_claims(n, claim->index, NULL, 0) < n->model.state->n_voters)
+	if (theirs < quorum && count_hash_votes(n, claim->index, NULL, 0) < n->model.state->n_voters)
 		return;
 	snprintf(why, sizeof(why),
 		 "its state differs from that of %s as of command %" PRIu64
@@ -207,7 +208,7 @@ bool node__checksum_differs(const struct node *n, uint64_t index, uint64_t hash)
 	return own && *own != hash;
 }
 
-void node__checksum_heard(struct node *n, uint32_t sender, const uint8_t *data, size_t len)
+void node__on_peer_checksum(struct node *n, uint32_t sender, const uint8_t *data, size_t len)
 {
 	struct node_checksum *a = &n->checksum;
 	struct node_checksum_claim *claim = &a->claims[a->next_claim];
@@ -216,10 +217,10 @@ void node__checksum_heard(struct node *n, uint32_t sender, const uint8_t *data, 
 		return;
 	a->next_claim = (a->next_claim + 1) % ARRAY_SIZE(a->claims);
 	*claim = (struct node_checksum_claim){.node_id = sender, .index = get64(data), .hash = get64(data + 8)};
-	compare(n, claim);
+	compare_checksums(n, claim);
 }
 
-void node__checksum_applied(struct node *n, bool epoch_start)
+void node__checksum_after_apply(struct node *n, bool epoch_start)
 {
 	struct clog_event event = {.type = CLOG_EVENT_SOFT};
 	struct node_checksum *a = &n->checksum;
@@ -241,7 +242,7 @@ void node__checksum_applied(struct node *n, bool epoch_start)
 	node__log_enqueue(n, &event);
 	for (size_t i = 0; i < ARRAY_SIZE(a->claims); i++)
 		if (a->claims[i].index == index)
-			compare(n, &a->claims[i]);
+			compare_checksums(n, &a->claims[i]);
 }
 
 /* Reports faults of the state. They are bugs that all members share, so none steps out. */
@@ -252,7 +253,7 @@ void node__check_state(struct node *n)
 	free(n->faults);
 	n->faults = model_check_state(&n->model, &faults) ? str_dup(buf_str(&faults)) : NULL;
 	if (n->faults)
-		node__note(n, NODE_ERROR, "the cluster's state breaks its own rules, which is a bug of gantry: %s",
-			   n->faults);
+		node__log_message(n, NODE_ERROR,
+				  "the cluster's state breaks its own rules, which is a bug of gantry: %s", n->faults);
 	buf_free(&faults);
 }

@@ -5,10 +5,10 @@
  *   node_snapshot.c    applies entries and snapshots to the model, and takes snapshots
  *   node_propose.c     commands of this node and their answers
  *   node_schedule.c    questions to the planner before a command is proposed
- *   node_lead.c        the leader's tasks: the manager, new voters
+ *   node_leader.c        the leader's tasks: the manager, new voters
  *   node_agent.c       goals and heartbeats for this host's agent, commands that its reports require
  *   node_checksum.c    compares the members' states
- *   node_tie.c         exactly half of the voters are present
+ *   node_tiebreak.c         exactly half of the voters are present
  *   node_level.c       the feature level that all hosts support
  *   node_membership.c  whether this host is still in the cluster
  *   node_recover.c     most hosts are permanently lost
@@ -67,7 +67,7 @@ struct node_lead {
 	size_t n_seen;
 	bool ring_seen;	 /* all hosts of the present ring are in `seen` */
 	uint32_t adding; /* node id of the host that is getting or losing its vote; 0: none */
-	uint64_t layout; /* model_layout() when the workers were last compared with the model */
+	uint64_t layout; /* model_layout_version() when the workers were last compared with the model */
 	uint64_t add_not_before_ms, leaving_until_ms, raise_not_before_ms, due_ms;
 	struct node_fenced *fenced; /* completed runs, for the manager */
 	size_t n_fenced;
@@ -129,26 +129,26 @@ struct node_tie {
 	size_t n_seen;
 	char failure[ERR_TEXT_MAX]; /* of the last fence run */
 	bool noted, given;
-	bool looked, looking;  /* the fence device was asked whether the others are off */
-	uint64_t look_took_ms; /* time until it answered that they are on */
+	bool checked, checking; /* the fence device was asked whether the others are off */
+	uint64_t check_took_ms; /* time until it answered that they are on */
 	struct {
 		bool known, quorate, device_configured, device_votes;
 	} corosync;
 };
 
 struct node_membership {
-	bool silent;		       /* this process has just started and sends nothing to the group yet */
-	uint32_t asked[LIMIT_MEMBERS]; /* have not answered yet */
-	size_t n_asked;
-	uint64_t began_ms, asked_ms;
+	bool silent;			   /* this process has just started and sends nothing to the group yet */
+	uint32_t requested[LIMIT_MEMBERS]; /* have not answered yet */
+	size_t n_requested;
+	uint64_t began_ms, requested_ms;
 };
 
 struct node_recover {
 	proposal_cb cb; /* NULL: no recovery is in progress */
 	void *data;
 	uint32_t hosts[LIMIT_MEMBERS],
-		asked[LIMIT_MEMBERS]; /* hosts that were given up; those of them that may still answer */
-	size_t n_hosts, n_asked;
+		requested[LIMIT_MEMBERS]; /* hosts that were given up; those of them that may still answer */
+	size_t n_hosts, n_requested;
 	uint64_t time_ms, until_ms, try_ms;
 };
 
@@ -157,12 +157,12 @@ struct node_served {
 	uint32_t node_id;
 	uint32_t link_no; /* tells its proposals from those of earlier connections */
 	bool listens;
-	uint64_t asked_ms; /* when its last ping of any kind arrived */
-	bool knows_more;   /* than this member's log has, according to that ping */
-	uint64_t heard_ms; /* when its last recent ping arrived that said it follows; 0: none */
-	uint64_t ping_ms;  /* that ping's sent_ms */
-	bool pinged;	   /* since the last roster */
-	uint64_t applied;  /* according to that ping */
+	uint64_t requested_ms; /* when its last ping of any kind arrived */
+	bool knows_more;       /* than this member's log has, according to that ping */
+	uint64_t heard_ms;     /* when its last recent ping arrived that said it follows; 0: none */
+	uint64_t ping_ms;      /* that ping's sent_ms */
+	bool pinged;	       /* since the last roster */
+	uint64_t applied;      /* according to that ping */
 	/* What it is sent: entries from `next` on, or else the snapshot once it is its turn. */
 	uint64_t next;
 	bool needs_snapshot, gets_snapshot;
@@ -170,7 +170,7 @@ struct node_served {
 	size_t bytes; /* of the entries from `mark` on */
 	uint64_t mark;
 	/* The ping that is in the rosters from this serial on (0: none), and the newest one that has earned a lease. */
-	uint64_t asked_serial, asked_ping_ms;
+	uint64_t requested_serial, requested_ping_ms;
 	uint64_t lease_ms, lease_index;
 };
 
@@ -225,7 +225,7 @@ struct node_ids {
 struct node_member_link {
 	Gantry__Host *host; /* node id, name and address */
 	enum { UNLINKED, CONNECTING, LINKED } link;
-	uint64_t tried_ms, answered_ms;
+	uint64_t tried_ms, replied_ms;
 	uint64_t pong_ms; /* on its clock */
 };
 
@@ -237,7 +237,7 @@ struct node_lease_offer {
 struct node_worker {
 	struct node_member_link members[LIMIT_MEMBERS];
 	size_t n_members;
-	uint64_t layout; /* model_layout() when they were taken from the model */
+	uint64_t layout; /* model_layout_version() when they were taken from the model */
 	uint32_t followed;
 	Gantry__WorkerPong *pong; /* the newest one of the member that it follows or followed; NULL: none */
 	bool serves;
@@ -295,74 +295,76 @@ struct node {
 
 /* ---- node_snapshot.c */
 /* Returns the result, which the caller owns, or NULL if this node has stepped out. */
-Gantry__CommandResult *node__apply(struct node *n, uint64_t index, uint64_t epoch, const uint8_t *command, size_t len);
-void node__install(struct node *n, const uint8_t *data, size_t len);
+Gantry__CommandResult *node__apply_entry(struct node *n, uint64_t index, uint64_t epoch, const uint8_t *command,
+					 size_t len);
+void node__install_snapshot(struct node *n, const uint8_t *data, size_t len);
 /* Answers CLOG_ACTION_NEED_SNAPSHOT. */
-void node__give_snapshot(struct node *n);
-void node__snapshot_applied(struct node *n);
+void node__provide_snapshot(struct node *n);
+void node__snapshot_after_apply(struct node *n);
 void node__snapshot_tick(struct node *n);
 void node__snapshot_done(struct node *n, uint64_t index, int rc);
 
 /* ---- node_worker.c */
 void node__worker_tick(struct node *n);
-void node__worker_link(struct node *n, uint32_t member, bool up);
-void node__worker_message(struct node *n, uint32_t member, const Gantry__WorkerMessage *m);
+void node__worker_on_link(struct node *n, uint32_t member, bool up);
+void node__worker_on_message(struct node *n, uint32_t member, const Gantry__WorkerMessage *m);
 bool node__worker_can_propose(const struct node *n);
 void node__worker_propose(struct node *n, const struct proposal *p);
 void node__worker_gossip(struct node *n, uint32_t kind, const uint8_t *data, size_t len);
 void node__worker_listen(struct node *n);
 /* A former member has named these. */
-void node__worker_told(struct node *n, Gantry__Host *const *members, size_t count);
-void node__worker_text(const struct node *n, struct buf *out);
+void node__worker_add_members(struct node *n, Gantry__Host *const *members, size_t count);
+void node__worker_state_text(const struct node *n, struct buf *out);
 void node__worker_free(struct node *n);
 
 /* ---- node_serve.c */
 void node__serve_tick(struct node *n);
-void node__serve_link(struct node *n, uint32_t worker, bool up, bool closed);
-void node__serve_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m);
+void node__on_worker_link(struct node *n, uint32_t worker, bool up, bool closed);
+void node__on_worker_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m);
 /* Sends the command that was just applied to the workers that wait for it. */
-void node__serve_applied(struct node *n);
+void node__stream_to_workers(struct node *n);
 /* Answers a command that was committed (result) or dropped (rc). Returns false if it is not a worker's. */
-bool node__serve_answer(struct node *n, uint64_t cookie, const Gantry__CommandResult *result, int rc);
+bool node__reply_to_worker(struct node *n, uint64_t cookie, const Gantry__CommandResult *result, int rc);
 enum node_knows { NODE_KNOWS_UNHEARD, NODE_KNOWS_MORE, NODE_KNOWS_NO_MORE };
 /* Returns whether a worker knows of commands that this member's log lacks. */
-enum node_knows node__serve_knows(const struct node *n, uint32_t worker);
+enum node_knows node__check_worker_ahead(const struct node *n, uint32_t worker);
 void node__serve_free(struct node *n);
 
 /* ---- node_roster.c */
 /* For arrays that are sorted by the node id with which each item begins. Returns NULL if there is no such item. */
-void *node__find(const void *items, size_t n, size_t size, uint32_t node_id);
-/* Returns a new item, zero except for its id. The array must have room for it. */
-void *node__insert(void *items, size_t n, size_t size, uint32_t node_id);
+void *node__find_by_id(const void *items, size_t n, size_t size, uint32_t node_id);
+/* Returns a new item, zero except for its id. The array must have capacity for it. */
+void *node__insert_by_id(void *items, size_t n, size_t size, uint32_t node_id);
 bool node__roster_is_due(struct node *n);
 /* echoes: whether it acknowledges the rosters of the other members. */
 void node__roster_send(struct node *n, bool echoes);
-void node__roster_heard(struct node *n, uint32_t sender, const uint8_t *data, size_t len);
+void node__on_roster(struct node *n, uint32_t sender, const uint8_t *data, size_t len);
 /* Adds to the next roster. */
 void node__roster_gossip(struct node *n, uint32_t worker, const Gantry__WorkerGossip *gossip);
 void node__roster_closed(struct node *n, uint32_t worker);
 /* Returns whether a quorum and the leader have lately heard this member's rosters. */
 bool node__roster_is_confirmed(const struct node *n);
 /* Returns whether the host follows as a worker, and has applied the last change of its state. */
-bool node__roster_is_back(const struct node *n, const Gantry__Host *h);
+bool node__has_worker_rejoined(const struct node *n, const Gantry__Host *h);
 /* For a new leader: awaits the workers that are online, lost or being fenced. */
 void node__roster_await(struct node *n);
 /* Updates the presence of each worker. Returns whether any has changed. */
-bool node__roster_review(struct node *n);
+bool node__update_worker_presence(struct node *n);
 /* Returns these ids, followed by the workers of at least this presence. The caller frees .ids. */
-struct node_ids node__roster_with(const struct node *n, const uint32_t *ids, size_t count, enum node_presence least);
+struct node_ids node__ids_with_workers(const struct node *n, const uint32_t *ids, size_t count,
+				       enum node_presence least);
 /* The same with the workers that were seen since the quorum formed. */
-struct node_ids node__roster_with_seen(const struct node *n, const uint32_t *ids, size_t count);
+struct node_ids node__ids_with_seen_workers(const struct node *n, const uint32_t *ids, size_t count);
 void node__roster_forget_seen(struct node *n);
 void node__roster_free(struct node *n);
 
 /* ---- node_ring.c */
-void node__ring(struct node *n, const struct node_event *e);
+void node__on_ring_change(struct node *n, const struct node_event *e);
 /* The corosync of this node has ended; its host still runs. */
 void node__corosync_ended(struct node *n, uint32_t node_id);
 
 /* ---- node_schedule.c */
-bool node__asks_planner(const Gantry__Command *c, unsigned by);
+bool node__needs_planner(const Gantry__Command *c, unsigned by);
 /* Fills in what the command leaves open. Returns false if that fails; the proposal has then been answered. */
 bool node__schedule(struct node *n, struct proposal *p);
 
@@ -371,22 +373,23 @@ bool node__schedule(struct node *n, struct proposal *p);
 void node__propose(struct node *n, unsigned by, Gantry__Command *command, bool patient, proposal_cb cb, void *data,
 		   bool free_data);
 /* Sends or refuses waiting proposals after the membership has changed. */
-void node__proposals_review(struct node *n);
+void node__dispatch_proposals(struct node *n);
 bool node__proposals_wait(const struct node *n);
 
-/* ---- node_lead.c */
-void node__lead_model(struct node *n);
-void node__lead_membership(struct node *n);
-void node__lead_tick(struct node *n);
-void node__lead_fenced(struct node *n, const char *host, int rc, const char *text, Gantry__FenceMethod confirmed_by);
-void node__lead_loads(struct node *n, const struct planner_loads *loads);
+/* ---- node_leader.c */
+void node__leader_on_model(struct node *n);
+void node__leader_on_membership(struct node *n);
+void node__leader_tick(struct node *n);
+void node__leader_on_fenced(struct node *n, const char *host, int rc, const char *text,
+			    Gantry__FenceMethod confirmed_by);
+void node__leader_on_loads(struct node *n, const struct planner_loads *loads);
 /* Tells the manager of the workers that have come or gone. Returns false if this node cannot act as the leader now. */
-bool node__lead_workers(struct node *n);
-void node__lead_free(struct node *n);
+bool node__leader_on_workers(struct node *n);
+void node__leader_free(struct node *n);
 
 /* ---- node_agent.c */
-void node__agent_model(struct node *n);
-void node__agent_membership(struct node *n);
+void node__agent_on_model_change(struct node *n);
+void node__agent_on_membership(struct node *n);
 void node__agent_tick(struct node *n);
 void node__agent_connected(struct node *n, bool connected);
 void node__agent_report(struct node *n, Gantry__AgentReport *report);
@@ -394,42 +397,43 @@ void node__agent_free(struct node *n);
 
 /* ---- node_checksum.c */
 /* Called after each applied command. */
-void node__checksum_applied(struct node *n, bool epoch_start);
+void node__checksum_after_apply(struct node *n, bool epoch_start);
 /* Reports faults of the state and keeps them for node_faults(). */
 void node__check_state(struct node *n);
 /* Returns this node's newest hash, and its index in ret_index; 0: none. */
 uint64_t node__checksum_newest(const struct node *n, uint64_t *ret_index);
 /* Returns whether this node has another hash for that entry. */
 bool node__checksum_differs(const struct node *n, uint64_t index, uint64_t hash);
-void node__checksum_heard(struct node *n, uint32_t sender, const uint8_t *data, size_t len);
+void node__on_peer_checksum(struct node *n, uint32_t sender, const uint8_t *data, size_t len);
 
 /* ---- node_level.c */
 /* Returns the level that every host of the cluster supports, including those that are off, if it is higher than the
  * cluster's; otherwise 0. */
-uint32_t node__level_next(const struct node *n);
+uint32_t node__next_feature_level(const struct node *n);
 
-/* ---- node_tie.c */
-void node__tie_membership(struct node *n);
-void node__tie_ring(struct node *n);
-void node__tie_tick(struct node *n);
-enum node_tie_wait node__tie_waits_for(const struct node *n, const struct clog_status *st);
-/* Returns true if node_tie.c requested this run. */
-bool node__tie_fenced(struct node *n, const char *host, int rc, const char *text, Gantry__FenceMethod confirmed_by);
+/* ---- node_tiebreak.c */
+void node__tiebreak_on_membership(struct node *n);
+void node__tiebreak_on_ring(struct node *n);
+void node__tiebreak_tick(struct node *n);
+enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct clog_status *st);
+/* Returns true if node_tiebreak.c requested this run. */
+bool node__tiebreak_on_fenced(struct node *n, const char *host, int rc, const char *text,
+			      Gantry__FenceMethod confirmed_by);
 /* An administrator confirms that a host is off, while no quorum can record it in the log. */
-void node__tie_confirm(struct node *n, const char *host);
+void node__tiebreak_confirm_off(struct node *n, const char *host);
 
 /* ---- node_membership.c */
 void node__membership_begin(struct node *n);
-void node__remember(struct node *n);
-void node__membership_ring(struct node *n);
+void node__mark_log_complete(struct node *n);
+void node__membership_on_ring(struct node *n);
 void node__membership_tick(struct node *n);
-void node__membership_answered(struct node *n, const struct node_event *e);
+void node__on_membership_reply(struct node *n, const struct node_event *e);
 void node__change_role(struct node *n);
-void node__ask(struct node *n, const Gantry__Host *host);
+void node__query_membership(struct node *n, const Gantry__Host *host);
 
 /* ---- node_recover.c */
 void node__recover(struct node *n, char *const *hosts, size_t n_hosts, proposal_cb cb, void *data);
-void node__recover_answered(struct node *n, uint32_t node_id, int rc);
+void node__on_recovery_reply(struct node *n, uint32_t node_id, int rc);
 void node__recover_tick(struct node *n);
 
 /* ---- node_status_text.c */
@@ -437,22 +441,23 @@ void node__recover_tick(struct node *n);
 bool node__view_has_quorum(const struct node *n, const struct clog_status *st);
 
 /* ---- node_state.c */
-void node__note(struct node *n, enum node_level level, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
-void node__act(struct node *n, const struct node_action *action);
+void node__log_message(struct node *n, enum node_level level, const char *fmt, ...)
+	__attribute__((format(printf, 3, 4)));
+void node__emit_action(struct node *n, const struct node_action *action);
 /* Queues a copy of an event for the log, which gets it before node_step() returns. Does nothing without a log. */
 void node__log_enqueue(struct node *n, const struct clog_event *event);
 bool node__worker_has_lease(const struct node *n);
 struct node_member_link *node__member_link(const struct node_worker *w, uint32_t node_id);
 bool node__member_responds(const struct node *n, const struct node_member_link *m);
-bool node__listed(const uint32_t *list, size_t n, uint32_t node_id);
-void node__committed(struct node *n, uint64_t cookie, const Gantry__CommandResult *result);
-void node__dropped(struct node *n, uint64_t cookie, int rc);
+bool node__contains_id(const uint32_t *list, size_t n, uint32_t node_id);
+void node__on_proposal_committed(struct node *n, uint64_t cookie, const Gantry__CommandResult *result);
+void node__on_proposal_dropped(struct node *n, uint64_t cookie, int rc);
 
 /* ---- node_send.c */
 /* Forwards gossip to a worker. to 0: to all workers that listen. */
-void node__serve_gossip(struct node *n, uint32_t to, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len);
+void node__relay_gossip(struct node *n, uint32_t to, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len);
 /* Passes gossip on to the daemon, and to the workers that listen. */
-void node__gossip_heard(struct node *n, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len);
+void node__on_gossip(struct node *n, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len);
 /* Sends a message between a worker and a member. */
 void node__send_to(struct node *n, uint32_t node_id, const Gantry__WorkerMessage *m, bool may_wait);
 void node__send_packed(struct node *n, uint32_t to, const struct buf *packed, bool may_wait);

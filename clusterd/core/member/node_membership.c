@@ -15,72 +15,72 @@
 #define PLACE_WORKER_MS 4000
 #define PLACE_PATIENCE_MS 5000 /* each question is answered or fails earlier */
 
-static void take_part(struct node *n)
+static void start_voting(struct node *n)
 {
 	n->membership.silent = false;
 	clog_mute(n->clog, n->forgetful);
 }
 
-static void maybe_speak(struct node *n)
+static void maybe_start_voting(struct node *n)
 {
-	if (n->membership.silent && n->n_ring && !n->membership.n_asked)
-		take_part(n);
+	if (n->membership.silent && n->n_ring && !n->membership.n_requested)
+		start_voting(n);
 }
 
 /* The log was copied from the others, or created. */
-void node__remember(struct node *n)
+void node__mark_log_complete(struct node *n)
 {
 	n->forgetful = n->membership.silent = false;
 	clog_mute(n->clog, false);
 }
 
-void node__ask(struct node *n, const Gantry__Host *host)
+void node__query_membership(struct node *n, const Gantry__Host *host)
 {
-	struct node_action a = {.type = NODE_ACTION_ASK};
-	Gantry__CtlMembershipCheck ask = GANTRY__CTL_MEMBERSHIP_CHECK__INIT;
+	struct node_action a = {.type = NODE_ACTION_REQUEST};
+	Gantry__CtlMembershipCheck request = GANTRY__CTL_MEMBERSHIP_CHECK__INIT;
 
-	ask.node_id = n->node_id;
-	ask.name = n->host;
-	ask.commit_index = n->model.state->applied_index;
-	ask.recovery_ms = model_last_recovery(&n->model);
-	a.u.ask.host = host;
-	a.u.ask.question = &ask;
-	node__act(n, &a);
+	request.node_id = n->node_id;
+	request.name = n->host;
+	request.commit_index = n->model.state->applied_index;
+	request.recovery_ms = model_last_recovery(&n->model);
+	a.u.request.host = host;
+	a.u.request.query = &request;
+	node__emit_action(n, &a);
 }
 
-static void ask_once(struct node *n, const Gantry__Host *h)
+static void query_host_once(struct node *n, const Gantry__Host *h)
 {
 	struct node_membership *p = &n->membership;
 
-	if (h->node_id == n->node_id || !derived_is_member(h) || node__listed(n->ring, n->n_ring, h->node_id) ||
-	    node__listed(p->asked, p->n_asked, h->node_id) || p->n_asked == LIMIT_MEMBERS)
+	if (h->node_id == n->node_id || !derived_is_member(h) || node__contains_id(n->ring, n->n_ring, h->node_id) ||
+	    node__contains_id(p->requested, p->n_requested, h->node_id) || p->n_requested == LIMIT_MEMBERS)
 		return;
-	p->asked[p->n_asked++] = h->node_id;
-	node__ask(n, h);
+	p->requested[p->n_requested++] = h->node_id;
+	node__query_membership(n, h);
 }
 
-static void ask_missing(struct node *n)
+static void query_missing_hosts(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 
-	n->membership.asked_ms = n->now_ms;
+	n->membership.requested_ms = n->now_ms;
 	for (size_t i = 0; node_known_member(n, i); i++)
-		ask_once(n, node_known_member(n, i));
+		query_host_once(n, node_known_member(n, i));
 	for (size_t i = 0; !n->worker && i < s->n_hosts; i++)
-		ask_once(n, s->hosts[i]);
+		query_host_once(n, s->hosts[i]);
 }
 
-static bool is_question_due(const struct node *n)
+static bool is_query_due(const struct node *n)
 {
 	const Gantry__Host *own = model_host(&n->model, n->host);
-	uint64_t passed = n->now_ms - n->membership.asked_ms;
+	uint64_t passed = n->now_ms - n->membership.requested_ms;
 
 	if (n->worker)
-		return !node_member(n) && passed >= PLACE_WORKER_MS;
+		return !node_upstream_member(n) && passed >= PLACE_WORKER_MS;
 	/* The others drop a demoted host from corosync.conf at once, and await it only for some seconds. */
 	if (own && (own->demoting || own->worker))
 		return passed >= PLACE_DEMOTED_MS;
-	return n->n_ring && (!n->membership.asked_ms || passed >= PLACE_AGAIN_MS);
+	return n->n_ring && (!n->membership.requested_ms || passed >= PLACE_AGAIN_MS);
 }
 
 void node__change_role(struct node *n)
@@ -88,8 +88,8 @@ void node__change_role(struct node *n)
 	if (n->role_changed)
 		return;
 	n->role_changed = true;
-	node__note(n, NODE_NOTICE, "this host becomes a %s", n->worker ? "member" : "worker");
-	node__act(n, &(struct node_action){.type = NODE_ACTION_ROLE, .u.role.worker = !n->worker});
+	node__log_message(n, NODE_NOTICE, "this host becomes a %s", n->worker ? "member" : "worker");
+	node__emit_action(n, &(struct node_action){.type = NODE_ACTION_ROLE, .u.role.worker = !n->worker});
 }
 
 void node__membership_begin(struct node *n)
@@ -98,17 +98,17 @@ void node__membership_begin(struct node *n)
 
 	/* The model cannot tell: without a snapshot it is built from the log's entries and still empty. */
 	clog_get_status(n->clog, &st);
-	n->membership.silent = st.last_index && !MUTANT(given_up_speaks);
+	n->membership.silent = st.last_index && !MUTANT(expelled_host_votes);
 	n->membership.began_ms = n->now_ms;
 	clog_mute(n->clog, n->forgetful || n->membership.silent);
 }
 
-void node__membership_ring(struct node *n)
+void node__membership_on_ring(struct node *n)
 {
 	if (!n->membership.silent || n->stopped)
 		return;
-	ask_missing(n);
-	maybe_speak(n);
+	query_missing_hosts(n);
+	maybe_start_voting(n);
 }
 
 void node__membership_tick(struct node *n)
@@ -118,44 +118,44 @@ void node__membership_tick(struct node *n)
 	if (n->stopped || (!n->clog && !n->worker))
 		return;
 	if (p->silent && n->now_ms - p->began_ms >= PLACE_PATIENCE_MS)
-		take_part(n);
-	if (is_question_due(n))
-		ask_missing(n);
+		start_voting(n);
+	if (is_query_due(n))
+		query_missing_hosts(n);
 }
 
-void node__membership_answered(struct node *n, const struct node_event *e)
+void node__on_membership_reply(struct node *n, const struct node_event *e)
 {
 	struct node_membership *p = &n->membership;
 
-	for (size_t i = 0; i < p->n_asked; i++)
-		if (p->asked[i] == e->u.answer.node_id)
-			p->asked[i--] = p->asked[--p->n_asked];
+	for (size_t i = 0; i < p->n_requested; i++)
+		if (p->requested[i] == e->u.reply.node_id)
+			p->requested[i--] = p->requested[--p->n_requested];
 	if (n->stopped)
 		return;
 	if (n->worker)
-		node__worker_told(n, e->u.answer.members, e->u.answer.n_members);
-	if (e->u.answer.rc == 0 && e->u.answer.worker && !n->worker) {
+		node__worker_add_members(n, e->u.reply.members, e->u.reply.n_members);
+	if (e->u.reply.rc == 0 && e->u.reply.worker && !n->worker) {
 		node__change_role(n);
 		return;
 	}
-	if (e->u.answer.rc == 0 && e->u.answer.out && !MUTANT(given_up_speaks)) {
+	if (e->u.reply.rc == 0 && e->u.reply.out && !MUTANT(expelled_host_votes)) {
 		char why[2 * ERR_TEXT_MAX];
 
-		snprintf(why, sizeof(why), "%s; " NODE_WAY_BACK, e->u.answer.text);
+		snprintf(why, sizeof(why), "%s; " NODE_WAY_BACK, e->u.reply.text);
 		if (!n->worker)
-			node__act(n, &(struct node_action){.type = NODE_ACTION_OUT});
+			node__emit_action(n, &(struct node_action){.type = NODE_ACTION_OUT});
 		node_leave(n, why);
 		return;
 	}
-	maybe_speak(n);
+	maybe_start_voting(n);
 }
 
-bool node_membership_of(const struct node *n, const Gantry__CtlMembershipCheck *ask, struct buf *why)
+bool node_is_host_expelled(const struct node *n, const Gantry__CtlMembershipCheck *request, struct buf *why)
 {
-	return node_is_quorate(n) && model_is_out(&n->model, ask, why);
+	return node_is_quorate(n) && model_is_host_expelled(&n->model, request, why);
 }
 
-bool node_demoted(const struct node *n, const Gantry__CtlMembershipCheck *ask)
+bool node_is_host_demoted(const struct node *n, const Gantry__CtlMembershipCheck *request)
 {
-	return node_is_quorate(n) && model_is_demoted(&n->model, ask);
+	return node_is_quorate(n) && model_is_demoted(&n->model, request);
 }

@@ -8,7 +8,7 @@ static void send_proposal(struct node *n, struct proposal *p)
 		return;
 	/* A user creates the cluster on this host, so there is no lost log. */
 	if (p->first && n->forgetful)
-		node__remember(n);
+		node__mark_log_complete(n);
 	p->sent = true;
 	if (n->worker) {
 		node__worker_propose(n, p);
@@ -31,7 +31,7 @@ static void refuse_with_state(struct node *n, struct proposal *p, Gantry__Status
 }
 
 /* Decides whether a proposal is sent, waits or is refused. */
-static void review(struct node *n, struct proposal *p)
+static void dispatch_proposal(struct node *n, struct proposal *p)
 {
 	struct clog_status st;
 
@@ -54,14 +54,14 @@ static void review(struct node *n, struct proposal *p)
 	}
 }
 
-void node__proposals_review(struct node *n)
+void node__dispatch_proposals(struct node *n)
 {
 	/* Callbacks may add proposals: find the next one by its cookie. */
 	for (struct proposal *p = proposals_after(&n->proposals, 0); p;) {
 		uint64_t cookie = p->cookie;
 
 		if (!p->sent)
-			review(n, p);
+			dispatch_proposal(n, p);
 		p = proposals_after(&n->proposals, cookie);
 	}
 }
@@ -74,7 +74,7 @@ bool node__proposals_wait(const struct node *n)
 	return false;
 }
 
-static size_t waiting(const struct node *n)
+static size_t count_waiting_proposals(const struct node *n)
 {
 	size_t count = 0;
 
@@ -84,33 +84,34 @@ static size_t waiting(const struct node *n)
 }
 
 /* These commands set the cluster's level and contain it. */
-static bool makes_level(const Gantry__Command *command)
+static bool sets_feature_level(const Gantry__Command *command)
 {
 	return command->body_case == GANTRY__COMMAND__BODY_CLUSTER_INIT ||
 	       command->body_case == GANTRY__COMMAND__BODY_LEVEL_RAISE;
 }
 
-static uint32_t version_of(const struct node *n, const Gantry__Command *command)
+static uint32_t command_version(const struct node *n, const Gantry__Command *command)
 {
 	if (command->body_case == GANTRY__COMMAND__BODY_CLUSTER_INIT)
-		return model_speaks(&n->model);
+		return model_max_feature_level(&n->model);
 	return command->body_case == GANTRY__COMMAND__BODY_LEVEL_RAISE ? command->level_raise->level
 								       : command_level(command);
 }
 
 /* A host that does not know the command would have to leave the cluster, so the command must not get into the log. */
-static void refuse_level(struct node *n, struct proposal *p, uint32_t needed)
+static void refuse_if_unsupported(struct node *n, struct proposal *p, uint32_t needed)
 {
 	struct buf who = {0}, text = {0};
 
 	node_level_text(n, needed, &who);
 	if (who.len)
-		buf_printf(&text, "not yet: %s, and this needs %s on every host", buf_str(&who), level_release(needed));
+		buf_printf(&text, "not yet: %s, and this needs %s on every host", buf_str(&who),
+			   feature_level_first_release(needed));
 	else
 		buf_printf(&text,
 			   "not yet: every host has %s now, and the cluster is about to go over to it; try again in a "
 			   "moment",
-			   level_release(needed));
+			   feature_level_first_release(needed));
 	proposals_refuse(&n->proposals, p, who.len ? STATUS(CONSTRAINT) : STATUS(RETRY), buf_str(&text));
 	buf_free(&who);
 	buf_free(&text);
@@ -120,7 +121,7 @@ static void refuse_proposer(struct node *n, struct proposal *p, const Gantry__Co
 {
 	struct buf text = {0};
 
-	buf_printf(&text, "%s: only %s may propose this", command_says(command), only);
+	buf_printf(&text, "%s: only %s may propose this", command_description(command), only);
 	proposals_refuse(&n->proposals, p, STATUS(PERMISSION), buf_str(&text));
 	buf_free(&text);
 }
@@ -129,9 +130,9 @@ void node__propose(struct node *n, unsigned by, Gantry__Command *command, bool p
 		   bool free_data)
 {
 	struct proposal *p = proposals_add(&n->proposals);
-	const char *only = command_only_by(command, by);
+	const char *only = command_required_proposer(command, by);
 
-	command->version = version_of(n, command);
+	command->version = command_version(n, command);
 	command->proposer = n->node_id;
 	command->time_ms = n->wall_ms;
 	pb_pack(command, &p->packed);
@@ -140,17 +141,17 @@ void node__propose(struct node *n, unsigned by, Gantry__Command *command, bool p
 	p->free_data = free_data;
 	p->patient = patient;
 	p->repeatable = command->client[0] && command->seq;
-	p->asks = node__asks_planner(command, by);
+	p->needs_planner = node__needs_planner(command, by);
 	p->first = command->body_case == GANTRY__COMMAND__BODY_CLUSTER_INIT;
 	p->deadline_ms = n->now_ms + NODE_HOLD_MS;
-	if (waiting(n) > LIMIT_NODE_WAITING)
+	if (count_waiting_proposals(n) > LIMIT_NODE_WAITING)
 		p->patient = false;
 	if (patient && !n->worker && command->body_case == GANTRY__COMMAND__BODY_FENCE_CONFIRM)
-		node__tie_confirm(n, command->fence_confirm->host);
+		node__tiebreak_confirm_off(n, command->fence_confirm->host);
 	if (only)
 		refuse_proposer(n, p, command, only);
-	else if (command->version > model_level(&n->model) && !makes_level(command) && !n->worker)
-		refuse_level(n, p, command->version);
+	else if (command->version > model_feature_level(&n->model) && !sets_feature_level(command) && !n->worker)
+		refuse_if_unsupported(n, p, command->version);
 	else
-		review(n, p);
+		dispatch_proposal(n, p);
 }

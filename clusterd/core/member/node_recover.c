@@ -1,8 +1,8 @@
 /* Most hosts are permanently lost, and an administrator lets the others continue without a quorum. Commands that the
  * lost hosts acknowledged since the last contact are lost, so the administrator must name each host to give up. None of
  * them may be alive: their corosyncs are not in the ring, and no clusterd answers at their addresses. The rest works as
- * with half of the voters (node_tie.c): the present hosts decide the log and become its voters. Hosts that were given
- * up cannot return with their old log (node_membership.c) and have to join again. */
+ * with half of the voters (node_tiebreak.c): the present hosts decide the log and become its voters. Hosts that were
+ * given up cannot return with their old log (node_membership.c) and have to join again. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -13,7 +13,7 @@
 #define RECOVER_TRY_MS 2000
 #define RECOVER_MAX_MS 30000
 
-static void answer(struct node *n, Gantry__Status status, const char *text)
+static void finish_recovery(struct node *n, Gantry__Status status, const char *text)
 {
 	Gantry__CommandResult result = GANTRY__COMMAND_RESULT__INIT;
 	proposal_cb cb = n->recover.cb;
@@ -24,9 +24,10 @@ static void answer(struct node *n, Gantry__Status status, const char *text)
 	cb(n->recover.data, &result);
 }
 
-static void refuse(struct node *n, Gantry__Status status, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+static void refuse_recovery(struct node *n, Gantry__Status status, const char *fmt, ...)
+	__attribute__((format(printf, 3, 4)));
 
-static void refuse(struct node *n, Gantry__Status status, const char *fmt, ...)
+static void refuse_recovery(struct node *n, Gantry__Status status, const char *fmt, ...)
 {
 	char text[ERR_TEXT_MAX];
 	va_list args;
@@ -34,35 +35,39 @@ static void refuse(struct node *n, Gantry__Status status, const char *fmt, ...)
 	va_start(args, fmt);
 	vsnprintf(text, sizeof(text), fmt, args);
 	va_end(args);
-	answer(n, status, text);
+	finish_recovery(n, status, text);
 }
 
-static bool is_missing(const struct clog_status *st, const Gantry__Host *h)
+static bool is_member_missing(const struct clog_status *st, const Gantry__Host *h)
 {
-	return derived_is_member(h) && !node__listed(st->members, st->n_members, h->node_id);
+	return derived_is_member(h) && !node__contains_id(st->members, st->n_members, h->node_id);
 }
 
 /* Refuses if this host cannot continue without the others; returns true if it has answered. */
-static bool refuse_here(struct node *n, const struct clog_status *st)
+static bool refuse_if_unrecoverable(struct node *n, const struct clog_status *st)
 {
 	struct buf text = {0};
 	bool refused = true;
 
 	node_state_text(n, &text);
 	if (node_is_current(n))
-		refuse(n, STATUS(CONSTRAINT),
-		       "the cluster has its quorum and needs no recovery; a host that is gone for good is taken out "
-		       "with 'clusterctl host delete'");
+		refuse_recovery(
+			n, STATUS(CONSTRAINT),
+			"the cluster has its quorum and needs no recovery; a host that is gone for good is taken out "
+			"with 'clusterctl host delete'");
 	else if (n->worker)
-		refuse(n, STATUS(CONSTRAINT), "host %s is a worker and has no log: ask a remaining member", n->host);
+		refuse_recovery(n, STATUS(CONSTRAINT), "host %s is a worker and has no log: ask a remaining member",
+				n->host);
 	else if (n->stopped || !st->n_voters || !st->n_members)
-		refuse(n, STATUS(UNAVAILABLE), "host %s cannot continue: %.400s", n->host, buf_str(&text));
+		refuse_recovery(n, STATUS(UNAVAILABLE), "host %s cannot continue: %.400s", n->host, buf_str(&text));
 	else if (n->forgetful)
-		refuse(n, STATUS(CONSTRAINT),
-		       "host %s has lost its log and cannot continue alone: ask another remaining host", n->host);
+		refuse_recovery(n, STATUS(CONSTRAINT),
+				"host %s has lost its log and cannot continue alone: ask another remaining host",
+				n->host);
 	else if (st->phase != CLOG_IDLE)
-		refuse(n, STATUS(RETRY), "enough hosts are here, and agree on the log just now: wait for them (%.400s)",
-		       buf_str(&text));
+		refuse_recovery(n, STATUS(RETRY),
+				"enough hosts are here, and agree on the log just now: wait for them (%.400s)",
+				buf_str(&text));
 	else
 		refused = false;
 	buf_free(&text);
@@ -70,7 +75,7 @@ static bool refuse_here(struct node *n, const struct clog_status *st)
 }
 
 /* Refuses unless the named hosts are exactly those that are missing. */
-static bool refuse_hosts(struct node *n, const struct clog_status *st, char *const *names, size_t n_names)
+static bool refuse_if_wrong_hosts(struct node *n, const struct clog_status *st, char *const *names, size_t n_names)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	struct node_recover *r = &n->recover;
@@ -80,25 +85,26 @@ static bool refuse_hosts(struct node *n, const struct clog_status *st, char *con
 		const Gantry__Host *h = model_host(&n->model, names[i]);
 
 		if (!h) {
-			refuse(n, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'", names[i]);
+			refuse_recovery(n, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'", names[i]);
 			return true;
 		}
 		if (h->worker)
 			continue;
-		if (!is_missing(st, h) || node__listed(n->ring, n->n_ring, h->node_id)) {
-			refuse(n, STATUS(CONSTRAINT), "host '%s' is not gone: its %s is here", h->name,
-			       is_missing(st, h) ? "corosync" : "clusterd");
+		if (!is_member_missing(st, h) || node__contains_id(n->ring, n->n_ring, h->node_id)) {
+			refuse_recovery(n, STATUS(CONSTRAINT), "host '%s' is not gone: its %s is here", h->name,
+					is_member_missing(st, h) ? "corosync" : "clusterd");
 			return true;
 		}
-		if (!node__listed(r->hosts, r->n_hosts, h->node_id) && r->n_hosts < LIMIT_MEMBERS)
+		if (!node__contains_id(r->hosts, r->n_hosts, h->node_id) && r->n_hosts < LIMIT_MEMBERS)
 			r->hosts[r->n_hosts++] = h->node_id;
 	}
 	for (size_t i = 0; i < s->n_hosts; i++) {
-		if (!is_missing(st, s->hosts[i]) || node__listed(r->hosts, r->n_hosts, s->hosts[i]->node_id))
+		if (!is_member_missing(st, s->hosts[i]) ||
+		    node__contains_id(r->hosts, r->n_hosts, s->hosts[i]->node_id))
 			continue;
-		refuse(n, STATUS(CONSTRAINT),
-		       "host '%s' is missing too: bring it back, or name it as well if it is gone for good",
-		       s->hosts[i]->name);
+		refuse_recovery(n, STATUS(CONSTRAINT),
+				"host '%s' is missing too: bring it back, or name it as well if it is gone for good",
+				s->hosts[i]->name);
 		return true;
 	}
 	return false;
@@ -107,39 +113,41 @@ static bool refuse_hosts(struct node *n, const struct clog_status *st, char *con
 /* A worker may have obeyed commands that only the lost members had, and may run domains of which this log knows
  * nothing. So each one must be heard, or be named as off. Those that are named stay in the cluster, and are lost
  * afterwards. */
-static bool refuse_workers(struct node *n, char *const *names, size_t n_names)
+static bool refuse_if_workers_unsafe(struct node *n, char *const *names, size_t n_names)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	struct buf unheard = {0}, ahead = {0};
 
 	for (size_t i = 0; i < s->n_hosts && n->recover.cb; i++) {
 		const char *name = s->hosts[i]->name;
-		enum node_knows knows = node__serve_knows(n, s->hosts[i]->node_id);
-		bool named = pb_string_among(names, n_names, name);
+		enum node_knows knows = node__check_worker_ahead(n, s->hosts[i]->node_id);
+		bool named = pb_strings_contain(names, n_names, name);
 
 		if (!s->hosts[i]->worker)
 			continue;
 		if (knows == NODE_KNOWS_UNHEARD && !named)
 			buf_printf(&unheard, " %s", name);
 		else if (knows != NODE_KNOWS_UNHEARD && named)
-			refuse(n, STATUS(CONSTRAINT), "host '%s' is not gone: its clusterd is here", name);
+			refuse_recovery(n, STATUS(CONSTRAINT), "host '%s' is not gone: its clusterd is here", name);
 		else if (knows == NODE_KNOWS_MORE)
 			buf_printf(&ahead, " %s", name);
 	}
 	if (unheard.len && n->recover.cb)
-		refuse(n, STATUS(CONSTRAINT), "workers are missing too: bring them back, or name those that are off:%s",
-		       buf_str(&unheard));
+		refuse_recovery(n, STATUS(CONSTRAINT),
+				"workers are missing too: bring them back, or name those that are off:%s",
+				buf_str(&unheard));
 	if (ahead.len && n->recover.cb)
-		refuse(n, STATUS(CONSTRAINT),
-		       "workers may run domains by commands that the log of %s lacks: ask another remaining member, or "
-		       "reboot them:%s",
-		       n->host, buf_str(&ahead));
+		refuse_recovery(n, STATUS(CONSTRAINT),
+				"workers may run domains by commands that the log of %s lacks: ask another remaining "
+				"member, or "
+				"reboot them:%s",
+				n->host, buf_str(&ahead));
 	buf_free(&ahead);
 	buf_free(&unheard);
 	return !n->recover.cb;
 }
 
-static void give(struct node *n)
+static void enqueue_recovery(struct node *n)
 {
 	struct clog_event event = {.type = CLOG_EVENT_FENCED};
 	struct node_recover *r = &n->recover;
@@ -167,38 +175,41 @@ void node__recover(struct node *n, char *const *hosts, size_t n_hosts, proposal_
 	r->cb = cb;
 	r->data = data;
 	node_log_status(n, &st);
-	if (refuse_here(n, &st) || refuse_hosts(n, &st, hosts, n_hosts) || refuse_workers(n, hosts, n_hosts))
+	if (refuse_if_unrecoverable(n, &st) || refuse_if_wrong_hosts(n, &st, hosts, n_hosts) ||
+	    refuse_if_workers_unsafe(n, hosts, n_hosts))
 		return;
 	r->time_ms = n->wall_ms;
 	r->until_ms = n->now_ms + RECOVER_MAX_MS;
 	r->try_ms = 0;
-	r->n_asked = r->n_hosts;
-	memcpy(r->asked, r->hosts, r->n_hosts * sizeof(*r->asked));
+	r->n_requested = r->n_hosts;
+	memcpy(r->requested, r->hosts, r->n_hosts * sizeof(*r->requested));
 	for (size_t i = 0; i < r->n_hosts && r->cb; i++)
-		node__ask(n, model_host_by_node(&n->model, r->hosts[i]));
+		node__query_membership(n, model_host_by_node(&n->model, r->hosts[i]));
 }
 
-void node__recover_answered(struct node *n, uint32_t node_id, int rc)
+void node__on_recovery_reply(struct node *n, uint32_t node_id, int rc)
 {
 	const Gantry__Host *h = model_host_by_node(&n->model, node_id);
 	struct node_recover *r = &n->recover;
 
-	if (!r->cb || !h || !node__listed(r->asked, r->n_asked, node_id))
+	if (!r->cb || !h || !node__contains_id(r->requested, r->n_requested, node_id))
 		return;
 	if (rc == 0) {
-		refuse(n, STATUS(CONSTRAINT),
-		       "host '%s' is not gone: its clusterd answers at %s; mend the network between the hosts, or "
-		       "switch it off first",
-		       h->name, h->address);
+		refuse_recovery(
+			n, STATUS(CONSTRAINT),
+			"host '%s' is not gone: its clusterd answers at %s; mend the network between the hosts, or "
+			"switch it off first",
+			h->name, h->address);
 		return;
 	}
-	for (size_t i = 0; i < r->n_asked; i++)
-		if (r->asked[i] == node_id)
-			r->asked[i--] = r->asked[--r->n_asked];
-	if (r->n_asked)
+	for (size_t i = 0; i < r->n_requested; i++)
+		if (r->requested[i] == node_id)
+			r->requested[i--] = r->requested[--r->n_requested];
+	if (r->n_requested)
 		return;
-	node__note(n, NODE_WARNING, "an administrator gives up all missing hosts: the others continue without them");
-	give(n);
+	node__log_message(n, NODE_WARNING,
+			  "an administrator gives up all missing hosts: the others continue without them");
+	enqueue_recovery(n);
 }
 
 void node__recover_tick(struct node *n)
@@ -210,19 +221,20 @@ void node__recover_tick(struct node *n)
 		return;
 	node_log_status(n, &st);
 	if (node_is_current(n) && model_last_recovery(&n->model) == r->time_ms)
-		answer(n, STATUS(OK), "");
+		finish_recovery(n, STATUS(OK), "");
 	else if (node_is_current(n))
-		refuse(n, STATUS(CONSTRAINT), "not done: a quorum is here again");
+		refuse_recovery(n, STATUS(CONSTRAINT), "not done: a quorum is here again");
 	else if (n->now_ms >= r->until_ms)
-		refuse(n, STATUS(RETRY),
-		       "the remaining hosts have not agreed to continue within %d s: if the disk or the log of one of "
-		       "them was lost, switch it off and name it too",
-		       RECOVER_MAX_MS / 1000);
-	else if (!r->n_asked && st.phase == CLOG_IDLE && n->now_ms >= r->try_ms)
-		give(n); /* the view has changed, or this host's statement has not arrived yet */
+		refuse_recovery(
+			n, STATUS(RETRY),
+			"the remaining hosts have not agreed to continue within %d s: if the disk or the log of one of "
+			"them was lost, switch it off and name it too",
+			RECOVER_MAX_MS / 1000);
+	else if (!r->n_requested && st.phase == CLOG_IDLE && n->now_ms >= r->try_ms)
+		enqueue_recovery(n); /* the view has changed, or this host's statement has not arrived yet */
 }
 
-uint64_t node_current_until(const struct node *n)
+uint64_t node_last_in_sync_ms(const struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 

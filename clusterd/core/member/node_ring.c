@@ -21,20 +21,21 @@ void node__corosync_ended(struct node *n, uint32_t node_id)
 	n->membership_changed = true;
 }
 
-void node__ring(struct node *n, const struct node_event *e)
+void node__on_ring_change(struct node *n, const struct node_event *e)
 {
 	size_t kept = 0;
 
 	n->n_ring = e->u.ring.n < LIMIT_MEMBERS ? e->u.ring.n : LIMIT_MEMBERS;
 	memcpy(n->ring, e->u.ring.nodes, n->n_ring * sizeof(*n->ring));
 	for (size_t i = 0; i < n->n_returning; i++)
-		if (n->now_ms < n->returning[i].until_ms && !node__listed(n->ring, n->n_ring, n->returning[i].node_id))
+		if (n->now_ms < n->returning[i].until_ms &&
+		    !node__contains_id(n->ring, n->n_ring, n->returning[i].node_id))
 			n->returning[kept++] = n->returning[i];
 	n->n_returning = kept;
 	for (size_t i = 0; i < e->u.ring.n_ended; i++)
 		node__corosync_ended(n, e->u.ring.ended[i]);
 	n->lead.ring_seen = false;
-	node__tie_ring(n);
-	node__membership_ring(n);
+	node__tiebreak_on_ring(n);
+	node__membership_on_ring(n);
 	n->membership_changed = true;
 }

@@ -14,9 +14,10 @@
 #include "lib/base/sorted.h"
 
 #define CONFIRMED_MS 3000 /* see node__roster_is_confirmed() */
-#define ASKS_MS 2000	  /* a worker that has fallen silent is listed this long, if its last ping waits for echoes */
-#define PRESENT_MS 3500	  /* after which a worker counts among those that seem lost at once (manager_hosts.c) */
-#define NEEDED_MS 30000	  /* after the last roster that listed a worker */
+#define SILENT_LISTED_MS                                                                                               \
+	2000		/* a worker that has fallen silent is listed this long, if its last ping waits for echoes */
+#define PRESENT_MS 3500 /* after which a worker counts among those that seem lost at once (manager_hosts.c) */
+#define NEEDED_MS 30000 /* after the last roster that listed a worker */
 #define GOSSIP_BYTES (128u << 10) /* in one roster */
 
 /* ---- arrays that are sorted by the node id with which each item begins ------------------------ */
@@ -33,22 +34,22 @@ static uint64_t node_id_at(const void *list, size_t at)
 	return *(const uint32_t *)(items->first + at * items->size);
 }
 
-static size_t position(const void *items, size_t n, size_t size, uint32_t node_id)
+static size_t node_id_position(const void *items, size_t n, size_t size, uint32_t node_id)
 {
 	return sorted_position(&(struct items){items, size}, n, node_id_at, node_id);
 }
 
-void *node__find(const void *items, size_t n, size_t size, uint32_t node_id)
+void *node__find_by_id(const void *items, size_t n, size_t size, uint32_t node_id)
 {
-	size_t i = position(items, n, size, node_id);
+	size_t i = node_id_position(items, n, size, node_id);
 	uint32_t *item = i < n ? (uint32_t *)((const char *)items + i * size) : NULL;
 
 	return item && *item == node_id ? item : NULL;
 }
 
-void *node__insert(void *items, size_t n, size_t size, uint32_t node_id)
+void *node__insert_by_id(void *items, size_t n, size_t size, uint32_t node_id)
 {
-	size_t i = position(items, n, size, node_id);
+	size_t i = node_id_position(items, n, size, node_id);
 	char *item = (char *)items + i * size;
 
 	memmove(item + size, item, (n - i) * size);
@@ -60,20 +61,20 @@ void *node__insert(void *items, size_t n, size_t size, uint32_t node_id)
 /* ---- who is present ----------------------------------------------------------------------------- */
 
 /* Returns NULL for a host that the model does not have. */
-static struct node_listed *listed(struct node *n, uint32_t node_id)
+static struct node_listed *get_roster_entry(struct node *n, uint32_t node_id)
 {
 	struct node_roster *r = &n->roster;
-	struct node_listed *l = node__find(r->listed, r->n_listed, sizeof(*l), node_id);
+	struct node_listed *l = node__find_by_id(r->listed, r->n_listed, sizeof(*l), node_id);
 
 	if (l || !model_host_by_node(&n->model, node_id))
 		return l;
 	r->listed = mem_realloc(r->listed, (r->n_listed + 1) * sizeof(*l));
-	return node__insert(r->listed, r->n_listed++, sizeof(*l), node_id);
+	return node__insert_by_id(r->listed, r->n_listed++, sizeof(*l), node_id);
 }
 
-static void await(struct node *n, uint32_t node_id, uint64_t ms)
+static void await_worker(struct node *n, uint32_t node_id, uint64_t ms)
 {
-	struct node_listed *l = listed(n, node_id);
+	struct node_listed *l = get_roster_entry(n, node_id);
 
 	if (l && l->awaited_until_ms < n->now_ms + ms)
 		l->awaited_until_ms = n->now_ms + ms;
@@ -89,11 +90,11 @@ void node__roster_await(struct node *n)
 		/* A worker that is LOST or FENCING may have returned, and only the previous leader has heard it. */
 		if (h->worker && h->state != GANTRY__HOST_STATE__HOST_STATE_DEAD &&
 		    h->state != GANTRY__HOST_STATE__HOST_STATE_JOINING)
-			await(n, h->node_id, DEADLINE_WORKER_FINDS_MS);
+			await_worker(n, h->node_id, DEADLINE_WORKER_FINDS_MS);
 	}
 }
 
-static enum node_presence presence_of(const struct node *n, const struct node_listed *l, const Gantry__Host *h)
+static enum node_presence worker_presence(const struct node *n, const struct node_listed *l, const Gantry__Host *h)
 {
 	if (n->now_ms >= l->present_until_ms && !(MUTANT(worker_never_lost) && l->seen))
 		return n->now_ms < l->awaited_until_ms ? NODE_AWAITED : NODE_ABSENT;
@@ -103,14 +104,14 @@ static enum node_presence presence_of(const struct node *n, const struct node_li
 	return NODE_PRESENT;
 }
 
-bool node__roster_is_back(const struct node *n, const Gantry__Host *h)
+bool node__has_worker_rejoined(const struct node *n, const Gantry__Host *h)
 {
-	const struct node_listed *l = node__find(n->roster.listed, n->roster.n_listed, sizeof(*l), h->node_id);
+	const struct node_listed *l = node__find_by_id(n->roster.listed, n->roster.n_listed, sizeof(*l), h->node_id);
 
-	return l && presence_of(n, l, h) == NODE_BACK;
+	return l && worker_presence(n, l, h) == NODE_BACK;
 }
 
-bool node__roster_review(struct node *n)
+bool node__update_worker_presence(struct node *n)
 {
 	struct node_roster *r = &n->roster;
 	bool changed = false;
@@ -118,7 +119,7 @@ bool node__roster_review(struct node *n)
 
 	for (size_t i = 0; i < r->n_listed; i++) {
 		const Gantry__Host *h = model_host_by_node(&n->model, r->listed[i].node_id);
-		enum node_presence presence = h ? presence_of(n, &r->listed[i], h) : NODE_ABSENT;
+		enum node_presence presence = h ? worker_presence(n, &r->listed[i], h) : NODE_ABSENT;
 
 		changed = changed || presence != r->listed[i].presence;
 		r->listed[i].presence = presence;
@@ -129,7 +130,7 @@ bool node__roster_review(struct node *n)
 	return changed;
 }
 
-static struct node_ids with_room(const struct node *n, const uint32_t *ids, size_t count)
+static struct node_ids copy_node_ids(const struct node *n, const uint32_t *ids, size_t count)
 {
 	struct node_ids all = {.ids = mem_alloc((count + n->roster.n_listed + 1) * sizeof(*ids)), .n = count};
 
@@ -138,9 +139,10 @@ static struct node_ids with_room(const struct node *n, const uint32_t *ids, size
 	return all;
 }
 
-struct node_ids node__roster_with(const struct node *n, const uint32_t *ids, size_t count, enum node_presence least)
+struct node_ids node__ids_with_workers(const struct node *n, const uint32_t *ids, size_t count,
+				       enum node_presence least)
 {
-	struct node_ids all = with_room(n, ids, count);
+	struct node_ids all = copy_node_ids(n, ids, count);
 
 	for (size_t i = 0; i < n->roster.n_listed; i++)
 		if (n->roster.listed[i].presence >= least)
@@ -148,9 +150,9 @@ struct node_ids node__roster_with(const struct node *n, const uint32_t *ids, siz
 	return all;
 }
 
-struct node_ids node__roster_with_seen(const struct node *n, const uint32_t *ids, size_t count)
+struct node_ids node__ids_with_seen_workers(const struct node *n, const uint32_t *ids, size_t count)
 {
-	struct node_ids all = with_room(n, ids, count);
+	struct node_ids all = copy_node_ids(n, ids, count);
 
 	for (size_t i = 0; i < n->roster.n_listed; i++)
 		if (n->roster.listed[i].seen)
@@ -167,7 +169,7 @@ void node__roster_forget_seen(struct node *n)
 /* ---- echoes and leases ---------------------------------------------------------------------------- */
 
 /* Echoes count only in their epoch. Returns false if this member is not current. */
-static bool follow_epoch(struct node *n)
+static bool sync_roster_epoch(struct node *n)
 {
 	struct node_roster *r = &n->roster;
 
@@ -193,7 +195,7 @@ static uint64_t confirmed_serial(const struct node *n, const struct clog_status 
 
 		for (size_t k = 0; k < r->n_members; k++)
 			votes += r->members[k].echoed >= r->members[i].echoed &&
-				 node__listed(st->voters, st->n_voters, r->members[k].node_id);
+				 node__contains_id(st->voters, st->n_voters, r->members[k].node_id);
 		if (votes >= st->quorum && r->members[i].echoed > best)
 			best = r->members[i].echoed;
 	}
@@ -208,7 +210,7 @@ static void grant_leases(struct node *n)
 	uint64_t serial;
 
 	node_log_status(n, &st);
-	leader = node__find(r->members, r->n_members, sizeof(*leader), st.leader);
+	leader = node__find_by_id(r->members, r->n_members, sizeof(*leader), st.leader);
 	serial = leader ? confirmed_serial(n, &st, leader) : 0;
 	if (!serial || serial > r->serial || r->serial - serial >= NODE_ROSTERS_KEPT)
 		return;
@@ -216,12 +218,12 @@ static void grant_leases(struct node *n)
 	for (size_t i = 0; i < n->serve.n; i++) {
 		struct node_served *w = &n->serve.workers[i];
 
-		if (!w->asked_serial || w->asked_serial > serial)
+		if (!w->requested_serial || w->requested_serial > serial)
 			continue;
-		w->lease_ms = w->asked_ping_ms;
+		w->lease_ms = w->requested_ping_ms;
 		/* The leader's log has everything that was committed when the ping was sent. */
 		w->lease_index = leader->last_index;
-		w->asked_serial = 0;
+		w->requested_serial = 0;
 	}
 }
 
@@ -232,12 +234,12 @@ bool node__roster_is_confirmed(const struct node *n)
 
 /* ---- receiving ---------------------------------------------------------------------------------------- */
 
-static void take_workers(struct node *n, const Gantry__Roster *roster)
+static void merge_roster_workers(struct node *n, const Gantry__Roster *roster)
 {
 	for (size_t i = 0; i < roster->n_closed && !MUTANT(worker_restart_fenced); i++)
-		await(n, roster->closed[i], DEADLINE_RETURN_MS);
+		await_worker(n, roster->closed[i], DEADLINE_RETURN_MS);
 	for (size_t i = 0; i < roster->n_workers && i < roster->n_indices; i++) {
-		struct node_listed *l = listed(n, roster->workers[i]);
+		struct node_listed *l = get_roster_entry(n, roster->workers[i]);
 
 		if (!l)
 			continue;
@@ -248,15 +250,15 @@ static void take_workers(struct node *n, const Gantry__Roster *roster)
 	}
 }
 
-static void take_echoes(struct node *n, uint32_t sender, const Gantry__Roster *roster)
+static void record_roster_acks(struct node *n, uint32_t sender, const Gantry__Roster *roster)
 {
 	struct node_roster *r = &n->roster;
-	struct node_roster_member *m = node__find(r->members, r->n_members, sizeof(*m), sender);
+	struct node_roster_member *m = node__find_by_id(r->members, r->n_members, sizeof(*m), sender);
 
 	if (!m && r->n_members == LIMIT_MEMBERS)
 		return;
 	if (!m)
-		m = node__insert(r->members, r->n_members++, sizeof(*m), sender);
+		m = node__insert_by_id(r->members, r->n_members++, sizeof(*m), sender);
 	m->serial = roster->serial;
 	m->last_index = roster->last_index;
 	for (size_t i = 0; i < roster->n_echoes; i++)
@@ -264,22 +266,22 @@ static void take_echoes(struct node *n, uint32_t sender, const Gantry__Roster *r
 			m->echoed = roster->echoes[i]->serial;
 }
 
-void node__roster_heard(struct node *n, uint32_t sender, const uint8_t *data, size_t len)
+void node__on_roster(struct node *n, uint32_t sender, const uint8_t *data, size_t len)
 {
 	Gantry__Roster *roster = gantry__roster__unpack(NULL, len, data);
 
 	if (!roster)
 		return;
-	if (roster->serial && follow_epoch(n) && roster->epoch == n->roster.epoch) {
+	if (roster->serial && sync_roster_epoch(n) && roster->epoch == n->roster.epoch) {
 		if (roster->connections)
 			n->roster.needed_until_ms = n->now_ms + NEEDED_MS;
-		take_workers(n, roster);
-		take_echoes(n, sender, roster);
+		merge_roster_workers(n, roster);
+		record_roster_acks(n, sender, roster);
 		grant_leases(n);
 	}
 	for (size_t i = 0; i < roster->n_gossip; i++)
-		node__gossip_heard(n, roster->gossip[i]->sender, roster->gossip[i]->kind, roster->gossip[i]->data.data,
-				   roster->gossip[i]->data.len);
+		node__on_gossip(n, roster->gossip[i]->sender, roster->gossip[i]->kind, roster->gossip[i]->data.data,
+				roster->gossip[i]->data.len);
 	gantry__roster__free_unpacked(roster, NULL);
 }
 
@@ -292,7 +294,7 @@ static Gantry__Roster *next_roster(struct node *n)
 	return n->roster.next;
 }
 
-static void multicast(struct node *n, const Gantry__Roster *roster)
+static void multicast_roster(struct node *n, const Gantry__Roster *roster)
 {
 	struct clog_event event = {.type = CLOG_EVENT_SOFT, .u.soft.kind = NODE_SOFT_KIND_ROSTER};
 	struct buf packed = {0};
@@ -314,7 +316,7 @@ void node__roster_gossip(struct node *n, uint32_t worker, const Gantry__WorkerGo
 	if (next->n_gossip && n->roster.gossip_bytes + gossip->data.len > GOSSIP_BYTES) {
 		early.gossip = next->gossip;
 		early.n_gossip = next->n_gossip;
-		multicast(n, &early);
+		multicast_roster(n, &early);
 		while (next->n_gossip)
 			PB_REMOVE(next, gossip, next->n_gossip - 1);
 		n->roster.gossip_bytes = 0;
@@ -329,7 +331,7 @@ void node__roster_closed(struct node *n, uint32_t worker)
 {
 	Gantry__Roster *next = next_roster(n);
 
-	if (!node__listed(next->closed, next->n_closed, worker))
+	if (!node__contains_id(next->closed, next->n_closed, worker))
 		pb_u32_append(&next->closed, &next->n_closed, worker);
 }
 
@@ -342,15 +344,15 @@ static void list_workers(struct node *n, Gantry__Roster *roster)
 	for (size_t i = 0; i < n->serve.n; i++) {
 		struct node_served *w = &n->serve.workers[i];
 
-		if (n->now_ms - w->heard_ms >= ASKS_MS) {
-			w->asked_serial = 0;
+		if (n->now_ms - w->heard_ms >= SILENT_LISTED_MS) {
+			w->requested_serial = 0;
 			continue;
 		}
-		if (!w->pinged && !w->asked_serial)
+		if (!w->pinged && !w->requested_serial)
 			continue;
-		if (!w->asked_serial) {
-			w->asked_serial = roster->serial;
-			w->asked_ping_ms = w->ping_ms;
+		if (!w->requested_serial) {
+			w->requested_serial = roster->serial;
+			w->requested_ping_ms = w->ping_ms;
 		}
 		w->pinged = false;
 		roster->workers[roster->n_workers++] = w->node_id;
@@ -358,7 +360,7 @@ static void list_workers(struct node *n, Gantry__Roster *roster)
 	}
 }
 
-static void add_echoes(const struct node_roster *r, Gantry__Roster *roster)
+static void add_roster_acks(const struct node_roster *r, Gantry__Roster *roster)
 {
 	for (size_t i = 0; i < r->n_members; i++) {
 		Gantry__RosterEcho *echo = PB_NEW(Gantry__RosterEcho, gantry__roster_echo__init);
@@ -373,7 +375,8 @@ bool node__roster_is_due(struct node *n)
 {
 	const struct node_roster *r = &n->roster;
 
-	return (n->serve.n || r->next || n->now_ms < r->needed_until_ms) && follow_epoch(n) && n->now_ms >= r->due_ms;
+	return (n->serve.n || r->next || n->now_ms < r->needed_until_ms) && sync_roster_epoch(n) &&
+	       n->now_ms >= r->due_ms;
 }
 
 void node__roster_send(struct node *n, bool echoes)
@@ -394,8 +397,8 @@ void node__roster_send(struct node *n, bool echoes)
 	r->sent_ms[r->serial % NODE_ROSTERS_KEPT] = n->now_ms;
 	list_workers(n, roster);
 	if (echoes)
-		add_echoes(r, roster);
-	multicast(n, roster);
+		add_roster_acks(r, roster);
+	multicast_roster(n, roster);
 	gantry__roster__free_unpacked(roster, NULL);
 }
 

@@ -10,7 +10,7 @@
 
 #include <stdio.h>
 
-static struct planner *planner_of(const struct node *n)
+static struct planner *get_planner(const struct node *n)
 {
 	struct planner *p = planner_new(&n->model);
 
@@ -26,23 +26,23 @@ static struct planner *planner_of(const struct node *n)
 }
 
 /* Packs the command again after a change. */
-static void repack(struct proposal *p, Gantry__Command *c)
+static void repack_command(struct proposal *p, Gantry__Command *c)
 {
 	c->version = command_level(c);
 	buf_consume(&p->packed, p->packed.len);
 	pb_pack(c, &p->packed);
 }
 
-static bool choose(const struct node *n, struct proposal *p, Gantry__Command *c, const Gantry__Domain *d,
-		   struct buf *ret_refusal)
+static bool choose_destination(const struct node *n, struct proposal *p, Gantry__Command *c, const Gantry__Domain *d,
+			       struct buf *ret_refusal)
 {
-	struct planner *planner = planner_of(n);
-	bool found = planner_complete(planner, d, c->migrate_start, ret_refusal);
+	struct planner *planner = get_planner(n);
+	bool found = planner_fill_destination(planner, d, c->migrate_start, ret_refusal);
 
 	planner_free(planner);
 	if (!found)
 		return false;
-	repack(p, c);
+	repack_command(p, c);
 	snprintf(p->domain, sizeof(p->domain), "%s", d->spec->uuid);
 	snprintf(p->to, sizeof(p->to), "%s", c->migrate_start->destination);
 	return true;
@@ -57,13 +57,14 @@ struct start {
 	bool no_ha, breaks;
 };
 
-static bool starts(const Gantry__Command *c, struct start *ret)
+static bool is_start_command(const Gantry__Command *c, struct start *ret)
 {
 	const Gantry__CmdDomainCreate *create = c->domain_create;
 	const Gantry__CmdDomainStart *start = c->domain_start;
 	const Gantry__CmdDomainRestore *restore = c->domain_restore;
-	const Gantry__PeerOffer *offer =
-		c->body_case == GANTRY__COMMAND__BODY_PEER_ASK && c->peer_ask->ask ? c->peer_ask->ask->offer : NULL;
+	const Gantry__PeerOffer *offer = c->body_case == GANTRY__COMMAND__BODY_PEER_REQUEST && c->peer_request->request
+						 ? c->peer_request->request->offer
+						 : NULL;
 
 	if (c->body_case == GANTRY__COMMAND__BODY_DOMAIN_CREATE)
 		*ret = (struct start){"", create->spec, create->host, create->no_ha,
@@ -79,16 +80,16 @@ static bool starts(const Gantry__Command *c, struct start *ret)
 	return !ret->breaks;
 }
 
-static void switch_on_asleep(struct planner *p, const struct model *m)
+static void assume_standby_hosts_on(struct planner *p, const struct model *m)
 {
 	struct sched_hosts asleep = {0};
 
 	for (size_t i = 0; i < m->state->n_hosts; i++)
 		sched_hosts_put(&asleep, (int)i, model_is_asleep(m->state->hosts[i]));
-	planner_switch(p, &asleep, true);
+	planner_assume_power(p, &asleep, true);
 }
 
-static bool keeps_reserve(const struct node *n, const struct start *start, struct buf *ret_refusal)
+static bool keeps_failover_reserve(const struct node *n, const struct start *start, struct buf *ret_refusal)
 {
 	const struct model *m = &n->model;
 	const Gantry__SavedImage *image = model_image_named(m, start->domain);
@@ -102,14 +103,14 @@ static bool keeps_reserve(const struct node *n, const struct start *start, struc
 		return true;
 	newcomer.spec = (Gantry__DomainSpec *)start->spec;
 	newcomer.ha = !start->no_ha;
-	planner = d ? planner_of(n) : planner_new_with(m, &newcomer);
+	planner = d ? get_planner(n) : planner_new_with_domain(m, &newcomer);
 	/* The leader wakes sleeping hosts when the reserve gets short. */
-	switch_on_asleep(planner, m);
+	assume_standby_hosts_on(planner, m);
 	breaks = planner_breaks_reserve(planner, d ? d : &newcomer, start->host, &why);
 	if (breaks)
 		buf_printf(
 			ret_refusal,
-			"domain '%s' would take the room that is kept for HA domains: with it, %s. Stop domains, add "
+			"domain '%s' would take the capacity reserved for HA domains: with it, %s. Stop domains, add "
 			"memory or a host, or start it with --break-reserve",
 			d ? d->spec->name : start->spec->name, buf_str(&why));
 	planner_free(planner);
@@ -118,14 +119,15 @@ static bool keeps_reserve(const struct node *n, const struct start *start, struc
 }
 
 /* The planner has already approved what the leader moves. */
-static bool is_named(const Gantry__Command *c, unsigned by)
+static bool has_explicit_host(const Gantry__Command *c, unsigned by)
 {
 	const Gantry__CmdMigrateStart *start = c->migrate_start;
 
 	return by & BY_USER && *start->destination && !(start->options && start->options->to_cordoned);
 }
 
-static bool keeps_rules(const struct node *n, const Gantry__Domain *d, const char *destination, struct buf *ret_refusal)
+static bool satisfies_rules(const struct node *n, const Gantry__Domain *d, const char *destination,
+			    struct buf *ret_refusal)
 {
 	const Gantry__Host *to = model_host(&n->model, destination);
 	struct planner *planner;
@@ -134,8 +136,8 @@ static bool keeps_rules(const struct node *n, const Gantry__Domain *d, const cha
 
 	if (!to || !n->model.state->n_rules)
 		return true;
-	planner = planner_of(n);
-	breaks = planner_rule_against(planner, d, to, &why);
+	planner = get_planner(n);
+	breaks = planner_rule_forbids_host(planner, d, to, &why);
 	if (breaks)
 		buf_printf(ret_refusal, "domain '%s' cannot move to %s: %s: choose another host, or --force",
 			   d->spec->name, to->name, buf_str(&why));
@@ -145,59 +147,59 @@ static bool keeps_rules(const struct node *n, const Gantry__Domain *d, const cha
 }
 
 /* Checks each new rule against all rules that exist after the command. */
-static bool rules_hold(const struct node *n, Gantry__Command *c, struct buf *ret_refusal)
+static bool are_rules_satisfiable(const struct node *n, Gantry__Command *c, struct buf *ret_refusal)
 {
 	struct model after;
 	bool hold = true;
 
 	c->cluster_apply->check = false;
 	/* The model will refuse the command. */
-	if (model_after(&n->model, c, &after, NULL) < 0)
+	if (model_copy_after_command(&n->model, c, &after, NULL) < 0)
 		return true;
 	for (size_t i = 0; hold && i < c->cluster_apply->n_changes; i++) {
 		const Gantry__ClusterChange *change = c->cluster_apply->changes[i];
 
 		if (change->body_case == GANTRY__CLUSTER_CHANGE__BODY_RULE_ADD)
-			hold = planner_rule_holds(&after, change->rule_add->rule, ret_refusal);
+			hold = planner_is_rule_satisfiable(&after, change->rule_add->rule, ret_refusal);
 	}
 	model_free(&after);
 	return hold;
 }
 
-bool node__asks_planner(const Gantry__Command *c, unsigned by)
+bool node__needs_planner(const Gantry__Command *c, unsigned by)
 {
 	struct start start;
 
-	return (by & BY_USER && starts(c, &start)) ||
+	return (by & BY_USER && is_start_command(c, &start)) ||
 	       (c->body_case == GANTRY__COMMAND__BODY_MIGRATE_START &&
 		!(c->migrate_start->options && *c->migrate_start->options->cluster) &&
-		(!*c->migrate_start->destination || is_named(c, by))) ||
+		(!*c->migrate_start->destination || has_explicit_host(c, by))) ||
 	       (c->body_case == GANTRY__COMMAND__BODY_RULE_ADD && c->rule_add->rule) ||
 	       c->body_case == GANTRY__COMMAND__BODY_CLUSTER_APPLY || c->body_case == GANTRY__COMMAND__BODY_ROLL_START;
 }
 
-static bool ask(const struct node *n, struct proposal *p, Gantry__Command *c, struct buf *ret_refusal)
+static bool consult_planner(const struct node *n, struct proposal *p, Gantry__Command *c, struct buf *ret_refusal)
 {
 	const Gantry__Domain *d;
 	struct start start;
 
-	if (starts(c, &start))
-		return keeps_reserve(n, &start, ret_refusal);
+	if (is_start_command(c, &start))
+		return keeps_failover_reserve(n, &start, ret_refusal);
 	if (c->body_case == GANTRY__COMMAND__BODY_RULE_ADD)
-		return planner_rule_holds(&n->model, c->rule_add->rule, ret_refusal);
+		return planner_is_rule_satisfiable(&n->model, c->rule_add->rule, ret_refusal);
 	if (c->body_case == GANTRY__COMMAND__BODY_CLUSTER_APPLY)
-		return rules_hold(n, c, ret_refusal);
+		return are_rules_satisfiable(n, c, ret_refusal);
 	if (c->body_case == GANTRY__COMMAND__BODY_ROLL_START) {
 		if (!manager_roll_check(&n->model, c->roll_start, ret_refusal))
 			return false;
-		repack(p, c);
+		repack_command(p, c);
 		return true;
 	}
 	/* The model refuses unknown domains. */
 	d = model_domain(&n->model, c->migrate_start->domain);
 	if (d && *c->migrate_start->destination)
-		return keeps_rules(n, d, c->migrate_start->destination, ret_refusal);
-	return !d || choose(n, p, c, d, ret_refusal);
+		return satisfies_rules(n, d, c->migrate_start->destination, ret_refusal);
+	return !d || choose_destination(n, p, c, d, ret_refusal);
 }
 
 bool node__schedule(struct node *n, struct proposal *p)
@@ -207,11 +209,11 @@ bool node__schedule(struct node *n, struct proposal *p)
 	bool goes;
 
 	/* Only once: a repeated proposal is the same request. */
-	if (!p->asks)
+	if (!p->needs_planner)
 		return true;
-	p->asks = false;
+	p->needs_planner = false;
 	c = gantry__command__unpack(NULL, p->packed.len, p->packed.data);
-	goes = ask(n, p, c, &refusal);
+	goes = consult_planner(n, p, c, &refusal);
 	if (!goes)
 		proposals_refuse(&n->proposals, p, GANTRY__STATUS__STATUS_CONSTRAINT, buf_str(&refusal));
 	gantry__command__free_unpacked(c, NULL);

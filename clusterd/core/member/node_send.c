@@ -9,7 +9,7 @@ void node__send_packed(struct node *n, uint32_t to, const struct buf *packed, bo
 	a.u.send.data = packed->data;
 	a.u.send.len = packed->len;
 	a.u.send.may_wait = may_wait;
-	node__act(n, &a);
+	node__emit_action(n, &a);
 }
 
 void node__send_to(struct node *n, uint32_t node_id, const Gantry__WorkerMessage *m, bool may_wait)
@@ -21,7 +21,7 @@ void node__send_to(struct node *n, uint32_t node_id, const Gantry__WorkerMessage
 	buf_free(&packed);
 }
 
-void node__serve_gossip(struct node *n, uint32_t to, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len)
+void node__relay_gossip(struct node *n, uint32_t to, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len)
 {
 	Gantry__WorkerMessage m = GANTRY__WORKER_MESSAGE__INIT;
 	Gantry__WorkerGossip body = GANTRY__WORKER_GOSSIP__INIT;
@@ -39,9 +39,10 @@ void node__serve_gossip(struct node *n, uint32_t to, uint32_t sender, uint32_t k
 	}
 }
 
-void node__gossip_heard(struct node *n, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len)
+void node__on_gossip(struct node *n, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len)
 {
-	node__serve_gossip(n, 0, sender, kind, data, len);
-	node__act(n, &(struct node_action){.type = NODE_ACTION_SOFT,
-					   .u.soft = {.sender = sender, .kind = kind, .data = data, .len = len}});
+	node__relay_gossip(n, 0, sender, kind, data, len);
+	node__emit_action(n,
+			  &(struct node_action){.type = NODE_ACTION_SOFT,
+						.u.soft = {.sender = sender, .kind = kind, .data = data, .len = len}});
 }

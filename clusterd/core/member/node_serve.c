@@ -22,9 +22,9 @@
 #define COOKIE_MASK ((UINT64_C(1) << COOKIE_BITS) - 1)
 #define LINK_NO_MASK ((UINT32_C(1) << (63 - COOKIE_BITS)) - 1)
 
-static struct node_served *find(const struct node *n, uint32_t node_id)
+static struct node_served *find_worker(const struct node *n, uint32_t node_id)
 {
-	return node__find(n->serve.workers, n->serve.n, sizeof(*n->serve.workers), node_id);
+	return node__find_by_id(n->serve.workers, n->serve.n, sizeof(*n->serve.workers), node_id);
 }
 
 /* ---- snapshots and entries ---------------------------------------------------------------- */
@@ -116,7 +116,7 @@ static void send_entries(struct node *n, struct node_served *w, size_t window)
 	buf_free(&packed);
 }
 
-void node__serve_applied(struct node *n)
+void node__stream_to_workers(struct node *n)
 {
 	uint64_t index = n->model.state->applied_index;
 	struct buf packed = {0};
@@ -163,8 +163,8 @@ static bool is_recent(const struct node *n, uint64_t pong_ms)
 	return pong_ms && pong_ms <= n->now_ms && n->now_ms - pong_ms < RECENT_MS;
 }
 
-static bool may_serve(const struct node *n, const struct node_served *w, const Gantry__WorkerPing *ping,
-		      struct buf *why)
+static bool may_serve_worker(const struct node *n, const struct node_served *w, const Gantry__WorkerPing *ping,
+			     struct buf *why)
 {
 	const Gantry__Host *h = model_host_by_node(&n->model, w->node_id);
 
@@ -177,7 +177,7 @@ static bool may_serve(const struct node *n, const struct node_served *w, const G
 	return !why->len || (MUTANT(lease_unechoed) && w->next);
 }
 
-static void pong(struct node *n, const struct node_served *w, bool serves, struct buf *why)
+static void send_pong(struct node *n, const struct node_served *w, bool serves, struct buf *why)
 {
 	Gantry__WorkerMessage m = GANTRY__WORKER_MESSAGE__INIT;
 	Gantry__WorkerPong body = GANTRY__WORKER_PONG__INIT;
@@ -201,7 +201,7 @@ static void pong(struct node *n, const struct node_served *w, bool serves, struc
 	node__send_to(n, w->node_id, &m, false);
 }
 
-static bool knows_more(const struct node *n, const Gantry__WorkerPing *ping)
+static bool is_worker_ahead(const struct node *n, const Gantry__WorkerPing *ping)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	bool applied = ping->index <= s->applied_index && ping->epoch <= s->applied_epoch;
@@ -210,11 +210,11 @@ static bool knows_more(const struct node *n, const Gantry__WorkerPing *ping)
 	       (!applied && clog_epoch_at(n->clog, ping->index) != ping->epoch);
 }
 
-enum node_knows node__serve_knows(const struct node *n, uint32_t worker)
+enum node_knows node__check_worker_ahead(const struct node *n, uint32_t worker)
 {
-	const struct node_served *w = find(n, worker);
+	const struct node_served *w = find_worker(n, worker);
 
-	if (!w || n->now_ms - w->asked_ms >= RECENT_MS)
+	if (!w || n->now_ms - w->requested_ms >= RECENT_MS)
 		return NODE_KNOWS_UNHEARD;
 	return w->knows_more && !MUTANT(recovery_ignores_workers) ? NODE_KNOWS_MORE : NODE_KNOWS_NO_MORE;
 }
@@ -222,11 +222,11 @@ enum node_knows node__serve_knows(const struct node *n, uint32_t worker)
 static void on_ping(struct node *n, struct node_served *w, const Gantry__WorkerPing *ping)
 {
 	struct buf why = {0};
-	bool serves = may_serve(n, w, ping, &why), listened = w->listens;
+	bool serves = may_serve_worker(n, w, ping, &why), listened = w->listens;
 	uint32_t node_id = w->node_id;
 
-	w->asked_ms = n->now_ms;
-	w->knows_more = knows_more(n, ping);
+	w->requested_ms = n->now_ms;
+	w->knows_more = is_worker_ahead(n, ping);
 	if (ping->follows && is_recent(n, ping->pong_ms)) {
 		w->heard_ms = n->now_ms;
 		w->ping_ms = ping->sent_ms;
@@ -237,17 +237,19 @@ static void on_ping(struct node *n, struct node_served *w, const Gantry__WorkerP
 			begin_stream(n, w, ping);
 		continue_stream(n, w, ping);
 	}
-	pong(n, w, serves, &why);
+	send_pong(n, w, serves, &why);
 	buf_free(&why);
 	if (w->listens && !listened)
-		node__act(n, &(struct node_action){.type = NODE_ACTION_SOFT,
-						   .u.soft = {.sender = node_id, .kind = NODE_SOFT_KIND_LISTENS}});
+		node__emit_action(n,
+				  &(struct node_action){.type = NODE_ACTION_SOFT,
+							.u.soft = {.sender = node_id, .kind = NODE_SOFT_KIND_LISTENS}});
 }
 
-static void answer(struct node *n, struct node_served *w, uint64_t cookie, const Gantry__CommandResult *result, int rc)
+static void reply_to_worker(struct node *n, struct node_served *w, uint64_t cookie, const Gantry__CommandResult *result,
+			    int rc)
 {
 	Gantry__WorkerMessage m = GANTRY__WORKER_MESSAGE__INIT;
-	Gantry__WorkerAnswer body = GANTRY__WORKER_ANSWER__INIT;
+	Gantry__WorkerReply body = GANTRY__WORKER_REPLY__INIT;
 
 	/* Whoever gets an answer finds its effect in the model. */
 	if (result)
@@ -255,27 +257,27 @@ static void answer(struct node *n, struct node_served *w, uint64_t cookie, const
 	body.cookie = cookie;
 	body.result = w->next ? (Gantry__CommandResult *)result : NULL;
 	body.error = rc ? (uint32_t)-rc : EAGAIN;
-	m.body_case = GANTRY__WORKER_MESSAGE__BODY_ANSWER;
-	m.answer = &body;
+	m.body_case = GANTRY__WORKER_MESSAGE__BODY_REPLY;
+	m.reply = &body;
 	node__send_to(n, w->node_id, &m, false);
 }
 
-bool node__serve_answer(struct node *n, uint64_t cookie, const Gantry__CommandResult *result, int rc)
+bool node__reply_to_worker(struct node *n, uint64_t cookie, const Gantry__CommandResult *result, int rc)
 {
 	if (!(cookie & COOKIE_WORKER))
 		return false;
 	for (size_t i = 0; i < n->serve.n; i++)
 		if (n->serve.workers[i].link_no == (cookie >> COOKIE_BITS & LINK_NO_MASK))
-			answer(n, &n->serve.workers[i], cookie & COOKIE_MASK, result, rc);
+			reply_to_worker(n, &n->serve.workers[i], cookie & COOKIE_MASK, result, rc);
 	return true;
 }
 
 /* A worker's clusterd checks its commands as a member's does. Those that could harm the log are checked again. */
-static bool refuses(const struct node *n, const struct node_served *w, const Gantry__WorkerPropose *p)
+static bool refuse_worker_command(const struct node *n, const struct node_served *w, const Gantry__WorkerPropose *p)
 {
 	Gantry__Command *c = gantry__command__unpack(NULL, p->command.len, p->command.data);
-	bool refused = !c || c->proposer != w->node_id || c->version > model_level(&n->model) ||
-		       command_only_by(c, BY_USER | BY_HOST) || !model_host_by_node(&n->model, w->node_id);
+	bool refused = !c || c->proposer != w->node_id || c->version > model_feature_level(&n->model) ||
+		       command_required_proposer(c, BY_USER | BY_HOST) || !model_host_by_node(&n->model, w->node_id);
 
 	gantry__command__free_unpacked(c, NULL);
 	return refused;
@@ -292,16 +294,16 @@ static void on_propose(struct node *n, struct node_served *w, const Gantry__Work
 	event.u.propose.len = p->command.len;
 	event.u.propose.cookie = COOKIE_WORKER | (uint64_t)w->link_no << COOKIE_BITS | (p->cookie & COOKIE_MASK);
 	if (!is_recent(n, p->pong_ms) || !w->next)
-		answer(n, w, p->cookie, NULL, -ENOTCONN);
-	else if (refuses(n, w, p))
-		answer(n, w, p->cookie, &refusal, 0);
+		reply_to_worker(n, w, p->cookie, NULL, -ENOTCONN);
+	else if (refuse_worker_command(n, w, p))
+		reply_to_worker(n, w, p->cookie, &refusal, 0);
 	else
 		node__log_enqueue(n, &event);
 }
 
-void node__serve_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m)
+void node__on_worker_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m)
 {
-	struct node_served *w = find(n, worker);
+	struct node_served *w = find_worker(n, worker);
 
 	if (!w || !n->clog || n->stopped)
 		return;
@@ -315,10 +317,10 @@ void node__serve_message(struct node *n, uint32_t worker, const Gantry__WorkerMe
 
 /* ---- connections ---------------------------------------------------------------------------- */
 
-void node__serve_link(struct node *n, uint32_t worker, bool up, bool closed)
+void node__on_worker_link(struct node *n, uint32_t worker, bool up, bool closed)
 {
 	struct node_serve *serve = &n->serve;
-	struct node_served *w = find(n, worker);
+	struct node_served *w = find_worker(n, worker);
 
 	if (w && !up && closed && w->heard_ms && n->now_ms - w->heard_ms < RECENT_MS)
 		node__roster_closed(n, worker);
@@ -327,7 +329,7 @@ void node__serve_link(struct node *n, uint32_t worker, bool up, bool closed)
 	if (!up)
 		return;
 	serve->workers = mem_realloc(serve->workers, (serve->n + 1) * sizeof(*w));
-	w = node__insert(serve->workers, serve->n++, sizeof(*w), worker);
+	w = node__insert_by_id(serve->workers, serve->n++, sizeof(*w), worker);
 	w->link_no = serve->next_link_no++ & LINK_NO_MASK;
 }
 

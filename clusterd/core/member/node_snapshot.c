@@ -6,9 +6,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#define LEADER_SNAPSHOT_FACTOR 4 /* see is_snapshot_turn() */
+#define LEADER_SNAPSHOT_FACTOR 4 /* see can_snapshot_now() */
 
-Gantry__CommandResult *node__apply(struct node *n, uint64_t index, uint64_t epoch, const uint8_t *command, size_t len)
+Gantry__CommandResult *node__apply_entry(struct node *n, uint64_t index, uint64_t epoch, const uint8_t *command,
+					 size_t len)
 {
 	struct node_action a = {.type = NODE_ACTION_APPLIED,
 				.u.applied = {.index = index, .epoch = epoch, .command = command, .len = len}};
@@ -30,12 +31,12 @@ Gantry__CommandResult *node__apply(struct node *n, uint64_t index, uint64_t epoc
 	}
 	n->model_changed = true;
 	a.u.applied.result = result;
-	node__act(n, &a);
-	node__checksum_applied(n, epoch_start);
+	node__emit_action(n, &a);
+	node__checksum_after_apply(n, epoch_start);
 	return result;
 }
 
-void node__install(struct node *n, const uint8_t *data, size_t len)
+void node__install_snapshot(struct node *n, const uint8_t *data, size_t len)
 {
 	struct node_action a = {.type = NODE_ACTION_APPLIED, .u.applied.installed = true};
 	struct err err = {0};
@@ -43,7 +44,7 @@ void node__install(struct node *n, const uint8_t *data, size_t len)
 
 	if (n->stopped)
 		return;
-	rc = model_install(&n->model, data, len, &err);
+	rc = model_load_snapshot(&n->model, data, len, &err);
 	if (rc < 0) {
 		char why[ERR_TEXT_MAX + 64];
 
@@ -54,13 +55,14 @@ void node__install(struct node *n, const uint8_t *data, size_t len)
 	}
 	a.u.applied.index = n->snapshot_index = n->model.state->applied_index;
 	a.u.applied.epoch = n->model.state->applied_epoch;
-	node__note(n, NODE_NOTICE, "the cluster's state as of command %" PRIu64 " was taken over", n->snapshot_index);
+	node__log_message(n, NODE_NOTICE, "the cluster's state as of command %" PRIu64 " was taken over",
+			  n->snapshot_index);
 	node__check_state(n);
 	n->model_changed = true;
-	node__act(n, &a);
+	node__emit_action(n, &a);
 }
 
-void node__give_snapshot(struct node *n)
+void node__provide_snapshot(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	struct buf data = {0};
@@ -87,7 +89,7 @@ static bool is_snapshot_due(const struct node *n)
 
 /* A snapshot occupies a member's loop and disk, so it waits for a tick without commands. If none comes, the followers
  * take turns, while the others form the quorum. Every command needs the leader, so that one waits longer. */
-static bool is_snapshot_turn(const struct node *n)
+static bool can_snapshot_now(const struct node *n)
 {
 	uint64_t applied = n->model.state->applied_index;
 	struct clog_status st;
@@ -117,14 +119,14 @@ static void take_snapshot(struct node *n)
 	a.u.snapshot.len = data.len;
 	a.u.snapshot.voters = s->voters;
 	a.u.snapshot.n_voters = s->n_voters;
-	node__act(n, &a);
+	node__emit_action(n, &a);
 	buf_free(&data);
 }
 
-void node__snapshot_applied(struct node *n)
+void node__snapshot_after_apply(struct node *n)
 {
 	n->applied_since_tick = true;
-	if (is_snapshot_due(n) && is_snapshot_turn(n))
+	if (is_snapshot_due(n) && can_snapshot_now(n))
 		take_snapshot(n);
 }
 
@@ -143,5 +145,6 @@ void node__snapshot_done(struct node *n, uint64_t index, int rc)
 	if (rc == 0)
 		node__log_enqueue(n, &event);
 	else
-		node__note(n, NODE_WARNING, "the snapshot at %" PRIu64 " was not stored: %s", index, strerror(-rc));
+		node__log_message(n, NODE_WARNING, "the snapshot at %" PRIu64 " was not stored: %s", index,
+				  strerror(-rc));
 }

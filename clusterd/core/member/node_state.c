@@ -6,12 +6,12 @@
 #include "clusterd/core/member/node_internal.h"
 #include "lib/base/deadlines.h"
 
-void node__act(struct node *n, const struct node_action *action)
+void node__emit_action(struct node *n, const struct node_action *action)
 {
 	n->act(n->act_data, action);
 }
 
-void node__note(struct node *n, enum node_level level, const char *fmt, ...)
+void node__log_message(struct node *n, enum node_level level, const char *fmt, ...)
 {
 	char text[ERR_TEXT_MAX + 200];
 	struct node_action a = {.type = NODE_ACTION_NOTE};
@@ -22,7 +22,7 @@ void node__note(struct node *n, enum node_level level, const char *fmt, ...)
 	va_end(args);
 	a.u.note.level = level;
 	a.u.note.text = text;
-	node__act(n, &a);
+	node__emit_action(n, &a);
 }
 
 void node_stop(struct node *n, const char *why)
@@ -33,9 +33,9 @@ void node_stop(struct node *n, const char *why)
 		return;
 	n->stopped = str_dup(why);
 	n->membership_changed = true;
-	node__note(n, NODE_ERROR, "this host steps out of the cluster: %s", why);
+	node__log_message(n, NODE_ERROR, "this host steps out of the cluster: %s", why);
 	a.u.stopped.why = n->stopped;
-	node__act(n, &a);
+	node__emit_action(n, &a);
 }
 
 void node_leave(struct node *n, const char *why)
@@ -44,7 +44,7 @@ void node_leave(struct node *n, const char *why)
 	node_stop(n, why);
 }
 
-static void keep_bytes(struct node_queued *q, const uint8_t **data, size_t len)
+static void copy_bytes(struct node_queued *q, const uint8_t **data, size_t len)
 {
 	buf_append(&q->bytes, *data, len);
 	*data = q->bytes.data;
@@ -70,17 +70,17 @@ void node__log_enqueue(struct node *n, const struct clog_event *event)
 		q->event.u.fenced.nodes = q->ids;
 		break;
 	case CLOG_EVENT_MESSAGE:
-		keep_bytes(q, &q->event.u.message.data, event->u.message.len);
+		copy_bytes(q, &q->event.u.message.data, event->u.message.len);
 		q->event.u.message.read = NULL;
 		break;
 	case CLOG_EVENT_PROPOSE:
-		keep_bytes(q, &q->event.u.propose.command, event->u.propose.len);
+		copy_bytes(q, &q->event.u.propose.command, event->u.propose.len);
 		break;
 	case CLOG_EVENT_SNAPSHOT:
-		keep_bytes(q, &q->event.u.snapshot.data, event->u.snapshot.len);
+		copy_bytes(q, &q->event.u.snapshot.data, event->u.snapshot.len);
 		break;
 	case CLOG_EVENT_SOFT:
-		keep_bytes(q, &q->event.u.soft.data, event->u.soft.len);
+		copy_bytes(q, &q->event.u.soft.data, event->u.soft.len);
 		break;
 	default:
 		break;
@@ -114,7 +114,7 @@ bool node_is_stopped(const struct node *n)
 	return n->stopped != NULL;
 }
 
-bool node_is_out(const struct node *n)
+bool node_is_expelled(const struct node *n)
 {
 	return n->out;
 }
@@ -179,7 +179,7 @@ bool node__worker_has_lease(const struct node *n)
 
 bool node__member_responds(const struct node *n, const struct node_member_link *m)
 {
-	return m && n->now_ms - m->answered_ms < DEADLINE_MEMBER_SILENT_MS;
+	return m && n->now_ms - m->replied_ms < DEADLINE_MEMBER_SILENT_MS;
 }
 
 static void worker_status(const struct node *n, struct clog_status *ret)
@@ -207,7 +207,7 @@ static void worker_status(const struct node *n, struct clog_status *ret)
 	ret->n_synced = pong->n_synced;
 }
 
-bool node_agent_reports(const struct node *n)
+bool node_is_agent_reporting(const struct node *n)
 {
 	return n->agent.connected && n->agent.report;
 }
@@ -217,7 +217,7 @@ const Gantry__AgentReport *node_agent_report(const struct node *n)
 	return n->agent.report;
 }
 
-bool node__listed(const uint32_t *list, size_t n, uint32_t node_id)
+bool node__contains_id(const uint32_t *list, size_t n, uint32_t node_id)
 {
 	for (size_t i = 0; i < n; i++)
 		if (list[i] == node_id)
@@ -225,15 +225,15 @@ bool node__listed(const uint32_t *list, size_t n, uint32_t node_id)
 	return false;
 }
 
-void node__committed(struct node *n, uint64_t cookie, const Gantry__CommandResult *result)
+void node__on_proposal_committed(struct node *n, uint64_t cookie, const Gantry__CommandResult *result)
 {
 	struct proposal *p = proposals_find(&n->proposals, cookie);
 
 	if (p)
-		proposals_answer(&n->proposals, p, result);
+		proposals_complete(&n->proposals, p, result);
 }
 
-void node__dropped(struct node *n, uint64_t cookie, int rc)
+void node__on_proposal_dropped(struct node *n, uint64_t cookie, int rc)
 {
 	struct proposal *p = proposals_find(&n->proposals, cookie);
 	bool unsent = rc == -ENOTCONN;

@@ -2,29 +2,29 @@
 
 #include <inttypes.h>
 
-static size_t voters_here(const struct clog_status *st)
+static size_t count_present_voters(const struct clog_status *st)
 {
 	size_t here = 0;
 
 	for (size_t i = 0; i < st->n_voters; i++)
-		here += node__listed(st->members, st->n_members, st->voters[i]);
+		here += node__contains_id(st->members, st->n_members, st->voters[i]);
 	return here;
 }
 
 bool node__view_has_quorum(const struct node *n, const struct clog_status *st)
 {
-	return st->n_voters && voters_here(st) >= st->n_voters / 2 + 1;
+	return st->n_voters && count_present_voters(st) >= st->n_voters / 2 + 1;
 }
 
 /* Lists the voters that are (or are not) members: "hostA, hostB". */
-static void names(const struct node *n, const struct clog_status *st, bool here, struct buf *out)
+static void format_voter_names(const struct node *n, const struct clog_status *st, bool here, struct buf *out)
 {
 	const char *comma = "";
 
 	for (size_t i = 0; i < st->n_voters; i++) {
 		const Gantry__Host *h = model_host_by_node(&n->model, st->voters[i]);
 
-		if (node__listed(st->members, st->n_members, st->voters[i]) != here)
+		if (node__contains_id(st->members, st->n_members, st->voters[i]) != here)
 			continue;
 		if (h)
 			buf_printf(out, "%s%s", comma, h->name);
@@ -35,13 +35,13 @@ static void names(const struct node *n, const struct clog_status *st, bool here,
 }
 
 /* Returns a missing host that is not confirmed dead, for "confirm that it is off". */
-static const char *to_confirm(const struct node *n, const struct clog_status *st)
+static const char *find_unfenced_host(const struct node *n, const struct clog_status *st)
 {
 	for (size_t i = 0; i < st->n_voters; i++) {
 		const Gantry__Host *h = model_host_by_node(&n->model, st->voters[i]);
 
-		if (h && !node__listed(st->members, st->n_members, h->node_id) &&
-		    !node__listed(n->tie.fenced, n->tie.n_fenced, h->node_id))
+		if (h && !node__contains_id(st->members, st->n_members, h->node_id) &&
+		    !node__contains_id(n->tie.fenced, n->tie.n_fenced, h->node_id))
 			return h->name;
 	}
 	return "HOST";
@@ -54,9 +54,9 @@ static void describe_confirmation(const struct node *n, const struct clog_status
 
 	for (size_t i = 0; i < st->n_voters; i++) {
 		const Gantry__Host *h = model_host_by_node(&n->model, st->voters[i]);
-		bool fenced = h && node__listed(t->fenced, t->n_fenced, h->node_id);
+		bool fenced = h && node__contains_id(t->fenced, t->n_fenced, h->node_id);
 
-		if (!h || (!fenced && !node__listed(t->fencing, t->n_fencing, h->node_id)))
+		if (!h || (!fenced && !node__contains_id(t->fencing, t->n_fencing, h->node_id)))
 			continue;
 		buf_printf(out, "%s%s is %s", comma, h->name, fenced ? "confirmed dead" : "being fenced");
 		comma = ", ";
@@ -64,15 +64,15 @@ static void describe_confirmation(const struct node *n, const struct clog_status
 	if (!t->failure[0])
 		return;
 	buf_printf(out, "%s%s%s. Bring it back, or confirm that it is off with 'clusterctl fence confirm %s --yes'",
-		   comma, t->failure, t->again_ms > n->now_ms ? " (it is tried again)" : "", to_confirm(n, st));
+		   comma, t->failure, t->again_ms > n->now_ms ? " (it is tried again)" : "", find_unfenced_host(n, st));
 }
 
-/* Describes what happens while exactly half of the voters are present (node_tie.c). */
+/* Describes what happens while exactly half of the voters are present (node_tiebreak.c). */
 static void describe_tie(const struct node *n, const struct clog_status *st, struct buf *out)
 {
-	const char *confirm = to_confirm(n, st);
+	const char *confirm = find_unfenced_host(n, st);
 
-	switch (node__tie_waits_for(n, st)) {
+	switch (node__tiebreak_wait_reason(n, st)) {
 	case NODE_TIE_NONE:
 		break;
 	case NODE_TIE_FENCING:
@@ -125,19 +125,19 @@ static void describe_tie(const struct node *n, const struct clog_status *st, str
 	}
 }
 
-static void no_quorum(const struct node *n, const struct clog_status *st, struct buf *out)
+static void describe_no_quorum(const struct node *n, const struct clog_status *st, struct buf *out)
 {
-	size_t here = voters_here(st), missing = st->n_voters - here;
+	size_t here = count_present_voters(st), missing = st->n_voters - here;
 	struct buf more = {0};
 
 	buf_printf(out, "no quorum: %zu of %zu voters %s here", here, st->n_voters, here == 1 ? "is" : "are");
 	if (here) {
 		buf_printf(out, " (");
-		names(n, st, true, out);
+		format_voter_names(n, st, true, out);
 		buf_printf(out, ")");
 	}
 	buf_printf(out, "; ");
-	names(n, st, false, out);
+	format_voter_names(n, st, false, out);
 	buf_printf(out, " %s missing", missing == 1 ? "is" : "are");
 	describe_tie(n, st, &more);
 	if (more.len)
@@ -153,7 +153,7 @@ const char *node_state_text(const struct node *n, struct buf *out)
 	if (n->stopped)
 		buf_printf(out, "stepped out of the cluster: %s", n->stopped);
 	else if (n->worker)
-		node__worker_text(n, out);
+		node__worker_state_text(n, out);
 	else if (st.phase == CLOG_FAULTY)
 		buf_printf(out, "faulty: %s", st.text);
 	else if (!n->connected)
@@ -164,7 +164,7 @@ const char *node_state_text(const struct node *n, struct buf *out)
 	else if (!st.n_voters)
 		buf_printf(out, "no cluster yet: run 'clusterctl cluster init' here, or 'clusterctl cluster join'");
 	else if (!node__view_has_quorum(n, &st))
-		no_quorum(n, &st, out);
+		describe_no_quorum(n, &st, out);
 	else
 		buf_printf(out, "syncing: %s", st.phase == CLOG_ADOPT ? "taking over the log" : "agreeing on the log");
 	return buf_str(out);

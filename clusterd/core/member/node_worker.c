@@ -21,7 +21,7 @@
 
 /* ---- the lease -------------------------------------------------------------------------- */
 
-static void review_lease(struct node *n)
+static void update_lease(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	struct node_worker *w = n->worker;
@@ -38,7 +38,7 @@ static void review_lease(struct node *n)
 	}
 }
 
-static void take_offer(struct node *n, const Gantry__WorkerPong *pong)
+static void accept_lease_offer(struct node *n, const Gantry__WorkerPong *pong)
 {
 	struct node_lease_offer *offer = &n->worker->offer;
 	/* If each offer replaced the previous one, a worker that lags under load would never reach any. */
@@ -46,7 +46,7 @@ static void take_offer(struct node *n, const Gantry__WorkerPong *pong)
 
 	if (waits || !pong->lease_ms || pong->lease_ms > n->now_ms)
 		return;
-	offer->lease_ms = MUTANT(lease_from_answer) ? n->now_ms : pong->lease_ms;
+	offer->lease_ms = MUTANT(lease_from_reply) ? n->now_ms : pong->lease_ms;
 	offer->lease_index = pong->lease_index;
 	offer->epoch = pong->epoch;
 }
@@ -54,7 +54,7 @@ static void take_offer(struct node *n, const Gantry__WorkerPong *pong)
 /* ---- connections ------------------------------------------------------------------------ */
 
 /* For a recovery, which must know that the worker has done nothing that the remaining log lacks. */
-static uint64_t obeyed_index(const struct node *n)
+static uint64_t last_executed_index(const struct node *n)
 {
 	const Gantry__AgentReport *report = node_agent_report(n);
 
@@ -64,7 +64,7 @@ static uint64_t obeyed_index(const struct node *n)
 	return !report || (report->has_qemus && !report->goals_index) ? UINT64_MAX : report->goals_index;
 }
 
-static void ping(struct node *n, const struct node_member_link *m)
+static void ping_member(struct node *n, const struct node_member_link *m)
 {
 	const struct node_worker *w = n->worker;
 	Gantry__WorkerMessage message = GANTRY__WORKER_MESSAGE__INIT;
@@ -75,7 +75,7 @@ static void ping(struct node *n, const struct node_member_link *m)
 	body.follows = m->host->node_id == w->followed;
 	body.index = w->state_is_wrong ? 0 : n->model.state->applied_index;
 	body.epoch = n->model.state->applied_epoch;
-	body.obeyed_index = obeyed_index(n);
+	body.obeyed_index = last_executed_index(n);
 	body.snapshot_bytes = w->snapshot.len;
 	body.listens = n->now_ms < w->listens_until_ms;
 	message.body_case = GANTRY__WORKER_MESSAGE__BODY_PING;
@@ -96,12 +96,12 @@ static void stop_following(struct node *n)
 		uint64_t cookie = p->cookie;
 
 		if (p->sent)
-			node__dropped(n, cookie, -EAGAIN);
+			node__on_proposal_dropped(n, cookie, -EAGAIN);
 		p = proposals_after(&n->proposals, cookie);
 	}
 }
 
-static void unlinked(struct node *n, struct node_member_link *m)
+static void on_link_down(struct node *n, struct node_member_link *m)
 {
 	m->link = UNLINKED;
 	m->pong_ms = 0;
@@ -109,19 +109,19 @@ static void unlinked(struct node *n, struct node_member_link *m)
 		stop_following(n);
 }
 
-static void disconnect(struct node *n, struct node_member_link *m)
+static void disconnect_member(struct node *n, struct node_member_link *m)
 {
 	if (m->link == UNLINKED)
 		return;
-	node__act(n, &(struct node_action){.type = NODE_ACTION_WORKER_CLOSE, .u.send.to = m->host->node_id});
-	unlinked(n, m);
+	node__emit_action(n, &(struct node_action){.type = NODE_ACTION_WORKER_CLOSE, .u.send.to = m->host->node_id});
+	on_link_down(n, m);
 }
 
-static void keep_only(struct node *n, const struct node_member_link *kept)
+static void close_other_links(struct node *n, const struct node_member_link *kept)
 {
 	for (size_t i = 0; i < n->worker->n_members; i++)
 		if (&n->worker->members[i] != kept)
-			disconnect(n, &n->worker->members[i]);
+			disconnect_member(n, &n->worker->members[i]);
 }
 
 static bool is_served(const struct node *n)
@@ -133,7 +133,7 @@ static bool is_served(const struct node *n)
 
 /* Each worker has its own order of the members (rendezvous hashing). With one order for all, the workers of a member
  * would all go to the next one, and a rolling maintenance would gather them on the last. */
-static uint64_t rank(const struct node *n, const struct node_member_link *m)
+static uint64_t member_rank(const struct node *n, const struct node_member_link *m)
 {
 	uint64_t h = ((uint64_t)n->node_id << 32 | m->host->node_id) * UINT64_C(0x9e3779b97f4a7c15);
 
@@ -141,7 +141,7 @@ static uint64_t rank(const struct node *n, const struct node_member_link *m)
 }
 
 /* Adds one connection, and keeps those that it has. The first member that serves is taken. */
-static void look_for_member(struct node *n)
+static void connect_next_member(struct node *n)
 {
 	struct node_worker *w = n->worker;
 	uint64_t pause =
@@ -153,46 +153,46 @@ static void look_for_member(struct node *n)
 	for (size_t i = 0; i < w->n_members; i++) {
 		struct node_member_link *m = &w->members[i];
 
-		if (m->link != UNLINKED && n->now_ms - m->answered_ms > CONNECTION_USELESS_MS)
-			disconnect(n, m);
+		if (m->link != UNLINKED && n->now_ms - m->replied_ms > CONNECTION_USELESS_MS)
+			disconnect_member(n, m);
 		if (m->link != UNLINKED || (m->tried_ms && n->now_ms - m->tried_ms < CONNECT_AGAIN_MS))
 			continue;
 		if (!next || m->tried_ms < next->tried_ms ||
-		    (m->tried_ms == next->tried_ms && rank(n, m) < rank(n, next)))
+		    (m->tried_ms == next->tried_ms && member_rank(n, m) < member_rank(n, next)))
 			next = m;
 	}
 	if (!next)
 		return;
 	next->link = CONNECTING;
-	next->tried_ms = next->answered_ms = w->connected_ms = n->now_ms;
-	node__act(n, &(struct node_action){.type = NODE_ACTION_WORKER_CONNECT, .u.connect = next->host});
+	next->tried_ms = next->replied_ms = w->connected_ms = n->now_ms;
+	node__emit_action(n, &(struct node_action){.type = NODE_ACTION_WORKER_CONNECT, .u.connect = next->host});
 }
 
-static void follow(struct node *n, struct node_member_link *m)
+static void follow_member(struct node *n, struct node_member_link *m)
 {
 	struct node_worker *w = n->worker;
 
-	keep_only(n, m);
+	close_other_links(n, m);
 	for (size_t i = 0; i < w->n_members; i++)
 		if (&w->members[i] != m)
 			w->members[i].tried_ms = 0;
-	node__note(n, NODE_NOTICE, "this worker follows %s", m->host->name);
+	node__log_message(n, NODE_NOTICE, "this worker follows %s", m->host->name);
 	w->followed = m->host->node_id;
-	ping(n, m);
+	ping_member(n, m);
 }
 
-void node__worker_link(struct node *n, uint32_t member, bool up)
+void node__worker_on_link(struct node *n, uint32_t member, bool up)
 {
 	struct node_member_link *m = node__member_link(n->worker, member);
 
 	if (!m)
 		return;
 	if (!up) {
-		unlinked(n, m);
+		on_link_down(n, m);
 		return;
 	}
 	m->link = LINKED;
-	ping(n, m);
+	ping_member(n, m);
 }
 
 /* ---- the list of the members ------------------------------------------------------------- */
@@ -212,7 +212,7 @@ static void add_member(struct node *n, const Gantry__Host *h)
 	w->members[w->n_members++] = (struct node_member_link){.host = copy};
 }
 
-void node__worker_told(struct node *n, Gantry__Host *const *members, size_t count)
+void node__worker_add_members(struct node *n, Gantry__Host *const *members, size_t count)
 {
 	for (size_t i = 0; i < count; i++)
 		add_member(n, members[i]);
@@ -220,20 +220,20 @@ void node__worker_told(struct node *n, Gantry__Host *const *members, size_t coun
 }
 
 /* An old state may name members that are gone, and lack the only ones that are left. */
-static void take_members(struct node *n)
+static void update_members(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	struct node_worker *w = n->worker;
 
-	if (!node_is_current(n) || w->layout == model_layout(&n->model))
+	if (!node_is_current(n) || w->layout == model_layout_version(&n->model))
 		return;
-	w->layout = model_layout(&n->model);
+	w->layout = model_layout_version(&n->model);
 	for (size_t i = w->n_members; i-- > 0;) {
 		const Gantry__Host *h = model_host_by_node(&n->model, w->members[i].host->node_id);
 
 		if (h && derived_is_member(h))
 			continue;
-		disconnect(n, &w->members[i]);
+		disconnect_member(n, &w->members[i]);
 		gantry__host__free_unpacked(w->members[i].host, NULL);
 		w->members[i] = w->members[--w->n_members];
 	}
@@ -246,21 +246,21 @@ void node__worker_tick(struct node *n)
 	struct node_worker *w = n->worker;
 
 	if (n->stopped) {
-		keep_only(n, NULL);
+		close_other_links(n, NULL);
 		return;
 	}
-	review_lease(n);
-	take_members(n);
+	update_lease(n);
+	update_members(n);
 	if (is_served(n))
-		keep_only(n, node__member_link(w, w->followed));
+		close_other_links(n, node__member_link(w, w->followed));
 	else
-		look_for_member(n);
+		connect_next_member(n);
 	if (n->now_ms < w->ping_due_ms)
 		return;
 	w->ping_due_ms = n->now_ms + DEADLINE_PING_MS - NODE_TICK_MS / 2;
 	for (size_t i = 0; i < w->n_members; i++)
 		if (w->members[i].link == LINKED)
-			ping(n, &w->members[i]);
+			ping_member(n, &w->members[i]);
 }
 
 /* ---- messages of members ------------------------------------------------------------------ */
@@ -274,10 +274,10 @@ static void on_pong(struct node *n, struct node_member_link *m, const Gantry__Wo
 {
 	struct node_worker *w = n->worker;
 
-	m->answered_ms = n->now_ms;
+	m->replied_ms = n->now_ms;
 	m->pong_ms = pong->sent_ms;
 	if (m->host->node_id != w->followed && pong->serves && !is_served(n))
-		follow(n, m);
+		follow_member(n, m);
 	if (w->followed && m->host->node_id != w->followed)
 		return;
 	n->membership_changed = n->membership_changed || !same_members(w->pong, pong);
@@ -285,17 +285,17 @@ static void on_pong(struct node *n, struct node_member_link *m, const Gantry__Wo
 	w->serves = w->followed && pong->serves;
 	gantry__worker_pong__free_unpacked(w->pong, NULL);
 	w->pong = pb_clone(pong);
-	take_offer(n, pong);
+	accept_lease_offer(n, pong);
 	if (!w->serves || pong->epoch != n->model.state->applied_epoch ||
 	    !node__checksum_differs(n, pong->hash_index, pong->hash))
 		return;
-	node__note(n, NODE_ERROR,
-		   "the state of host %s differs from ours as of command %" PRIu64 ": it is fetched again",
-		   m->host->name, pong->hash_index);
+	node__log_message(n, NODE_ERROR,
+			  "the state of host %s differs from ours as of command %" PRIu64 ": it is fetched again",
+			  m->host->name, pong->hash_index);
 	n->checksum = (struct node_checksum){0};
 	w->state_is_wrong = true;
 	w->lease_until_ms = 0;
-	disconnect(n, m);
+	disconnect_member(n, m);
 }
 
 static void on_entry(struct node *n, struct node_member_link *m, const Gantry__LogEntry *e)
@@ -303,12 +303,12 @@ static void on_entry(struct node *n, struct node_member_link *m, const Gantry__L
 	const Gantry__ClusterModel *s = n->model.state;
 
 	if (e->index != s->applied_index + 1 || e->epoch < s->applied_epoch) {
-		node__note(n, NODE_WARNING, "%s has sent command %" PRIu64 " after command %" PRIu64, m->host->name,
-			   e->index, s->applied_index);
-		disconnect(n, m);
+		node__log_message(n, NODE_WARNING, "%s has sent command %" PRIu64 " after command %" PRIu64,
+				  m->host->name, e->index, s->applied_index);
+		disconnect_member(n, m);
 		return;
 	}
-	gantry__command_result__free_unpacked(node__apply(n, e->index, e->epoch, e->command.data, e->command.len),
+	gantry__command_result__free_unpacked(node__apply_entry(n, e->index, e->epoch, e->command.data, e->command.len),
 					      NULL);
 }
 
@@ -320,32 +320,32 @@ static void on_snapshot(struct node *n, struct node_member_link *m, const Gantry
 		w->snapshot.len = 0;
 	if (part->offset != w->snapshot.len || part->total_bytes > LIMIT_CLUSTER_STATE_BYTES ||
 	    part->offset + part->data.len > part->total_bytes) {
-		disconnect(n, m);
+		disconnect_member(n, m);
 		return;
 	}
 	buf_append(&w->snapshot, part->data.data, part->data.len);
 	if (w->snapshot.len == part->total_bytes) {
 		n->checksum = (struct node_checksum){0};
-		node__install(n, w->snapshot.data, w->snapshot.len);
+		node__install_snapshot(n, w->snapshot.data, w->snapshot.len);
 		buf_free(&w->snapshot);
 		w->state_is_wrong = false;
 	}
-	ping(n, m);
+	ping_member(n, m);
 }
 
-static void on_answer(struct node *n, const Gantry__WorkerAnswer *answer)
+static void on_reply(struct node *n, const Gantry__WorkerReply *reply)
 {
-	if (answer->result) {
-		node__committed(n, answer->cookie, answer->result);
+	if (reply->result) {
+		node__on_proposal_committed(n, reply->cookie, reply->result);
 		return;
 	}
 	/* Nothing more is sent until the member's next pong. */
-	if (answer->error == ENOTCONN)
+	if (reply->error == ENOTCONN)
 		n->worker->serves = false;
-	node__dropped(n, answer->cookie, answer->error < 4096 ? -(int)answer->error : -EAGAIN);
+	node__on_proposal_dropped(n, reply->cookie, reply->error < 4096 ? -(int)reply->error : -EAGAIN);
 }
 
-void node__worker_message(struct node *n, uint32_t member, const Gantry__WorkerMessage *message)
+void node__worker_on_message(struct node *n, uint32_t member, const Gantry__WorkerMessage *message)
 {
 	struct node_member_link *m = node__member_link(n->worker, member);
 
@@ -359,14 +359,14 @@ void node__worker_message(struct node *n, uint32_t member, const Gantry__WorkerM
 		on_entry(n, m, message->entry);
 	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_SNAPSHOT)
 		on_snapshot(n, m, message->snapshot);
-	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_ANSWER)
-		on_answer(n, message->answer);
+	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_REPLY)
+		on_reply(n, message->reply);
 	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_GOSSIP)
-		node__gossip_heard(n, message->gossip->sender, message->gossip->kind, message->gossip->data.data,
-				   message->gossip->data.len);
+		node__on_gossip(n, message->gossip->sender, message->gossip->kind, message->gossip->data.data,
+				message->gossip->data.len);
 	/* A pong may wait behind many entries. */
-	m->answered_ms = n->now_ms;
-	review_lease(n);
+	m->replied_ms = n->now_ms;
+	update_lease(n);
 }
 
 /* ---- requests of this host ------------------------------------------------------------------ */
@@ -382,7 +382,7 @@ void node__worker_propose(struct node *n, const struct proposal *p)
 	Gantry__WorkerPropose body = GANTRY__WORKER_PROPOSE__INIT;
 
 	if (p->packed.len > LIMIT_CLOG_COMMAND_BYTES) {
-		node__dropped(n, p->cookie, -E2BIG);
+		node__on_proposal_dropped(n, p->cookie, -E2BIG);
 		return;
 	}
 	body.cookie = p->cookie;
@@ -404,7 +404,7 @@ void node__worker_gossip(struct node *n, uint32_t kind, const uint8_t *data, siz
 	message.gossip = &body;
 	if (n->worker->followed && len <= LIMIT_CLOG_COMMAND_BYTES)
 		node__send_to(n, n->worker->followed, &message, false);
-	node__gossip_heard(n, n->node_id, kind, data, len);
+	node__on_gossip(n, n->node_id, kind, data, len);
 }
 
 void node__worker_listen(struct node *n)
@@ -414,7 +414,7 @@ void node__worker_listen(struct node *n)
 
 	w->listens_until_ms = n->now_ms + NODE_LISTEN_MS;
 	if (!listened && w->followed)
-		ping(n, node__member_link(w, w->followed));
+		ping_member(n, node__member_link(w, w->followed));
 }
 
 /* ---- beginning, end and queries --------------------------------------------------------------- */
@@ -423,7 +423,7 @@ void node_begin_worker(struct node *n, uint32_t node_id, Gantry__Host *const *me
 		       uint64_t now_ms)
 {
 	assert(!n->clog && !n->worker);
-	n->now_ms = n->agent.gone_since_ms = n->membership.asked_ms = now_ms;
+	n->now_ms = n->agent.gone_since_ms = n->membership.requested_ms = now_ms;
 	n->node_id = node_id;
 	n->worker = mem_alloc(sizeof(*n->worker));
 	for (size_t i = 0; i < n_members; i++)
@@ -448,7 +448,7 @@ bool node_is_worker(const struct node *n)
 	return n->worker != NULL;
 }
 
-uint32_t node_member(const struct node *n)
+uint32_t node_upstream_member(const struct node *n)
 {
 	return n->worker ? n->worker->followed : 0;
 }
@@ -458,7 +458,7 @@ const Gantry__Host *node_known_member(const struct node *n, size_t i)
 	return n->worker && i < n->worker->n_members ? n->worker->members[i].host : NULL;
 }
 
-void node__worker_text(const struct node *n, struct buf *out)
+void node__worker_state_text(const struct node *n, struct buf *out)
 {
 	const struct node_worker *w = n->worker;
 	const struct node_member_link *m = node__member_link(w, w->followed);

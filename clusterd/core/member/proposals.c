@@ -32,28 +32,28 @@ static uint64_t cookie_at(const void *list, size_t at)
 }
 
 /* The list is sorted by cookie, because cookies only increase. */
-static size_t position(const struct proposals *ps, uint64_t cookie)
+static size_t cookie_position(const struct proposals *ps, uint64_t cookie)
 {
 	return sorted_position(ps->list, ps->n, cookie_at, cookie);
 }
 
 struct proposal *proposals_find(struct proposals *ps, uint64_t cookie)
 {
-	size_t i = position(ps, cookie);
+	size_t i = cookie_position(ps, cookie);
 
 	return i < ps->n && ps->list[i]->cookie == cookie ? ps->list[i] : NULL;
 }
 
 struct proposal *proposals_after(struct proposals *ps, uint64_t cookie)
 {
-	size_t i = position(ps, cookie + 1);
+	size_t i = cookie_position(ps, cookie + 1);
 
 	return i < ps->n ? ps->list[i] : NULL;
 }
 
-void proposals_answer(struct proposals *ps, struct proposal *p, const Gantry__CommandResult *result)
+void proposals_complete(struct proposals *ps, struct proposal *p, const Gantry__CommandResult *result)
 {
-	size_t i = position(ps, p->cookie);
+	size_t i = cookie_position(ps, p->cookie);
 
 	memmove(ps->list + i, ps->list + i + 1, (--ps->n - i) * sizeof(*ps->list));
 	if (p->cb)
@@ -67,7 +67,7 @@ void proposals_refuse(struct proposals *ps, struct proposal *p, Gantry__Status s
 
 	result.status = status;
 	result.text = (char *)text;
-	proposals_answer(ps, p, &result);
+	proposals_complete(ps, p, &result);
 }
 
 void proposals_free(struct proposals *ps)

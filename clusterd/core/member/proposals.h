@@ -23,7 +23,7 @@ struct proposal {
 	bool repeatable; /* has a request id: it is applied once, however often it is sent */
 	bool first;	 /* creates the cluster: goes to a log without voters */
 	bool sent;
-	bool asks; /* the planner has to be asked first */
+	bool needs_planner; /* the planner has to be asked first */
 	/* The domain that the planner has chosen a host for, and the host; "": none. */
 	char domain[LIMIT_NAME_CHARS + 1], to[LIMIT_NAME_CHARS + 1];
 	uint64_t deadline_ms; /* until which it may wait */
@@ -41,7 +41,7 @@ struct proposal *proposals_find(struct proposals *ps, uint64_t cookie);
 /* Returns the proposal with the next larger cookie, or NULL. */
 struct proposal *proposals_after(struct proposals *ps, uint64_t cookie);
 /* Removes the proposal, answers it and frees it. */
-void proposals_answer(struct proposals *ps, struct proposal *p, const Gantry__CommandResult *result);
+void proposals_complete(struct proposals *ps, struct proposal *p, const Gantry__CommandResult *result);
 /* The same with a status and text. */
 void proposals_refuse(struct proposals *ps, struct proposal *p, Gantry__Status status, const char *text);
 void proposals_free(struct proposals *ps); /* answers nothing */

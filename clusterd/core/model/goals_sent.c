@@ -5,7 +5,7 @@
 #include "clusterd/core/model/model_internal.h"
 #include "lib/base/sorted.h"
 
-void goals_sent_forget(struct goals_sent *sent)
+void goals_sent_clear(struct goals_sent *sent)
 {
 	buf_free(&sent->packed);
 	free(sent->parts);
@@ -18,22 +18,22 @@ static uint64_t domain_at(const void *list, size_t at)
 }
 
 /* Returns the position of the domain, or the number of all if it was not sent. */
-static size_t part_of(const struct goals_sent *sent, uint32_t domain)
+static size_t sent_domain_index(const struct goals_sent *sent, uint32_t domain)
 {
 	size_t at = sorted_position(sent->parts, sent->n_parts, domain_at, domain);
 
 	return at < sent->n_parts && sent->parts[at].domain == domain ? at : sent->n_parts;
 }
 
-static size_t begin_of(const struct goals_sent *sent, size_t part)
+static size_t packed_goal_offset(const struct goals_sent *sent, size_t part)
 {
 	return part ? sent->parts[part - 1].end : sent->domains;
 }
 
 /* Returns the view that it has packed. before (or NULL): its goals are still right for the domains that no command has
  * looked up. */
-static Gantry__AgentGoals *pack(const struct model *m, const char *host, const struct goals_sent *before,
-				struct goals_sent *ret)
+static Gantry__AgentGoals *pack_goals(const struct model *m, const char *host, const struct goals_sent *before,
+				      struct goals_sent *ret)
 {
 	Gantry__AgentGoals *goals = model_goals_view(m, host, 0, 0);
 	size_t n = goals->n_domains, at = 0;
@@ -47,12 +47,12 @@ static Gantry__AgentGoals *pack(const struct model *m, const char *host, const s
 	ret->domains = ret->packed.len;
 	for (size_t i = 0; i < n; i++, at++) {
 		uint32_t id = goals->domains[i]->domid;
-		size_t part = before ? part_of(before, id) : 0;
+		size_t part = before ? sent_domain_index(before, id) : 0;
 
-		at = model_next_on(m, host, at);
-		if (before && part < before->n_parts && model_next(m, MODEL_SET_NEW_TO_GOALS, at) != at)
-			buf_append(&ret->packed, before->packed.data + begin_of(before, part),
-				   before->parts[part].end - begin_of(before, part));
+		at = model_next_domain_on_host(m, host, at);
+		if (before && part < before->n_parts && model_next_in_set(m, MODEL_SET_NEW_TO_GOALS, at) != at)
+			buf_append(&ret->packed, before->packed.data + packed_goal_offset(before, part),
+				   before->parts[part].end - packed_goal_offset(before, part));
 		else
 			pb_pack(goals->domains[i], &ret->packed);
 		ret->parts[i] = (struct goals_part){id, ret->packed.len};
@@ -60,7 +60,7 @@ static Gantry__AgentGoals *pack(const struct model *m, const char *host, const s
 	return goals;
 }
 
-static bool same(const struct goals_sent *a, const struct goals_sent *b)
+static bool bytes_equal(const struct goals_sent *a, const struct goals_sent *b)
 {
 	if (a->packed.len != b->packed.len || a->domains != b->domains || a->n_parts != b->n_parts ||
 	    (a->packed.len && memcmp(a->packed.data, b->packed.data, a->packed.len) != 0))
@@ -74,14 +74,14 @@ static bool same(const struct goals_sent *a, const struct goals_sent *b)
 static bool domain_changed(const struct goals_sent *sent, const struct model *m, const char *host,
 			   const Gantry__Domain *d)
 {
-	size_t part = part_of(sent, d->id), begin;
-	bool here = model_is(d->host, host), changed;
+	size_t part = sent_domain_index(sent, d->id), begin;
+	bool here = model_str_equal(d->host, host), changed;
 	struct buf packed = {0};
 	Gantry__DomainGoal goal;
 
 	if (!here || part == sent->n_parts)
 		return here || part < sent->n_parts;
-	begin = begin_of(sent, part);
+	begin = packed_goal_offset(sent, part);
 	model__goal_of_domain(m, d, &goal);
 	pb_pack(&goal, &packed);
 	changed = packed.len != sent->parts[part].end - begin ||
@@ -106,30 +106,30 @@ Gantry__AgentGoals *goals_sent_update(struct goals_sent *sent, struct model *m, 
 	struct goals_sent now = {0};
 
 	if (may_have_changed(sent, m, host))
-		goals = pack(m, host, m->touched_more ? NULL : sent, &now);
+		goals = pack_goals(m, host, m->touched_more ? NULL : sent, &now);
 	m->touched_more = false;
-	model_forget_changes(m, MODEL_SET_NEW_TO_GOALS);
+	model_clear_changes(m, MODEL_SET_NEW_TO_GOALS);
 	if (!goals)
 		return NULL;
-	if (sent->packed.data && same(sent, &now)) {
-		goals_sent_forget(&now);
+	if (sent->packed.data && bytes_equal(sent, &now)) {
+		goals_sent_clear(&now);
 		model_goals_view_free(goals);
 		return NULL;
 	}
-	goals_sent_forget(sent);
+	goals_sent_clear(sent);
 	*sent = now;
 	goals->epoch = m->state->applied_epoch;
 	goals->index = m->state->applied_index;
 	return goals;
 }
 
-bool goals_sent_are_right(const struct goals_sent *sent, const struct model *m, const char *host)
+bool goals_sent_are_in_sync(const struct goals_sent *sent, const struct model *m, const char *host)
 {
 	struct goals_sent now;
 	bool right;
 
-	model_goals_view_free(pack(m, host, NULL, &now));
-	right = same(sent, &now);
-	goals_sent_forget(&now);
+	model_goals_view_free(pack_goals(m, host, NULL, &now));
+	right = bytes_equal(sent, &now);
+	goals_sent_clear(&now);
 	return right;
 }

@@ -21,5 +21,5 @@ struct goals_sent {
  * model's marks. Owner: caller, model_goals_view_free(). */
 Gantry__AgentGoals *goals_sent_update(struct goals_sent *sent, struct model *m, const char *host);
 /* Returns whether the domains' goals are those that were sent, regardless of the marks. For tests. */
-bool goals_sent_are_right(const struct goals_sent *sent, const struct model *m, const char *host);
-void goals_sent_forget(struct goals_sent *sent);
+bool goals_sent_are_in_sync(const struct goals_sent *sent, const struct model *m, const char *host);
+void goals_sent_clear(struct goals_sent *sent);

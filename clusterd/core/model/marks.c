@@ -5,55 +5,55 @@
 
 #include "lib/base/buf.h"
 
-static uint64_t bit(size_t at)
+static uint64_t bit_mask(size_t at)
 {
 	return UINT64_C(1) << at % 64;
 }
 
-static void make_room(struct marks *set, size_t at)
+static void grow_bitmap(struct marks *set, size_t at)
 {
 	size_t n = at / 64 + 1;
 
-	if (n <= set->n_words)
+	if (n <= set->n_blocks)
 		return;
-	set->words = mem_realloc(set->words, n * sizeof(*set->words));
-	memset(set->words + set->n_words, 0, (n - set->n_words) * sizeof(*set->words));
-	set->n_words = n;
+	set->bits = mem_realloc(set->bits, n * sizeof(*set->bits));
+	memset(set->bits + set->n_blocks, 0, (n - set->n_blocks) * sizeof(*set->bits));
+	set->n_blocks = n;
 }
 
 void marks_free(struct marks *set)
 {
-	free(set->words);
+	free(set->bits);
 	*set = (struct marks){0};
 }
 
 void marks_fill(struct marks *set, size_t n)
 {
 	marks_clear(set);
-	make_room(set, n);
-	memset(set->words, 0xff, n / 64 * sizeof(*set->words));
-	set->words[n / 64] = bit(n) - 1;
+	grow_bitmap(set, n);
+	memset(set->bits, 0xff, n / 64 * sizeof(*set->bits));
+	set->bits[n / 64] = bit_mask(n) - 1;
 	set->count = n;
 }
 
 void marks_clear(struct marks *set)
 {
 	if (set->count)
-		memset(set->words, 0, set->n_words * sizeof(*set->words));
+		memset(set->bits, 0, set->n_blocks * sizeof(*set->bits));
 	set->count = 0;
 }
 
 bool marks_has(const struct marks *set, size_t at)
 {
-	return at / 64 < set->n_words && set->words[at / 64] & bit(at);
+	return at / 64 < set->n_blocks && set->bits[at / 64] & bit_mask(at);
 }
 
 void marks_add(struct marks *set, size_t at)
 {
 	if (marks_has(set, at))
 		return;
-	make_room(set, at);
-	set->words[at / 64] |= bit(at);
+	grow_bitmap(set, at);
+	set->bits[at / 64] |= bit_mask(at);
 	set->count++;
 }
 
@@ -61,45 +61,45 @@ void marks_remove(struct marks *set, size_t at)
 {
 	if (!marks_has(set, at))
 		return;
-	set->words[at / 64] &= ~bit(at);
+	set->bits[at / 64] &= ~bit_mask(at);
 	set->count--;
 }
 
 size_t marks_next(const struct marks *set, size_t from)
 {
 	size_t i = from / 64;
-	uint64_t word;
+	uint64_t bits;
 
-	if (!set->count || i >= set->n_words)
+	if (!set->count || i >= set->n_blocks)
 		return SIZE_MAX;
-	word = set->words[i] & -bit(from);
-	while (!word && ++i < set->n_words)
-		word = set->words[i];
-	return word ? i * 64 + (size_t)__builtin_ctzll(word) : SIZE_MAX;
+	bits = set->bits[i] & -bit_mask(from);
+	while (!bits && ++i < set->n_blocks)
+		bits = set->bits[i];
+	return bits ? i * 64 + (size_t)__builtin_ctzll(bits) : SIZE_MAX;
 }
 
 void marks_insert(struct marks *set, size_t at)
 {
 	uint64_t *first;
 
-	make_room(set, at);
-	if (set->words[set->n_words - 1] >> 63)
-		make_room(set, set->n_words * 64);
-	first = set->words + at / 64;
-	for (uint64_t *word = set->words + set->n_words - 1; word > first; word--)
-		*word = *word << 1 | word[-1] >> 63;
-	*first = (*first & (bit(at) - 1)) | bit(at) | (*first & -bit(at)) << 1;
+	grow_bitmap(set, at);
+	if (set->bits[set->n_blocks - 1] >> 63)
+		grow_bitmap(set, set->n_blocks * 64);
+	first = set->bits + at / 64;
+	for (uint64_t *bits = set->bits + set->n_blocks - 1; bits > first; bits--)
+		*bits = *bits << 1 | bits[-1] >> 63;
+	*first = (*first & (bit_mask(at) - 1)) | bit_mask(at) | (*first & -bit_mask(at)) << 1;
 	set->count++;
 }
 
 void marks_delete(struct marks *set, size_t at)
 {
-	uint64_t kept = bit(at) - 1;
+	uint64_t kept = bit_mask(at) - 1;
 
 	marks_remove(set, at);
-	for (size_t i = at / 64; i < set->n_words; i++, kept = 0) {
-		uint64_t next = i + 1 < set->n_words ? set->words[i + 1] : 0;
+	for (size_t i = at / 64; i < set->n_blocks; i++, kept = 0) {
+		uint64_t next = i + 1 < set->n_blocks ? set->bits[i + 1] : 0;
 
-		set->words[i] = (set->words[i] & kept) | (set->words[i] & ~kept) >> 1 | next << 63;
+		set->bits[i] = (set->bits[i] & kept) | (set->bits[i] & ~kept) >> 1 | next << 63;
 	}
 }

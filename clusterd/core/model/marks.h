@@ -6,8 +6,8 @@
 #include <stdint.h>
 
 struct marks {
-	uint64_t *words;
-	size_t n_words;
+	uint64_t *bits;
+	size_t n_blocks;
 	size_t count; /* of the marked positions */
 };
 

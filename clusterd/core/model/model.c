@@ -12,20 +12,20 @@
 #include "lib/base/uuid.h"
 #include "lib/cluster/pool_kind.h"
 
-uint32_t model_level(const struct model *m)
+uint32_t model_feature_level(const struct model *m)
 {
 	return m->state->format;
 }
 
-uint32_t model_speaks(const struct model *m)
+uint32_t model_max_feature_level(const struct model *m)
 {
-	return m->speaks ? m->speaks : level_supported();
+	return m->max_level ? m->max_level : feature_level_supported();
 }
 
 void model_init(struct model *m)
 {
 	*m = (struct model){.state = PB_NEW(Gantry__ClusterModel, gantry__cluster_model__init),
-			    .use = model__use_new(),
+			    .use = model__allocation_new(),
 			    .index = model__index_new()};
 	m->state->format = LEVEL_OLDEST;
 	m->state->next_task_id = 1;
@@ -61,14 +61,14 @@ Gantry__Host *model_host(const struct model *m, const char *name)
 
 Gantry__Domain *model_domain(const struct model *m, const char *key)
 {
-	Gantry__Domain *d = model_empty(key) || uuid_is(key) ? NULL : model__domain_by_name(m, key);
+	Gantry__Domain *d = model_str_empty(key) || uuid_is_valid(key) ? NULL : model__domain_by_name(m, key);
 	char *end = NULL;
 	unsigned long id;
 	size_t at;
 
-	if (!d && !model_empty(key))
+	if (!d && !model_str_empty(key))
 		d = model_domain_by_uuid(m, key);
-	if (d || model_empty(key) || !isdigit((unsigned char)*key))
+	if (d || model_str_empty(key) || !isdigit((unsigned char)*key))
 		return d;
 	id = strtoul(key, &end, 10);
 	at = *end || id > UINT32_MAX ? m->state->n_domains : model_domain_position(m, (uint32_t)id);
@@ -78,12 +78,12 @@ Gantry__Domain *model_domain(const struct model *m, const char *key)
 Gantry__Pool *model_pool(const struct model *m, const char *name)
 {
 	for (size_t i = 0; i < m->state->n_pools; i++)
-		if (model_is(m->state->pools[i]->name, name))
+		if (model_str_equal(m->state->pools[i]->name, name))
 			return m->state->pools[i];
 	return NULL;
 }
 
-static int volume_order(const Gantry__Volume *v, const char *pool, const char *name)
+static int compare_volumes(const Gantry__Volume *v, const char *pool, const char *name)
 {
 	return strcmp(v->pool, pool) ?: strcmp(v->name, name);
 }
@@ -95,7 +95,7 @@ size_t model__volume_position(const struct model *m, const char *pool, const cha
 	while (low < high) {
 		size_t mid = low + (high - low) / 2;
 
-		if (volume_order(m->state->volumes[mid], pool, name) < 0)
+		if (compare_volumes(m->state->volumes[mid], pool, name) < 0)
 			low = mid + 1;
 		else
 			high = mid;
@@ -103,15 +103,15 @@ size_t model__volume_position(const struct model *m, const char *pool, const cha
 	return low;
 }
 
-static void index_volume_looked_up(const struct model *m, size_t at);
+static void mark_volume_dirty(const struct model *m, size_t at);
 
 Gantry__Volume *model_volume(const struct model *m, const char *pool, const char *name)
 {
 	size_t at = model__volume_position(m, pool, name);
 
-	if (at == m->state->n_volumes || volume_order(m->state->volumes[at], pool, name) != 0)
+	if (at == m->state->n_volumes || compare_volumes(m->state->volumes[at], pool, name) != 0)
 		return NULL;
-	index_volume_looked_up(m, at);
+	mark_volume_dirty(m, at);
 	return m->state->volumes[at];
 }
 
@@ -135,23 +135,23 @@ bool model__name_ok(const char *name)
 	return true;
 }
 
-bool model__has_word(const char *words, const char *word)
+bool model__has_token(const char *list, const char *token)
 {
-	size_t len = strlen(word);
+	size_t len = strlen(token);
 
-	for (const char *at = words; len && (at = strstr(at, word)); at += len)
-		if ((at == words || at[-1] == ' ') && (at[len] == ' ' || !at[len]))
+	for (const char *at = list; len && (at = strstr(at, token)); at += len)
+		if ((at == list || at[-1] == ' ') && (at[len] == ' ' || !at[len]))
 			return true;
 	return false;
 }
 
 int model__domain_name_check(struct model_apply *a, const char *name)
 {
-	if (name[strspn(name, "0123456789")] && !uuid_is(name))
+	if (name[strspn(name, "0123456789")] && !uuid_is_valid(name))
 		return 0;
 	return model__refuse(a, STATUS(BAD_DATA),
 			     "'%s' cannot be the name of a domain: it would be taken for the %s of one; add a letter",
-			     name, uuid_is(name) ? "uuid" : "ID");
+			     name, uuid_is_valid(name) ? "uuid" : "ID");
 }
 
 const char *model_host_state_string(Gantry__HostState state)
@@ -206,14 +206,14 @@ int model__refuse(struct model_apply *a, Gantry__Status status, const char *fmt,
 	va_start(args, fmt);
 	vsnprintf(text, sizeof(text), fmt, args);
 	va_end(args);
-	err_text_close(text, sizeof(text));
+	err_text_tidy(text, sizeof(text));
 	a->result->status = status;
 	pb_set_string(&a->result->text, text);
 	return (int)status;
 }
 
-void model__event(struct model_apply *a, Gantry__EventSeverity severity, const char *subject_kind,
-		  const char *subject_name, const char *kind, const char *fmt, ...)
+void model__log_event(struct model_apply *a, Gantry__EventSeverity severity, const char *subject_kind,
+		      const char *subject_name, const char *kind, const char *fmt, ...)
 {
 	Gantry__Event *e = PB_NEW(Gantry__Event, gantry__event__init);
 	char text[ERR_TEXT_MAX], subject[LIMIT_NAME_CHARS + 32];
@@ -222,7 +222,7 @@ void model__event(struct model_apply *a, Gantry__EventSeverity severity, const c
 	va_start(args, fmt);
 	vsnprintf(text, sizeof(text), fmt, args);
 	va_end(args);
-	err_text_close(text, sizeof(text));
+	err_text_tidy(text, sizeof(text));
 	snprintf(subject, sizeof(subject), "%s%s%s", subject_kind, *subject_name ? " " : "", subject_name);
 	e->id = a->s->next_event_id++;
 	/* The log's first command of an epoch has no time; the event gets that of the previous one. */
@@ -241,12 +241,12 @@ void model__event(struct model_apply *a, Gantry__EventSeverity severity, const c
 
 int model__event_note(struct model_apply *a, const Gantry__CmdEventNote *c)
 {
-	if (model_empty(c->kind) || strlen(c->kind) > LIMIT_NAME_CHARS || strlen(c->subject) > LIMIT_NAME_CHARS)
+	if (model_str_empty(c->kind) || strlen(c->kind) > LIMIT_NAME_CHARS || strlen(c->subject) > LIMIT_NAME_CHARS)
 		return model__refuse(a, STATUS(BAD_DATA), "a note needs a kind and a subject of at most %d characters",
 				     LIMIT_NAME_CHARS);
 	if (!protobuf_c_enum_descriptor_get_value(&gantry__event_severity__descriptor, c->severity))
 		return model__refuse(a, STATUS(BAD_DATA), "a note of an unknown severity (%d)", c->severity);
-	model__event(a, c->severity, c->subject, "", c->kind, "%s", c->text);
+	model__log_event(a, c->severity, c->subject, "", c->kind, "%s", c->text);
 	return 0;
 }
 
@@ -264,19 +264,19 @@ Gantry__Task *model_domain_migration(const struct model *m, const Gantry__Domain
 	return task && task->kind == KIND(MIGRATE) ? task : NULL;
 }
 
-const char *model_migration_room(const Gantry__Task *task)
+const char *model_migration_reserved_host(const Gantry__Task *task)
 {
 	if (!task->committed)
 		return task->destination;
 	return task->post_copy ? task->source : "";
 }
 
-bool model__migration_waits(const Gantry__Task *task)
+bool model__migration_is_queued(const Gantry__Task *task)
 {
 	return task->kind == KIND(MIGRATE) && task->state == TASK(RUNNING) && task->stage == STAGE(NONE);
 }
 
-bool model_domain_wants_place(const Gantry__Domain *d)
+bool model_domain_needs_placement(const Gantry__Domain *d)
 {
 	return d->goal != GOAL(STOPPED) && (d->state == DOM(WAITING) || d->state == DOM(FAILED));
 }
@@ -323,7 +323,7 @@ struct model_index *model__index_new(void)
 	return mem_alloc(sizeof(struct model_index));
 }
 
-static void empty(struct model_index *x)
+static void clear_index(struct model_index *x)
 {
 	for (size_t i = 0; i < BY_KINDS; i++)
 		hash_table_free(&x->positions[i]);
@@ -339,46 +339,46 @@ static void empty(struct model_index *x)
 void model__index_free(struct model_index *x)
 {
 	if (x)
-		empty(x);
+		clear_index(x);
 	free(x);
 }
 
-void model__index_forget(const struct model *m)
+void model__index_invalidate(const struct model *m)
 {
 	if (m->index)
 		m->index->s = NULL;
 }
 
-static const char *key_of(const Gantry__ClusterModel *s, enum by by, size_t at)
+static const char *index_key(const Gantry__ClusterModel *s, enum by by, size_t at)
 {
 	if (by == BY_HOST)
 		return s->hosts[at]->name;
 	return by == BY_UUID ? s->domains[at]->spec->uuid : s->domains[at]->spec->name;
 }
 
-static void add(struct model_index *x, enum by by, size_t at)
+static void index_add(struct model_index *x, enum by by, size_t at)
 {
-	hash_table_add(&x->positions[by], hash_string(key_of(x->s, by, at)))->position = at;
+	hash_table_add(&x->positions[by], hash_string(index_key(x->s, by, at)))->position = at;
 }
 
-static bool is_of_domains(enum model_set set)
+static bool is_domain_set(enum model_set set)
 {
 	return set < MODEL_SET_VOLUMES;
 }
 
-static bool is_of_volumes(enum model_set set)
+static bool is_volume_set(enum model_set set)
 {
 	return set == MODEL_SET_VOLUMES || set == MODEL_SET_LINKED;
 }
 
 static size_t size_of_list(const Gantry__ClusterModel *s, enum model_set set)
 {
-	return is_of_domains(set) ? s->n_domains : is_of_volumes(set) ? s->n_volumes : s->n_tasks;
+	return is_domain_set(set) ? s->n_domains : is_volume_set(set) ? s->n_volumes : s->n_tasks;
 }
 
-static void build(struct model_index *x, const Gantry__ClusterModel *s)
+static void build_index(struct model_index *x, const Gantry__ClusterModel *s)
 {
-	empty(x);
+	clear_index(x);
 	x->s = s;
 	x->n_domains = s->n_domains;
 	x->n_hosts = s->n_hosts;
@@ -395,28 +395,28 @@ static void build(struct model_index *x, const Gantry__ClusterModel *s)
 	x->on = mem_alloc(s->n_hosts * sizeof(*x->on));
 	x->volumes_of = mem_alloc(x->capacity * sizeof(*x->volumes_of));
 	for (size_t i = 0; i < s->n_domains; i++) {
-		add(x, BY_UUID, i);
-		add(x, BY_NAME, i);
+		index_add(x, BY_UUID, i);
+		index_add(x, BY_NAME, i);
 	}
 	for (size_t i = 0; i < s->n_hosts; i++)
-		add(x, BY_HOST, i);
+		index_add(x, BY_HOST, i);
 }
 
 /* Returns NULL if this model has no index. */
-static inline struct model_index *index_of(const struct model *m)
+static inline struct model_index *get_index(const struct model *m)
 {
 	struct model_index *x = m->index;
 
 	if (x && (x->s != m->state || x->n_domains != m->state->n_domains || x->n_hosts != m->state->n_hosts ||
 		  x->n_volumes != m->state->n_volumes || x->n_tasks != m->state->n_tasks))
-		build(x, m->state);
+		build_index(x, m->state);
 	return x;
 }
 
-static void looked_up(struct model_index *x, size_t at)
+static void mark_domain_dirty(struct model_index *x, size_t at)
 {
-	for (enum model_set i = 0; is_of_domains(i); i++)
-		if (i != MODEL_SET_NEW_TO_GOALS || !MUTANT(change_not_told))
+	for (enum model_set i = 0; is_domain_set(i); i++)
+		if (i != MODEL_SET_NEW_TO_GOALS || !MUTANT(change_not_reported))
 			marks_add(&x->sets[i], at);
 }
 
@@ -431,26 +431,26 @@ void model__index_domain_added(const struct model *m)
 		return;
 	}
 	x->layout++;
-	add(x, BY_UUID, x->n_domains);
-	add(x, BY_NAME, x->n_domains++);
+	index_add(x, BY_UUID, x->n_domains);
+	index_add(x, BY_NAME, x->n_domains++);
 	model__index_domain_changed(m, m->state->domains[x->n_domains - 1]);
 }
 
 /* Returns n if there is none. */
-static size_t find(const struct model *m, enum by by, const char *key, size_t n)
+static size_t index_lookup(const struct model *m, enum by by, const char *key, size_t n)
 {
-	struct model_index *x = index_of(m);
+	struct model_index *x = get_index(m);
 	size_t i = 0;
 
 	if (!x) {
-		while (i < n && !model_is(key_of(m->state, by, i), key))
+		while (i < n && !model_str_equal(index_key(m->state, by, i), key))
 			i++;
 		return i;
 	}
 	HASH_TABLE_EACH_MATCH (e, &x->positions[by], hash_string(key))
-		if (model_is(key_of(x->s, by, e->position), key)) {
+		if (model_str_equal(index_key(x->s, by, e->position), key)) {
 			if (x->watch && by != BY_HOST)
-				looked_up(x, e->position);
+				mark_domain_dirty(x, e->position);
 			return e->position;
 		}
 	return n;
@@ -458,19 +458,19 @@ static size_t find(const struct model *m, enum by by, const char *key, size_t n)
 
 size_t model_host_position(const struct model *m, const char *name)
 {
-	return find(m, BY_HOST, name, m->state->n_hosts);
+	return index_lookup(m, BY_HOST, name, m->state->n_hosts);
 }
 
 Gantry__Domain *model_domain_by_uuid(const struct model *m, const char *uuid)
 {
-	size_t at = find(m, BY_UUID, uuid, m->state->n_domains);
+	size_t at = index_lookup(m, BY_UUID, uuid, m->state->n_domains);
 
 	return at < m->state->n_domains ? m->state->domains[at] : NULL;
 }
 
 Gantry__Domain *model__domain_by_name(const struct model *m, const char *name)
 {
-	size_t at = find(m, BY_NAME, name, m->state->n_domains);
+	size_t at = index_lookup(m, BY_NAME, name, m->state->n_domains);
 
 	return at < m->state->n_domains ? m->state->domains[at] : NULL;
 }
@@ -538,23 +538,23 @@ size_t model_domain_position(const struct model *m, uint32_t id)
 	size_t at = find_id(m->state, domain_id, m->state->n_domains, id);
 
 	if (at < m->state->n_domains && m->index && m->index->watch)
-		looked_up(index_of(m), at);
+		mark_domain_dirty(get_index(m), at);
 	return at;
 }
 
 /* ---- sets ------------------------------------------------------------------------ */
 
-static bool domain_belongs(const struct model *m, enum model_set set, const Gantry__Domain *d)
+static bool is_domain_in_set(const struct model *m, enum model_set set, const Gantry__Domain *d)
 {
 	switch (set) {
 	case MODEL_SET_AGENT:
-		return !m->own_host || model_is(d->host, m->own_host) || d->memory_task_id ||
+		return !m->own_host || model_str_equal(d->host, m->own_host) || d->memory_task_id ||
 		       (d->task_id && model_domain_migration(m, d));
 	case MODEL_SET_LEADER:
-		return model_domain_wants_place(d) || d->ended_by_host || !model_empty(d->evicted) ||
-		       !model_empty(d->home);
+		return model_domain_needs_placement(d) || d->ended_by_host || !model_str_empty(d->evicted) ||
+		       !model_str_empty(d->home);
 	case MODEL_SET_YIELDS:
-		return (d->policy && d->policy->preemptible) || !model_empty(d->evicted);
+		return (d->policy && d->policy->preemptible) || !model_str_empty(d->evicted);
 	case MODEL_SET_ORDER:
 		return d->policy && d->policy->order;
 	case MODEL_SET_REPLICATED:
@@ -564,51 +564,51 @@ static bool domain_belongs(const struct model *m, enum model_set set, const Gant
 	}
 }
 
-static inline bool belongs(const struct model *m, enum model_set set, size_t at)
+static inline bool is_in_set(const struct model *m, enum model_set set, size_t at)
 {
 	const Gantry__ClusterModel *s = m->state;
 	const Gantry__Volume *v;
 
-	if (is_of_domains(set))
-		return domain_belongs(m, set, s->domains[at]);
-	if (!is_of_volumes(set))
+	if (is_domain_set(set))
+		return is_domain_in_set(m, set, s->domains[at]);
+	if (!is_volume_set(set))
 		return s->tasks[at]->state == TASK(RUNNING) &&
 		       (set == MODEL_SET_RUNNING || s->tasks[at]->kind == KIND(MIGRATE));
 	v = s->volumes[at];
 	if (set == MODEL_SET_LINKED)
-		return !model_empty(v->stands_on);
-	return model_volume_in_work(v) || v->fill_task || v->replica || !model_empty(v->void_uuid) ||
+		return !model_str_empty(v->stands_on);
+	return model_volume_is_busy(v) || v->fill_task || v->replica || !model_str_empty(v->void_uuid) ||
 	       pool_is_replicated(model_pool(m, v->pool));
 }
 
 void model__index_domain_changed(const struct model *m, const Gantry__Domain *d)
 {
-	struct model_index *x = index_of(m);
+	struct model_index *x = get_index(m);
 	size_t at = x ? model_domain_position(m, d->id) : 0, host;
 
 	if (!x || at == x->n_domains)
 		return;
-	looked_up(x, at);
+	mark_domain_dirty(x, at);
 	host = *d->host ? model_host_position(m, d->host) : x->n_hosts;
-	if (host < x->n_hosts && x->on[host].words)
+	if (host < x->n_hosts && x->on[host].bits)
 		marks_add(&x->on[host], at);
 }
 
 void model__index_volume_changed(const struct model *m, size_t at)
 {
-	struct model_index *x = index_of(m);
+	struct model_index *x = get_index(m);
 
-	for (enum model_set i = MODEL_SET_VOLUMES; x && at < x->n_volumes && is_of_volumes(i); i++)
+	for (enum model_set i = MODEL_SET_VOLUMES; x && at < x->n_volumes && is_volume_set(i); i++)
 		marks_add(&x->sets[i], at);
 }
 
-static void index_volume_looked_up(const struct model *m, size_t at)
+static void mark_volume_dirty(const struct model *m, size_t at)
 {
 	if (m->index && m->index->watch)
 		model__index_volume_changed(m, at);
 }
 
-static void shift(struct marks *set, size_t at, bool more)
+static void shift_marks(struct marks *set, size_t at, bool more)
 {
 	if (more)
 		marks_insert(set, at);
@@ -622,8 +622,8 @@ void model__index_volumes_shifted(const struct model *m, size_t at, bool more)
 	if (!m->index || !m->index->s)
 		return;
 	m->index->n_volumes += more ? 1 : SIZE_MAX;
-	shift(&m->index->sets[MODEL_SET_VOLUMES], at, more);
-	shift(&m->index->sets[MODEL_SET_LINKED], at, more);
+	shift_marks(&m->index->sets[MODEL_SET_VOLUMES], at, more);
+	shift_marks(&m->index->sets[MODEL_SET_LINKED], at, more);
 }
 
 void model__index_tasks_shifted(const struct model *m, size_t at, bool more)
@@ -631,13 +631,13 @@ void model__index_tasks_shifted(const struct model *m, size_t at, bool more)
 	if (!m->index || !m->index->s)
 		return;
 	m->index->n_tasks += more ? 1 : SIZE_MAX;
-	shift(&m->index->sets[MODEL_SET_RUNNING], at, more);
-	shift(&m->index->sets[MODEL_SET_MIGRATIONS], at, more);
+	shift_marks(&m->index->sets[MODEL_SET_RUNNING], at, more);
+	shift_marks(&m->index->sets[MODEL_SET_MIGRATIONS], at, more);
 }
 
 void model__index_task_ended(const struct model *m, const Gantry__Task *task)
 {
-	struct model_index *x = index_of(m);
+	struct model_index *x = get_index(m);
 
 	if (x)
 		marks_remove(&x->sets[MODEL_SET_RUNNING], task_position(m, task->id));
@@ -646,7 +646,7 @@ void model__index_task_ended(const struct model *m, const Gantry__Task *task)
 /* Unlike the other sets, that of the running tasks has no marks too many. */
 size_t model__running_tasks(const struct model *m)
 {
-	const struct model_index *x = index_of(m);
+	const struct model_index *x = get_index(m);
 	size_t n = 0;
 
 	if (x)
@@ -656,18 +656,18 @@ size_t model__running_tasks(const struct model *m)
 	return n;
 }
 
-size_t model_next(const struct model *m, enum model_set set, size_t from)
+size_t model_next_in_set(const struct model *m, enum model_set set, size_t from)
 {
-	struct model_index *x = index_of(m);
+	struct model_index *x = get_index(m);
 
 	if (!x) {
-		while (from < size_of_list(m->state, set) && !belongs(m, set, from))
+		while (from < size_of_list(m->state, set) && !is_in_set(m, set, from))
 			from++;
 		return from < size_of_list(m->state, set) ? from : SIZE_MAX;
 	}
 	x->untidy |= set == MODEL_SET_LINKED && x->watch;
 	/* A command that has looked an object up may still change it, so it stays marked. An ended task stays so. */
-	for (; (from = marks_next(&x->sets[set], from)) != SIZE_MAX && !belongs(m, set, from); from++)
+	for (; (from = marks_next(&x->sets[set], from)) != SIZE_MAX && !is_in_set(m, set, from); from++)
 		if (!x->watch || set >= MODEL_SET_RUNNING)
 			marks_remove(&x->sets[set], from);
 	return from;
@@ -685,47 +685,47 @@ static void find_domains_of_hosts(const struct model *m, struct model_index *x)
 	}
 }
 
-size_t model_next_on(const struct model *m, const char *host, size_t from)
+size_t model_next_domain_on_host(const struct model *m, const char *host, size_t from)
 {
-	struct model_index *x = index_of(m);
+	struct model_index *x = get_index(m);
 	size_t at = x ? model_host_position(m, host) : m->state->n_hosts;
 	Gantry__Domain *const *domains = m->state->domains;
 
 	if (at == m->state->n_hosts) {
-		while (from < m->state->n_domains && !model_is(domains[from]->host, host))
+		while (from < m->state->n_domains && !model_str_equal(domains[from]->host, host))
 			from++;
 		return from < m->state->n_domains ? from : SIZE_MAX;
 	}
-	if (!x->on[at].words)
+	if (!x->on[at].bits)
 		find_domains_of_hosts(m, x);
-	while ((from = marks_next(&x->on[at], from)) != SIZE_MAX && !model_is(domains[from]->host, host))
+	while ((from = marks_next(&x->on[at], from)) != SIZE_MAX && !model_str_equal(domains[from]->host, host))
 		marks_remove(&x->on[at], from);
 	return from;
 }
 
 /* Returns three of 64 bits. */
-static uint64_t bits_of(const char *volume)
+static uint64_t bloom_bits(const char *volume)
 {
 	uint32_t hash = hash_string(volume);
 
 	return UINT64_C(1) << hash % 64 | UINT64_C(1) << hash / 64 % 64 | UINT64_C(1) << hash / 4096 % 64;
 }
 
-static uint64_t volumes_of(const Gantry__Domain *d)
+static uint64_t volume_bloom_filter(const Gantry__Domain *d)
 {
 	uint64_t bits = 0;
 
 	for (size_t i = 0; i < d->spec->n_disks; i++)
-		bits |= bits_of(d->spec->disks[i]->volume);
+		bits |= bloom_bits(d->spec->disks[i]->volume);
 	for (size_t i = 0; d->change && i < d->change->n_disks; i++)
-		bits |= bits_of(d->change->disks[i]->volume);
+		bits |= bloom_bits(d->change->disks[i]->volume);
 	return bits;
 }
 
-size_t model__next_user(const struct model *m, const char *volume, size_t from)
+size_t model__next_volume_user(const struct model *m, const char *volume, size_t from)
 {
-	struct model_index *x = index_of(m);
-	uint64_t bits = bits_of(volume);
+	struct model_index *x = get_index(m);
+	uint64_t bits = bloom_bits(volume);
 	size_t changed;
 
 	if (!x)
@@ -738,45 +738,45 @@ size_t model__next_user(const struct model *m, const char *volume, size_t from)
 	return changed;
 }
 
-static void tidy(const struct model *m)
+static void refresh_index(const struct model *m)
 {
-	struct model_index *x = index_of(m);
+	struct model_index *x = get_index(m);
 
 	x->untidy = false;
 	MODEL_EACH (i, m, MODEL_SET_NEW_TO_DISKS)
-		x->volumes_of[i] = volumes_of(m->state->domains[i]);
+		x->volumes_of[i] = volume_bloom_filter(m->state->domains[i]);
 	marks_clear(&x->sets[MODEL_SET_NEW_TO_DISKS]);
 	MODEL_EACH (i, m, MODEL_SET_LINKED)
 		;
 }
 
-void model_forget_changes(const struct model *m, enum model_set set)
+void model_clear_changes(const struct model *m, enum model_set set)
 {
-	struct model_index *x = index_of(m);
+	struct model_index *x = get_index(m);
 
 	if (x)
 		marks_clear(&x->sets[set]);
 }
 
-void model_checked(const struct model *m)
+void model_mark_checked(const struct model *m)
 {
-	model_forget_changes(m, MODEL_SET_NEW_TO_CHECK);
+	model_clear_changes(m, MODEL_SET_NEW_TO_CHECK);
 }
 
-void model__index_watch(const struct model *m, bool on)
+void model__index_track_changes(const struct model *m, bool on)
 {
 	/* Removes the marks of the previous command. On most members only commands read this set. */
 	if (m->index && on)
-		model_next(m, MODEL_SET_VOLUMES, 0);
+		model_next_in_set(m, MODEL_SET_VOLUMES, 0);
 	if (m->index && on && m->index->untidy)
-		tidy(m);
+		refresh_index(m);
 	if (m->index)
 		m->index->watch = on;
 }
 
-uint64_t model_layout(const struct model *m)
+uint64_t model_layout_version(const struct model *m)
 {
-	const struct model_index *x = index_of(m);
+	const struct model_index *x = get_index(m);
 
 	return x ? x->layout : 0;
 }
@@ -789,49 +789,49 @@ void model__index_layout_changed(const struct model *m)
 
 /* ---- checks ---------------------------------------------------------------------- */
 
-static bool has_all(const struct model *m, enum model_set set, size_t from, size_t end)
+static bool is_set_complete(const struct model *m, enum model_set set, size_t from, size_t end)
 {
-	const struct model_index *x = index_of(m);
+	const struct model_index *x = get_index(m);
 
 	for (size_t i = from; x && i < end; i++)
-		if (!marks_has(&x->sets[set], i) && belongs(m, set, i))
+		if (!marks_has(&x->sets[set], i) && is_in_set(m, set, i))
 			return false;
 	return true;
 }
 
 bool model__index_has_tasks(const struct model *m, size_t from)
 {
-	const struct model_index *x = index_of(m);
+	const struct model_index *x = get_index(m);
 
 	for (size_t i = from; x && i < m->state->n_tasks; i++)
-		if (marks_has(&x->sets[MODEL_SET_RUNNING], i) != belongs(m, MODEL_SET_RUNNING, i))
+		if (marks_has(&x->sets[MODEL_SET_RUNNING], i) != is_in_set(m, MODEL_SET_RUNNING, i))
 			return false;
-	return has_all(m, MODEL_SET_MIGRATIONS, from, m->state->n_tasks);
+	return is_set_complete(m, MODEL_SET_MIGRATIONS, from, m->state->n_tasks);
 }
 
 bool model__index_has_volumes(const struct model *m)
 {
-	return has_all(m, MODEL_SET_VOLUMES, 0, m->state->n_volumes) &&
-	       has_all(m, MODEL_SET_LINKED, 0, m->state->n_volumes);
+	return is_set_complete(m, MODEL_SET_VOLUMES, 0, m->state->n_volumes) &&
+	       is_set_complete(m, MODEL_SET_LINKED, 0, m->state->n_volumes);
 }
 
-bool model__index_is_right(const struct model *m, size_t at)
+bool model__index_is_valid(const struct model *m, size_t at)
 {
 	const Gantry__Domain *d = m->state->domains[at];
-	const struct model_index *x = index_of(m);
+	const struct model_index *x = get_index(m);
 	size_t host = x && *d->host ? model_host_position(m, d->host) : m->state->n_hosts;
 
 	for (enum model_set i = 0; i < MODEL_SET_NEW_TO_GOALS; i++)
-		if (!has_all(m, i, at, at + 1))
+		if (!is_set_complete(m, i, at, at + 1))
 			return false;
-	if (host < m->state->n_hosts && x->on[host].words && !marks_has(&x->on[host], at))
+	if (host < m->state->n_hosts && x->on[host].bits && !marks_has(&x->on[host], at))
 		return false;
-	if (x && !marks_has(&x->sets[MODEL_SET_NEW_TO_DISKS], at) && x->volumes_of[at] != volumes_of(d))
+	if (x && !marks_has(&x->sets[MODEL_SET_NEW_TO_DISKS], at) && x->volumes_of[at] != volume_bloom_filter(d))
 		return false;
 	return model_domain_by_uuid(m, d->spec->uuid) == d && model__domain_by_name(m, d->spec->name) == d;
 }
 
-struct model_use *model__use_new(void)
+struct model_use *model__allocation_new(void)
 {
 	return mem_alloc(sizeof(struct model_use));
 }

@@ -23,10 +23,10 @@ struct model_index;
 /* Only `state` is replicated. */
 struct model {
 	Gantry__ClusterModel *state;
-	uint32_t speaks; /* the newest level that this program supports; 0: level_supported(). The simulator also uses
-			    older ones */
+	uint32_t max_level; /* the newest level that this program supports; 0: feature_level_supported(). The simulator
+			    also uses older ones */
 	struct model_requests *requests; /* an index of state->requests (model_requests.c); NULL: built when needed */
-	struct model_use *use;	   /* sums of allocated resources per host (host_use.c); NULL: counted each time */
+	struct model_use *use; /* sums of allocated resources per host (host_allocation.c); NULL: counted each time */
 	struct model_index *index; /* index of domains and hosts (model.c); NULL: linear search */
 	const char *own_host;	   /* NULL, or the host for which `touched` is maintained */
 	bool touched;		   /* a command may have changed its goals or what its agent's report requires */
@@ -38,8 +38,8 @@ void model_init(struct model *m);
 void model_free(struct model *m);
 /* Returns the cluster's feature level, which never falls. Commands depend on it, so that hosts of two releases apply
  * them alike. */
-uint32_t model_level(const struct model *m);
-uint32_t model_speaks(const struct model *m);
+uint32_t model_feature_level(const struct model *m);
+uint32_t model_max_feature_level(const struct model *m);
 /* Applies entry (index, epoch). A refused command (failed precondition, older epoch, unknown object, name in use...)
  * changes only applied_index; the result contains the reason. A repeated (client, seq) returns the first result again.
  * -ENOTSUP: the command needs a newer level than this program supports: nothing was changed, and the caller must leave
@@ -50,37 +50,37 @@ int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *
 void model_snapshot(const struct model *m, struct buf *out);
 /* Replaces the state by a snapshot. -EBADMSG: it cannot be decoded; -ENOTSUP: this program does not support its feature
  * level. */
-int model_install(struct model *m, const uint8_t *data, size_t len, struct err *err);
+int model_load_snapshot(struct model *m, const uint8_t *data, size_t len, struct err *err);
 /* Returns a number that stays the same as long as commands only concern the lives of domains (command_keeps_layout()):
  * the hosts, rules and settings, and the list of domains with their names and labels have not changed. 0: the model has
  * no index, so nobody knows. */
-uint64_t model_layout(const struct model *m);
+uint64_t model_layout_version(const struct model *m);
 /* A clog_voters_fn. CLUSTER_INIT, HOST_ADD, HOST_REMOVE and HOST_DEMOTE change the voters. */
-bool model_voters_of(const uint8_t *command, size_t len, const uint32_t *old, size_t n_old, uint32_t **ret,
-		     size_t *ret_n);
+bool model_voters_after_command(const uint8_t *command, size_t len, const uint32_t *old, size_t n_old, uint32_t **ret,
+				size_t *ret_n);
 
 /* Returns when an administrator last let the cluster continue without most of its hosts (wall clock, ms; identifies
  * that recovery); 0: never. */
 uint64_t model_last_recovery(const struct model *m);
 /* Returns whether the asking host, which takes itself for a member, is a worker. */
-bool model_is_demoted(const struct model *m, const Gantry__CtlMembershipCheck *ask);
+bool model_is_demoted(const struct model *m, const Gantry__CtlMembershipCheck *request);
 /* Returns whether the asking host is no longer in the cluster, and appends the reason to why. */
-bool model_is_out(const struct model *m, const Gantry__CtlMembershipCheck *ask, struct buf *why);
+bool model_is_host_expelled(const struct model *m, const Gantry__CtlMembershipCheck *request, struct buf *why);
 
 /* Returns an id for a new host. Ids are never reused, not even those of removed hosts. */
-uint32_t model_free_node_id(const struct model *m);
+uint32_t model_next_node_id(const struct model *m);
 /* Turns this state from a backup into a cluster whose only member is the newly installed host with this name and IP
  * address, after all hosts were lost. *ret_node_id: its id. The other hosts are given up and all domains are stopped.
  * -EINVAL with text and status: for example, another host has the address. The model is unusable then. */
-int model_begin_again(struct model *m, const char *name, const char *address, uint64_t time_ms, uint32_t *ret_node_id,
-		      struct err *err);
+int model_restore_cluster(struct model *m, const char *name, const char *address, uint64_t time_ms,
+			  uint32_t *ret_node_id, struct err *err);
 
 /* Look-ups; borrowed, NULL if there is none. key: a domain's name, uuid or id. */
 Gantry__Host *model_host(const struct model *m, const char *name);
 Gantry__Host *model_host_by_node(const struct model *m, uint32_t node_id);
 Gantry__Domain *model_domain(const struct model *m, const char *name_uuid_or_id);
 /* Returns whether the domain's host ends it after DEADLINE_KILL_MS without a quorum. */
-bool model_ends_without_quorum(const struct model *m, const Gantry__Domain *d);
+bool model_stops_on_quorum_loss(const struct model *m, const Gantry__Domain *d);
 /* Returns the pool of this name, or NULL. */
 Gantry__Pool *model_pool(const struct model *m, const char *name);
 /* Checks the fields of a pool that a user wants to add, before the log or an agent gets it. p may be NULL. -EINVAL. */
@@ -91,7 +91,7 @@ Gantry__Task *model_task(const struct model *m, uint64_t id);
 
 /* Returns why a MODEL_DISK_DEVICE confirms nothing about a host: storage that it can still write to; NULL: it does. The
  * caller owns the text. */
-char *model_writes_elsewhere(const struct model *m, const char *host, const Gantry__FenceDevice *d);
+char *model_find_unfenced_storage(const struct model *m, const char *host, const Gantry__FenceDevice *d);
 /* Derives the goals of a host's agent. The caller owns them (gantry__agent_goals__free_unpacked). */
 Gantry__AgentGoals *model_goals(const struct model *m, const char *host, uint64_t epoch, uint64_t index);
 /* The same, except that the contents are borrowed from the model and valid until the next command. Free it with
@@ -106,23 +106,23 @@ void model_commands_for_report(const struct model *m, const char *host, const Ga
 			       Gantry__Command ***ret, size_t *ret_n);
 /* Returns the memory in bytes (without huge pages) and the vCPUs that the model has allocated on a host, to its domains
  * and to incoming migrations. */
-void model_host_use(const struct model *m, const char *host, uint64_t *ret_memory, uint32_t *ret_vcpus);
+void model_host_allocation(const struct model *m, const char *host, uint64_t *ret_memory, uint32_t *ret_vcpus);
 /* Checks invariants of the state. Returns the number of faults; *out receives a line for each of the first ones. */
 size_t model_check_state(const struct model *m, struct buf *out);
-/* The same after a command, only for what it may have changed: domains that were looked up since model_checked(), their
- * tasks, and the command's other objects. Checks everything if the command can change more. */
+/* The same after a command, only for what it may have changed: domains that were looked up since model_mark_checked(),
+ * their tasks, and the command's other objects. Checks everything if the command can change more. */
 size_t model_check_changed(const struct model *m, const Gantry__Command *command, struct buf *out);
 /* Marks all changes so far as checked, here or on a host with the same state. */
-void model_checked(const struct model *m);
+void model_mark_checked(const struct model *m);
 /* Returns whether the host has anything that no other host has, and appends it for users: "volumes local/a, local/b;
  * saved images ...". */
-bool model_host_has_alone(const struct model *m, const char *host, struct buf *out);
+bool model_host_has_unique_data(const struct model *m, const char *host, struct buf *out);
 /* Returns what applying the command now would return, without applying it: 0, -EINVAL with the refusal's status, or the
  * errors of model_apply(). HOST_ADD and HOST_REMOVE must be checked before they are proposed, because they change the
  * log's voters even if the model refuses them. */
-int model_check(const struct model *m, const Gantry__Command *command, struct err *err);
+int model_dry_run(const struct model *m, const Gantry__Command *command, struct err *err);
 /* The caller owns the copy (model_free()). */
 void model_copy(const struct model *m, struct model *ret);
-/* Copies the model as it would be after the command, or fails like model_check(). The caller owns the copy
+/* Copies the model as it would be after the command, or fails like model_dry_run(). The caller owns the copy
  * (model_free()). */
-int model_after(const struct model *m, const Gantry__Command *command, struct model *ret, struct err *err);
+int model_copy_after_command(const struct model *m, const Gantry__Command *command, struct model *ret, struct err *err);

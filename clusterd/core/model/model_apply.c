@@ -14,35 +14,36 @@
 #define ENTRY(kind, facts, ...) [KIND(kind)] = {__VA_ARGS__},
 static const struct task_kind task_kinds[] = {TASK_KINDS(ENTRY)};
 
-int model_install(struct model *m, const uint8_t *data, size_t len, struct err *err)
+int model_load_snapshot(struct model *m, const uint8_t *data, size_t len, struct err *err)
 {
 	Gantry__ClusterModel *s = gantry__cluster_model__unpack(NULL, len, data);
 	struct model_index *index;
 
 	if (!s)
 		return err_set(err, EBADMSG, "the snapshot of the cluster's state cannot be read (%zu bytes)", len);
-	if (s->format > model_speaks(m)) {
+	if (s->format > model_max_feature_level(m)) {
 		uint32_t level = s->format;
 
 		gantry__cluster_model__free_unpacked(s, NULL);
 		return err_set(err, ENOTSUP,
 			       "the cluster is at level %u (%s) and this program knows %u (%s): install the cluster's "
 			       "release on this host",
-			       level, level_release(level), model_speaks(m), level_release(model_speaks(m)));
+			       level, feature_level_first_release(level), model_max_feature_level(m),
+			       feature_level_first_release(model_max_feature_level(m)));
 	}
-	index = TAKE_PTR(m->index); /* kept, so that model_layout() does not begin again */
+	index = TAKE_PTR(m->index); /* kept, so that model_layout_version() does not begin again */
 	model_free(m);
 	m->state = s;
-	m->use = model__use_new();
+	m->use = model__allocation_new();
 	m->index = index ? index : model__index_new();
-	model__index_forget(m);
+	model__index_invalidate(m);
 	m->touched = m->touched_more = true;
 	return 0;
 }
 
 /* Records that the proposer is a synced member. The beginning of the epoch names those of that time; others join
  * later. */
-static void note_proposer(struct model_apply *a)
+static void mark_proposer_synced(struct model_apply *a)
 {
 	Gantry__Host *h = model_host_by_node(a->m, a->cmd->proposer);
 
@@ -51,16 +52,16 @@ static void note_proposer(struct model_apply *a)
 }
 
 /* Returns whether the event is about the domain or the volume of the task. */
-static bool is_about(const Gantry__Event *e, const Gantry__Task *task)
+static bool is_event_about_task(const Gantry__Event *e, const Gantry__Task *task)
 {
 	const char *name = strchr(e->subject, ' ');
 
-	return name && (model_is(name + 1, task->domain_name) || model_is(name + 1, task->volume));
+	return name && (model_str_equal(name + 1, task->domain_name) || model_str_equal(name + 1, task->volume));
 }
 
 /* Names the user in the tasks and events that the command has created, from these ids on. If a host reports that a task
  * is done, the events about its object belong to the user of the task. */
-static void note_actor(struct model_apply *a, uint64_t first_task, uint64_t first_event)
+static void record_actor(struct model_apply *a, uint64_t first_task, uint64_t first_event)
 {
 	const Gantry__ClusterModel *s = a->m->state;
 	const Gantry__Task *done = a->done_task && !a->cmd->by ? model_task(a->m, a->done_task) : NULL;
@@ -71,14 +72,14 @@ static void note_actor(struct model_apply *a, uint64_t first_task, uint64_t firs
 	for (size_t i = s->n_tasks; !done && i > 0 && s->tasks[i - 1]->id >= first_task; i--)
 		s->tasks[i - 1]->by = pb_clone(by);
 	for (size_t i = s->n_events; i > 0 && s->events[i - 1]->id >= first_event; i--)
-		if (!done || is_about(s->events[i - 1], done))
+		if (!done || is_event_about_task(s->events[i - 1], done))
 			s->events[i - 1]->by = pb_clone(by);
 }
 
 static int apply_checked(struct model_apply *a)
 {
 	const Gantry__Command *c = a->cmd;
-	const struct command_row *row = command_row(c->body_case);
+	const struct command_row *row = command_lookup(c->body_case);
 	uint32_t needed = command_level(c);
 	uint64_t first_task = a->s->next_task_id, first_event = a->s->next_event_id;
 	int rc;
@@ -92,60 +93,60 @@ static int apply_checked(struct model_apply *a)
 				     "there is no cluster yet: make one with 'clusterctl cluster init'");
 	if (!a->s->n_hosts || c->body_case == GANTRY__COMMAND__BODY_LEVEL_RAISE)
 		needed = LEVEL_OLDEST; /* these commands set the level */
-	if (needed > model_level(a->m))
+	if (needed > model_feature_level(a->m))
 		return model__refuse(a, STATUS(CONSTRAINT), "not yet: this needs %s on every host of the cluster",
-				     level_release(needed));
+				     feature_level_first_release(needed));
 	if (!row)
 		return model__refuse(a, STATUS(BAD_DATA), "a command without a body");
-	rc = model__peers_hold(a) ?: row->handle(a);
+	rc = model__refuse_if_in_transit(a) ?: row->handle(a);
 	if (!rc) {
-		note_proposer(a);
-		note_actor(a, first_task, first_event);
-		model__note_revision(a);
+		mark_proposer_synced(a);
+		record_actor(a, first_task, first_event);
+		model__update_revision(a);
 	}
 	if (!rc && a->arrivals_ended)
 		model__arrivals_prune(a);
 	if (!rc && a->migrations_changed)
-		model__migrations_next(a);
+		model__start_queued_migrations(a);
 	if (!rc && a->clones_changed)
-		model__clones_go_on(a);
+		model__advance_clones(a);
 	return rc;
 }
 
 /* Is called before and after the command, because a domain that moves concerns both hosts. */
-static unsigned concerns(const struct model_apply *a)
+static unsigned affected_hosts(const struct model_apply *a)
 {
-	const struct command_row *row = command_row(a->cmd->body_case);
+	const struct command_row *row = command_lookup(a->cmd->body_case);
 
 	return row ? row->concerns(a) : CONCERNS_HOST | CONCERNS_ALL_GOALS;
 }
 
-static void apply_watched(struct model_apply *a)
+static void apply_and_track_changes(struct model_apply *a)
 {
-	unsigned concerned = a->m->own_host ? concerns(a) : 0;
+	unsigned concerned = a->m->own_host ? affected_hosts(a) : 0;
 	int rc;
 
-	model__index_watch(a->m, true);
+	model__index_track_changes(a->m, true);
 	rc = apply_checked(a);
-	model__index_watch(a->m, false);
+	model__index_track_changes(a->m, false);
 	/* A refused command has no effect. */
 	if (!rc && !command_keeps_layout(a->cmd))
 		model__index_layout_changed(a->m);
 	if (!a->m->own_host || rc)
 		return;
-	concerned |= concerns(a);
+	concerned |= affected_hosts(a);
 	a->m->touched = a->m->touched || concerned & CONCERNS_HOST;
 	a->m->touched_more = a->m->touched_more || concerned & CONCERNS_ALL_GOALS || a->migrations_changed;
 }
 
 /* The log applies a membership command as soon as it is in the log, even if the model refuses it. The model's voters
  * follow the same rule. */
-static void voters_follow(Gantry__ClusterModel *s, const uint8_t *command, size_t len)
+static void update_voters(Gantry__ClusterModel *s, const uint8_t *command, size_t len)
 {
 	uint32_t *voters = NULL;
 	size_t n = 0;
 
-	if (!model_voters_of(command, len, s->voters, s->n_voters, &voters, &n))
+	if (!model_voters_after_command(command, len, s->voters, s->n_voters, &voters, &n))
 		return;
 	free(s->voters);
 	s->voters = voters;
@@ -155,13 +156,13 @@ static void voters_follow(Gantry__ClusterModel *s, const uint8_t *command, size_
 static int command_known(const struct model *m, const Gantry__Command *cmd, uint64_t index, struct err *err)
 {
 	/* protobuf-c keeps an unknown body among the unknown fields. */
-	if (cmd->version > model_speaks(m) ||
+	if (cmd->version > model_max_feature_level(m) ||
 	    (cmd->body_case == GANTRY__COMMAND__BODY__NOT_SET && cmd->base.n_unknown_fields))
 		return err_set(err, ENOTSUP,
 			       "log entry %llu is a command of level %u (%s), and this program knows %u (%s): install "
 			       "the cluster's release on this host",
-			       (unsigned long long)index, cmd->version, level_release(cmd->version), model_speaks(m),
-			       level_release(model_speaks(m)));
+			       (unsigned long long)index, cmd->version, feature_level_first_release(cmd->version),
+			       model_max_feature_level(m), feature_level_first_release(model_max_feature_level(m)));
 	return 0;
 }
 
@@ -213,15 +214,15 @@ int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *
 		if (!cmd)
 			model__refuse(&a, STATUS(BAD_DATA), "a command of %zu bytes that cannot be read", len);
 		else
-			apply_watched(&a);
-		model__request_keep(m, a.cmd, a.result);
+			apply_and_track_changes(&a);
+		model__cache_request_result(m, a.cmd, a.result);
 		*ret = a.result;
 	}
 	if (cmd) {
-		voters_follow(m->state, command, len);
+		update_voters(m->state, command, len);
 		gantry__command__free_unpacked(cmd, NULL);
 	}
-	model__whys_free(whys);
+	model__reasons_free(whys);
 	rc = check_result(m, err);
 	if (rc < 0) {
 		gantry__command_result__free_unpacked(*ret, NULL);
@@ -230,7 +231,7 @@ int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *
 	return rc;
 }
 
-int model__do(struct model *m, const Gantry__Command *command, struct err *err)
+int model__apply_unlogged(struct model *m, const Gantry__Command *command, struct err *err)
 {
 	Gantry__CommandResult *result = NULL;
 	struct buf packed = {0};
@@ -249,18 +250,20 @@ int model__do(struct model *m, const Gantry__Command *command, struct err *err)
 
 void model_copy(const struct model *m, struct model *ret)
 {
-	*ret = (struct model){
-		.state = pb_clone(m->state), .speaks = m->speaks, .use = model__use_new(), .index = model__index_new()};
+	*ret = (struct model){.state = pb_clone(m->state),
+			      .max_level = m->max_level,
+			      .use = model__allocation_new(),
+			      .index = model__index_new()};
 }
 
 /* Applies the command to a copy. The caller must free ret with model_free() in any case. */
 static int try_on_copy(const struct model *m, const Gantry__Command *command, struct model *ret, struct err *err)
 {
 	model_copy(m, ret);
-	return model__do(ret, command, err);
+	return model__apply_unlogged(ret, command, err);
 }
 
-int model_check(const struct model *m, const Gantry__Command *command, struct err *err)
+int model_dry_run(const struct model *m, const Gantry__Command *command, struct err *err)
 {
 	struct model copy;
 	int rc = try_on_copy(m, command, &copy, err);
@@ -269,7 +272,7 @@ int model_check(const struct model *m, const Gantry__Command *command, struct er
 	return rc;
 }
 
-int model_after(const struct model *m, const Gantry__Command *command, struct model *ret, struct err *err)
+int model_copy_after_command(const struct model *m, const Gantry__Command *command, struct model *ret, struct err *err)
 {
 	int rc = try_on_copy(m, command, ret, err);
 

@@ -12,11 +12,11 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
 
-#define FAULTS_SAID 10
+#define MAX_FAULTS_SHOWN 10
 #define CHANGED_MAX 8 /* domains; if more have changed, all are checked */
 #define NEWEST 32     /* more than the tasks and events that one command can append */
 
-struct look {
+struct checker {
 	const struct model *m;
 	const Gantry__ClusterModel *s;
 	const char *rule;
@@ -27,13 +27,13 @@ struct look {
 };
 
 /* Records a violation. */
-static void fault(struct look *l, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-static void fault(struct look *l, const char *fmt, ...)
+static void report_fault(struct checker *l, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+static void report_fault(struct checker *l, const char *fmt, ...)
 {
 	char text[ERR_TEXT_MAX];
 	va_list args;
 
-	if (l->n++ >= FAULTS_SAID)
+	if (l->n++ >= MAX_FAULTS_SHOWN)
 		return;
 	va_start(args, fmt);
 	vsnprintf(text, sizeof(text), fmt, args);
@@ -41,7 +41,7 @@ static void fault(struct look *l, const char *fmt, ...)
 	buf_printf(l->out, "%s%s: %s", l->out->len ? "\n" : "", l->rule, text);
 }
 
-static bool is_running(const struct look *l, uint64_t task)
+static bool is_task_running(const struct checker *l, uint64_t task)
 {
 	const Gantry__Task *j = model_task(l->m, task);
 
@@ -49,7 +49,7 @@ static bool is_running(const struct look *l, uint64_t task)
 }
 
 /* Returns the position of the k-th domain to check in *ret; false: no more. */
-static bool domain_at(const struct look *l, size_t k, size_t *ret)
+static bool domain_at(const struct checker *l, size_t k, size_t *ret)
 {
 	*ret = l->some && k < l->n_changed ? l->changed[k] : k;
 	return k < (l->some ? l->n_changed : l->s->n_domains);
@@ -58,81 +58,81 @@ static bool domain_at(const struct look *l, size_t k, size_t *ret)
 #define FOR_DOMAINS(l, i) for (size_t k_ = 0, i; domain_at(l, k_, &i); k_++)
 
 /* Returns whether the task's domain is to be checked. */
-static bool is_looked_at(const struct look *l, const Gantry__Task *j)
+static bool should_check_task(const struct checker *l, const Gantry__Task *j)
 {
 	for (size_t k = 0; l->some && k < l->n_changed; k++)
-		if (model_is(l->s->domains[l->changed[k]]->spec->uuid, j->domain_uuid))
+		if (model_str_equal(l->s->domains[l->changed[k]]->spec->uuid, j->domain_uuid))
 			return true;
 	return !l->some;
 }
 
 /* Returns where to begin in a list that grows at its end (its first item is always checked). */
-static size_t begin_of(const struct look *l, size_t n)
+static size_t first_index_to_check(const struct checker *l, size_t n)
 {
 	return l->some && n > NEWEST ? n - NEWEST : 1;
 }
 
 /* ---- lists -------------------------------------------------------------------------- */
 
-static void hosts_sorted(struct look *l)
+static void check_hosts_sorted(struct checker *l)
 {
 	for (size_t i = 1; i < l->s->n_hosts; i++)
 		if (l->s->hosts[i - 1]->node_id >= l->s->hosts[i]->node_id)
-			fault(l, "%s", l->s->hosts[i]->name);
+			report_fault(l, "%s", l->s->hosts[i]->name);
 	for (size_t i = 1; i < l->s->n_voters; i++)
 		if (l->s->voters[i - 1] >= l->s->voters[i])
-			fault(l, "voter %u", l->s->voters[i]);
+			report_fault(l, "voter %u", l->s->voters[i]);
 }
 
-static void domains_sorted(struct look *l)
+static void check_domains_sorted(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	if (i && l->s->domains[i - 1]->id >= l->s->domains[i]->id)
-		fault(l, "%s", l->s->domains[i]->spec->name);
+		report_fault(l, "%s", l->s->domains[i]->spec->name);
 }
 
 /* If two domains had the same name or uuid, only one could be found. */
-static void domains_found(struct look *l)
+static void check_domain_index(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
-	if (!model__index_is_right(l->m, i))
-		fault(l, "%s, uuid %s", l->s->domains[i]->spec->name, l->s->domains[i]->spec->uuid);
+	if (!model__index_is_valid(l->m, i))
+		report_fault(l, "%s, uuid %s", l->s->domains[i]->spec->name, l->s->domains[i]->spec->uuid);
 }
 
-static void tasks_found(struct look *l)
+static void check_task_index(struct checker *l)
 {
-	if (!model__index_has_tasks(l->m, begin_of(l, l->s->n_tasks) - 1))
-		fault(l, "one is missing, or has ended");
+	if (!model__index_has_tasks(l->m, first_index_to_check(l, l->s->n_tasks) - 1))
+		report_fault(l, "one is missing, or has ended");
 }
 
-static void volumes_found(struct look *l)
+static void check_volume_index(struct checker *l)
 {
 	if (!model__index_has_volumes(l->m))
-		fault(l, "one is missing");
+		report_fault(l, "one is missing");
 }
 
-static void tasks_sorted(struct look *l)
+static void check_tasks_sorted(struct checker *l)
 {
-	for (size_t i = begin_of(l, l->s->n_tasks); i < l->s->n_tasks; i++)
+	for (size_t i = first_index_to_check(l, l->s->n_tasks); i < l->s->n_tasks; i++)
 		if (l->s->tasks[i - 1]->id >= l->s->tasks[i]->id)
-			fault(l, "task %llu", (unsigned long long)l->s->tasks[i]->id);
-	for (size_t i = begin_of(l, l->s->n_events); i < l->s->n_events; i++)
+			report_fault(l, "task %llu", (unsigned long long)l->s->tasks[i]->id);
+	for (size_t i = first_index_to_check(l, l->s->n_events); i < l->s->n_events; i++)
 		if (l->s->events[i - 1]->id + 1 != l->s->events[i]->id)
-			fault(l, "event %llu", (unsigned long long)l->s->events[i]->id);
+			report_fault(l, "event %llu", (unsigned long long)l->s->events[i]->id);
 }
 
-static void volumes_sorted(struct look *l)
+static void check_volumes_sorted(struct checker *l)
 {
 	for (size_t i = 1; i < l->s->n_volumes; i++) {
 		const Gantry__Volume *a = l->s->volumes[i - 1], *b = l->s->volumes[i];
 		int order = strcmp(a->pool, b->pool);
 
 		if (order > 0 || (!order && strcmp(a->name, b->name) >= 0))
-			fault(l, "%s/%s", b->pool, b->name);
+			report_fault(l, "%s/%s", b->pool, b->name);
 	}
 }
 
-static void lists_bounded(struct look *l)
+static void check_lists_bounded(struct checker *l)
 {
 	const struct {
 		const char *what;
@@ -147,12 +147,12 @@ static void lists_bounded(struct look *l)
 
 	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
 		if (lists[i].n > lists[i].most)
-			fault(l, "%zu %s", lists[i].n, lists[i].what);
+			report_fault(l, "%zu %s", lists[i].n, lists[i].what);
 }
 
 /* ---- domains ---------------------------------------------------------------------------- */
 
-static void owners(struct look *l)
+static void check_owners(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	{
@@ -161,11 +161,12 @@ static void owners(struct look *l)
 			     d->state == DOM(STOPPING);
 
 		if (owned != (*d->host != '\0'))
-			fault(l, "%s is %s on '%s'", d->spec->name, model__domain_state_string(d->state), d->host);
+			report_fault(l, "%s is %s on '%s'", d->spec->name, model__domain_state_string(d->state),
+				     d->host);
 	}
 }
 
-static void owners_live(struct look *l)
+static void check_owners_alive(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	{
@@ -173,11 +174,11 @@ static void owners_live(struct look *l)
 		const Gantry__Host *h = *d->host ? model_host(l->m, d->host) : NULL;
 
 		if (*d->host && (!h || h->state == HOST(DEAD)))
-			fault(l, "%s is on %s, which is %s", d->spec->name, d->host, h ? "dead" : "no member");
+			report_fault(l, "%s is on %s, which is %s", d->spec->name, d->host, h ? "dead" : "no member");
 	}
 }
 
-static void confirmations(struct look *l)
+static void check_fence_confirmations(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	{
@@ -185,11 +186,11 @@ static void confirmations(struct look *l)
 
 		/* A domain that was created again from a saved image has its previous generation. */
 		if (d->owned_index && !*d->host && (!*d->previous_host || !*d->previous_confirmation))
-			fault(l, "%s, generation %llu", d->spec->name, (unsigned long long)d->generation);
+			report_fault(l, "%s, generation %llu", d->spec->name, (unsigned long long)d->generation);
 	}
 }
 
-static void half_reverted(struct look *l)
+static void check_partial_reverts(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	{
@@ -199,85 +200,87 @@ static void half_reverted(struct look *l)
 
 		if (*d->half_reverted && (runs || ((d->state == DOM(STARTING) || d->state == DOM(WAITING)) &&
 						   !(j && j->kind == KIND(SNAPSHOT_REVERT)))))
-			fault(l, "%s is %s", d->spec->name, model__domain_state_string(d->state));
+			report_fault(l, "%s is %s", d->spec->name, model__domain_state_string(d->state));
 		if (d->disks_only && (runs || !*d->host))
-			fault(l, "%s is %s, for its disks only", d->spec->name, model__domain_state_string(d->state));
+			report_fault(l, "%s is %s, for its disks only", d->spec->name,
+				     model__domain_state_string(d->state));
 	}
 }
 
 /* ---- tasks --------------------------------------------------------------------------------- */
 
-static void domains_tasks(struct look *l)
+static void check_domain_task_refs(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	{
 		const Gantry__Domain *d = l->s->domains[i];
 
-		if ((d->task_id && !is_running(l, d->task_id)) ||
-		    (d->memory_task_id && !is_running(l, d->memory_task_id)))
-			fault(l, "%s, task %llu", d->spec->name, (unsigned long long)d->task_id);
+		if ((d->task_id && !is_task_running(l, d->task_id)) ||
+		    (d->memory_task_id && !is_task_running(l, d->memory_task_id)))
+			report_fault(l, "%s, task %llu", d->spec->name, (unsigned long long)d->task_id);
 	}
 }
 
 /* A domain may have two tasks: it can be shut down while its memory is still being transferred. */
-static void tasks_domains(struct look *l)
+static void check_task_domain_refs(struct checker *l)
 {
-	for (size_t i = begin_of(l, l->s->n_tasks) - 1; i < l->s->n_tasks; i++) {
+	for (size_t i = first_index_to_check(l, l->s->n_tasks) - 1; i < l->s->n_tasks; i++) {
 		const Gantry__Task *j = l->s->tasks[i];
 		const Gantry__Domain *d;
 
-		if (j->state != TASK(RUNNING) || !*j->domain_uuid || !is_looked_at(l, j))
+		if (j->state != TASK(RUNNING) || !*j->domain_uuid || !should_check_task(l, j))
 			continue;
 		d = model_domain_by_uuid(l->m, j->domain_uuid);
 		if (!d ||
 		    (d->task_id != j->id && !(d->memory_task_id == j->id && j->post_copy && d->goal == GOAL(STOPPED))))
-			fault(l, "task %llu of %s", (unsigned long long)j->id, j->domain_name);
+			report_fault(l, "task %llu of %s", (unsigned long long)j->id, j->domain_name);
 	}
 }
 
-static void migrations(struct look *l)
+static void check_migrations(struct checker *l)
 {
-	for (size_t i = begin_of(l, l->s->n_tasks) - 1; i < l->s->n_tasks; i++) {
+	for (size_t i = first_index_to_check(l, l->s->n_tasks) - 1; i < l->s->n_tasks; i++) {
 		const Gantry__Task *j = l->s->tasks[i];
-		const Gantry__Domain *d = j->state == TASK(RUNNING) && j->kind == KIND(MIGRATE) && is_looked_at(l, j)
-						  ? model_domain_by_uuid(l->m, j->domain_uuid)
-						  : NULL;
+		const Gantry__Domain *d =
+			j->state == TASK(RUNNING) && j->kind == KIND(MIGRATE) && should_check_task(l, j)
+				? model_domain_by_uuid(l->m, j->domain_uuid)
+				: NULL;
 
 		/* Between clusters, a domain has no host before it arrives, and may lose it while it is in doubt. */
 		if (d && !*d->host && (d->arriving || peer_in_doubt(j)) && d->state == DOM(STOPPED))
 			continue;
-		if (d && (!model_is(d->host, j->committed ? j->destination : j->source) ||
+		if (d && (!model_str_equal(d->host, j->committed ? j->destination : j->source) ||
 			  d->generation + !j->committed != j->generation))
-			fault(l, "task %llu: %s has generation %llu of %s", (unsigned long long)j->id, d->host,
-			      (unsigned long long)d->generation, d->spec->name);
+			report_fault(l, "task %llu: %s has generation %llu of %s", (unsigned long long)j->id, d->host,
+				     (unsigned long long)d->generation, d->spec->name);
 	}
 }
 
-static void homes(struct look *l)
+static void check_home_hosts(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	{
 		const Gantry__Domain *d = l->s->domains[i];
 
-		if (*d->home &&
-		    (!*d->host || !model_host(l->m, d->home) || (model_is(d->home, d->host) && !d->ended_by_host)))
-			fault(l, "%s on %s has left %s", d->spec->name, d->host, d->home);
+		if (*d->home && (!*d->host || !model_host(l->m, d->home) ||
+				 (model_str_equal(d->home, d->host) && !d->ended_by_host)))
+			report_fault(l, "%s on %s has left %s", d->spec->name, d->host, d->home);
 	}
 }
 
-static void secrets(struct look *l)
+static void check_task_secrets(struct checker *l)
 {
-	for (size_t i = begin_of(l, l->s->n_tasks) - 1; i < l->s->n_tasks; i++)
+	for (size_t i = first_index_to_check(l, l->s->n_tasks) - 1; i < l->s->n_tasks; i++)
 		if (l->s->tasks[i]->state != TASK(RUNNING) && l->s->tasks[i]->token.len)
-			fault(l, "task %llu", (unsigned long long)l->s->tasks[i]->id);
+			report_fault(l, "task %llu", (unsigned long long)l->s->tasks[i]->id);
 }
 
 /* ---- storage ---------------------------------------------------------------------------------- */
 
-static bool is_disk(const struct look *l, const Gantry__Volume *v)
+static bool is_disk(const struct checker *l, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < l->s->n_domains; i++)
-		if (derived_disk_of(l->s->domains[i]->spec, v))
+		if (derived_disk_of_volume(l->s->domains[i]->spec, v))
 			return true;
 	return false;
 }
@@ -285,45 +288,46 @@ static bool is_disk(const struct look *l, const Gantry__Volume *v)
 static bool is_written_by(const Gantry__DomainSpec *spec, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
-		if (model_is(spec->disks[i]->volume, v->name) && model_is(spec->disks[i]->pool, v->pool) &&
-		    !spec->disks[i]->readonly && !spec->disks[i]->cdrom)
+		if (model_str_equal(spec->disks[i]->volume, v->name) &&
+		    model_str_equal(spec->disks[i]->pool, v->pool) && !spec->disks[i]->readonly &&
+		    !spec->disks[i]->cdrom)
 			return true;
 	return false;
 }
 
-static void volumes(struct look *l)
+static void check_volumes(struct checker *l)
 {
 	for (size_t i = 0; i < l->s->n_volumes; i++) {
 		const Gantry__Volume *v = l->s->volumes[i];
 		const Gantry__Pool *p = model_pool(l->m, v->pool);
 
 		if (!p || (!p->shared && !model_host(l->m, v->host)))
-			fault(l, "%s/%s on %s", v->pool, v->name, v->host);
-		if (model_volume_in_work(v) && !is_running(l, v->task_id))
-			fault(l, "%s/%s has no task", v->pool, v->name);
-		if (v->move_task && !is_running(l, v->move_task))
-			fault(l, "%s/%s is being moved without a task", v->pool, v->name);
+			report_fault(l, "%s/%s on %s", v->pool, v->name, v->host);
+		if (model_volume_is_busy(v) && !is_task_running(l, v->task_id))
+			report_fault(l, "%s/%s has no task", v->pool, v->name);
+		if (v->move_task && !is_task_running(l, v->move_task))
+			report_fault(l, "%s/%s is being moved without a task", v->pool, v->name);
 		if (v->fill_task && !v->backup)
-			fault(l, "%s/%s lacks something that is nowhere", v->pool, v->name);
+			report_fault(l, "%s/%s lacks something that is nowhere", v->pool, v->name);
 		if (v->state == VOL(DELETING) && is_disk(l, v))
-			fault(l, "%s/%s is being deleted, and a disk", v->pool, v->name);
+			report_fault(l, "%s/%s is being deleted, and a disk", v->pool, v->name);
 	}
 }
 
-static void replicas(struct look *l)
+static void check_replicas(struct checker *l)
 {
 	for (size_t i = 0; i < l->s->n_volumes; i++) {
 		const Gantry__Volume *v = l->s->volumes[i];
 
 		if (v->replica &&
 		    (!pool_is_replicated(model_pool(l->m, v->pool)) || !model_host(l->m, v->replica->host) ||
-		     model_is(v->replica->host, v->host) || v->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW))
-			fault(l, "%s/%s on %s and '%s'", v->pool, v->name, v->host, v->replica->host);
+		     model_str_equal(v->replica->host, v->host) || v->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW))
+			report_fault(l, "%s/%s on %s and '%s'", v->pool, v->name, v->host, v->replica->host);
 	}
 }
 
 /* A host writes only primary replicas. */
-static void replicas_owned(struct look *l)
+static void check_replica_owners(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	{
@@ -333,15 +337,15 @@ static void replicas_owned(struct look *l)
 			const Gantry__Disk *disk = d->spec->disks[k];
 			const Gantry__Volume *v = *disk->volume ? model_volume(l->m, disk->pool, disk->volume) : NULL;
 
-			if (v && v->replica && !model_is(v->host, d->host))
-				fault(l, "%s is on %s, its volume %s/%s on %s", d->spec->name, d->host, v->pool,
-				      v->name, v->host);
+			if (v && v->replica && !model_str_equal(v->host, d->host))
+				report_fault(l, "%s is on %s, its volume %s/%s on %s", d->spec->name, d->host, v->pool,
+					     v->name, v->host);
 		}
 	}
 }
 
 /* A backing volume exists and no domain writes to it. */
-static void volumes_stand(struct look *l)
+static void check_backing_volumes(struct checker *l)
 {
 	const char *last = "";
 
@@ -352,41 +356,43 @@ static void volumes_stand(struct look *l)
 		if (*v->stands_on &&
 		    (!below || below->move_task || !pool_kind_has_snapshots(model_pool(l->m, v->pool), v->format) ||
 		     (below->state != VOL(READY) && below->state != VOL(EXPORTING))))
-			fault(l, "%s/%s on %s", v->pool, v->name, v->stands_on);
+			report_fault(l, "%s/%s on %s", v->pool, v->name, v->stands_on);
 		/* Consecutive volumes often have the same backing volume. */
-		if (!below || model_is(last, below->name))
+		if (!below || model_str_equal(last, below->name))
 			continue;
 		last = below->name;
 		for (size_t k = 0; k < l->s->n_domains; k++)
 			if (!l->s->domains[k]->is_template && is_written_by(l->s->domains[k]->spec, below))
-				fault(l, "%s/%s is written by %s", below->pool, below->name,
-				      l->s->domains[k]->spec->name);
+				report_fault(l, "%s/%s is written by %s", below->pool, below->name,
+					     l->s->domains[k]->spec->name);
 	}
 }
 
-static void templates(struct look *l)
+static void check_templates(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
-	if (l->s->domains[i]->is_template && (*l->s->domains[i]->host || model_domain_wants_place(l->s->domains[i])))
-		fault(l, "%s is %s", l->s->domains[i]->spec->name, model__domain_state_string(l->s->domains[i]->state));
+	if (l->s->domains[i]->is_template &&
+	    (*l->s->domains[i]->host || model_domain_needs_placement(l->s->domains[i])))
+		report_fault(l, "%s is %s", l->s->domains[i]->spec->name,
+			     model__domain_state_string(l->s->domains[i]->state));
 }
 
-static void snapshots(struct look *l)
+static void check_snapshots(struct checker *l)
 {
 	for (size_t i = 0; i < l->s->n_snapshots; i++) {
 		const Gantry__Snapshot *s = l->s->snapshots[i];
 		bool under_way = s->state == GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_CREATING ||
 				 s->state == GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_DELETING;
 
-		if (!model_domain_by_uuid(l->m, s->domain_uuid) || (under_way && !is_running(l, s->task_id)))
-			fault(l, "%s of %s", s->name, s->domain_uuid);
+		if (!model_domain_by_uuid(l->m, s->domain_uuid) || (under_way && !is_task_running(l, s->task_id)))
+			report_fault(l, "%s of %s", s->name, s->domain_uuid);
 	}
 }
 
 /* The stored sums match a new count. */
-static void allocations(struct look *l)
+static void check_allocations(struct checker *l)
 {
-	struct model_use *fresh = model__use_new();
+	struct model_use *fresh = model__allocation_new();
 	const struct model counted = {.state = l->m->state, .index = l->m->index, .use = fresh};
 
 	for (size_t i = 0; i < l->s->n_hosts; i++) {
@@ -394,11 +400,12 @@ static void allocations(struct look *l)
 		uint64_t memory[2];
 		uint32_t vcpus[2];
 
-		model_host_use(l->m, host, &memory[0], &vcpus[0]);
-		model_host_use(&counted, host, &memory[1], &vcpus[1]);
+		model_host_allocation(l->m, host, &memory[0], &vcpus[0]);
+		model_host_allocation(&counted, host, &memory[1], &vcpus[1]);
 		if (memory[0] != memory[1] || vcpus[0] != vcpus[1])
-			fault(l, "%s: %llu MiB, %u vCPUs, and not %llu, %u", host, (unsigned long long)memory[1] >> 20,
-			      vcpus[1], (unsigned long long)memory[0] >> 20, vcpus[0]);
+			report_fault(l, "%s: %llu MiB, %u vCPUs, and not %llu, %u", host,
+				     (unsigned long long)memory[1] >> 20, vcpus[1], (unsigned long long)memory[0] >> 20,
+				     vcpus[0]);
 	}
 	free(fresh);
 }
@@ -406,7 +413,7 @@ static void allocations(struct look *l)
 /* What a command can affect: the rules for other objects are skipped after it. */
 enum about { ANYTHING, VOLUMES, ALL };
 
-static enum about about(const Gantry__Command *c)
+static enum about command_scope(const Gantry__Command *c)
 {
 	switch (c->body_case) {
 	case GANTRY__COMMAND__BODY_EVENT_NOTE:
@@ -433,42 +440,42 @@ static enum about about(const Gantry__Command *c)
 
 static const struct {
 	const char *rule;
-	void (*look)(struct look *l);
+	void (*check)(struct checker *l);
 	enum about about;
 } rules[] = {
-	{"hosts and voters are sorted by node id", hosts_sorted},
-	{"domains are sorted by id", domains_sorted},
-	{"names and uuids of domains are unique, and the index finds every domain", domains_found},
-	{"the index has every running task", tasks_found},
-	{"the index has every volume that needs attention", volumes_found, VOLUMES},
-	{"tasks and events are sorted by number", tasks_sorted},
-	{"volumes are sorted by pool and name", volumes_sorted, VOLUMES},
-	{"no list is longer than its limit", lists_bounded},
-	{"a domain has an owner exactly while a host has it in hand", owners},
-	{"no owner is dead or no member", owners_live},
-	{"a domain without an owner has the confirmation of its previous one", confirmations},
-	{"half-reverted disks are only used by a revert, and work on disks runs no guest", half_reverted},
-	{"a domain's task is under way", domains_tasks},
-	{"a task that is under way has its domain in hand", tasks_domains},
-	{"a migrating domain is its source's before COMMIT, its destination's after it", migrations},
-	{"a domain that was drained runs elsewhere than on the host to which it will return", homes},
-	{"an ended task has no secret left", secrets},
-	{"a volume has a pool and a host, and work on it a task", volumes, VOLUMES},
-	{"the replicas of a volume are on two hosts", replicas, VOLUMES},
-	{"a domain runs where the primary replicas of its volumes are", replicas_owned},
-	{"backing volumes exist and do not change", volumes_stand, VOLUMES},
-	{"a template never runs", templates},
-	{"a snapshot has a domain, and work on it a task", snapshots, VOLUMES},
-	{"what is allocated on a host is what its domains have", allocations, ALL},
+	{"hosts and voters are sorted by node id", check_hosts_sorted},
+	{"domains are sorted by id", check_domains_sorted},
+	{"names and uuids of domains are unique, and the index finds every domain", check_domain_index},
+	{"the index has every running task", check_task_index},
+	{"the index has every volume that needs attention", check_volume_index, VOLUMES},
+	{"tasks and events are sorted by number", check_tasks_sorted},
+	{"volumes are sorted by pool and name", check_volumes_sorted, VOLUMES},
+	{"no list is longer than its limit", check_lists_bounded},
+	{"a domain has an owner exactly while a host has it in hand", check_owners},
+	{"no owner is dead or no member", check_owners_alive},
+	{"a domain without an owner has the confirmation of its previous one", check_fence_confirmations},
+	{"half-reverted disks are only used by a revert, and work on disks runs no guest", check_partial_reverts},
+	{"a domain's task is under way", check_domain_task_refs},
+	{"a task that is under way has its domain in hand", check_task_domain_refs},
+	{"a migrating domain is its source's before COMMIT, its destination's after it", check_migrations},
+	{"a domain that was drained runs elsewhere than on the host to which it will return", check_home_hosts},
+	{"an ended task has no secret left", check_task_secrets},
+	{"a volume has a pool and a host, and work on it a task", check_volumes, VOLUMES},
+	{"the replicas of a volume are on two hosts", check_replicas, VOLUMES},
+	{"a domain runs where the primary replicas of its volumes are", check_replica_owners},
+	{"backing volumes exist and do not change", check_backing_volumes, VOLUMES},
+	{"a template never runs", check_templates},
+	{"a snapshot has a domain, and work on it a task", check_snapshots, VOLUMES},
+	{"what is allocated on a host is what its domains have", check_allocations, ALL},
 };
 
-static size_t look_through(struct look *l, enum about about)
+static size_t run_invariant_checks(struct checker *l, enum about about)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(rules); i++) {
 		if (l->some && rules[i].about && rules[i].about != about)
 			continue;
 		l->rule = rules[i].rule;
-		rules[i].look(l);
+		rules[i].check(l);
 	}
 	return l->n;
 }
@@ -478,18 +485,18 @@ size_t model_check_state(const struct model *m, struct buf *out)
 	/* Checking a state at its limits takes a few milliseconds. */
 	struct model_index *own = m->index ? NULL : model__index_new();
 	struct model indexed = *m;
-	struct look l = {.m = &indexed, .s = m->state, .out = out};
+	struct checker l = {.m = &indexed, .s = m->state, .out = out};
 
 	if (own)
 		indexed.index = own;
-	look_through(&l, ALL);
+	run_invariant_checks(&l, ALL);
 	model__index_free(own);
 	return l.n;
 }
 
 size_t model_check_changed(const struct model *m, const Gantry__Command *command, struct buf *out)
 {
-	struct look l = {.m = m, .s = m->state, .out = out, .some = m->index && about(command) != ALL};
+	struct checker l = {.m = m, .s = m->state, .out = out, .some = m->index && command_scope(command) != ALL};
 
 	MODEL_EACH (i, m, MODEL_SET_NEW_TO_CHECK) {
 		l.some = l.some && l.n_changed < CHANGED_MAX;
@@ -497,5 +504,5 @@ size_t model_check_changed(const struct model *m, const Gantry__Command *command
 			break;
 		l.changed[l.n_changed++] = i;
 	}
-	return l.some ? look_through(&l, about(command)) : model_check_state(m, out);
+	return l.some ? run_invariant_checks(&l, command_scope(command)) : model_check_state(m, out);
 }

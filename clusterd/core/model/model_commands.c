@@ -7,40 +7,40 @@
 
 /* ---- which hosts a command concerns ------------------------------------------ */
 
-static bool is_own(const struct model_apply *a, const char *host)
+static bool is_own_host(const struct model_apply *a, const char *host)
 {
-	return model_is(host, a->m->own_host);
+	return model_str_equal(host, a->m->own_host);
 }
 
-static bool on_task(const struct model_apply *a, const Gantry__Task *task)
+static bool task_affects_host(const struct model_apply *a, const Gantry__Task *task)
 {
-	return task && (is_own(a, task->source) || is_own(a, task->destination));
+	return task && (is_own_host(a, task->source) || is_own_host(a, task->destination));
 }
 
-static bool on_domain(const struct model_apply *a, const Gantry__Domain *d)
+static bool domain_affects_host(const struct model_apply *a, const Gantry__Domain *d)
 {
-	return d && (is_own(a, d->host) || on_task(a, model_domain_migration(a->m, d)));
+	return d && (is_own_host(a, d->host) || task_affects_host(a, model_domain_migration(a->m, d)));
 }
 
 /* For the columns of a row: `c` is the command's message, `m` the model. */
 #define NONE 0
 #define ANY (CONCERNS_HOST | CONCERNS_ALL_GOALS)
-#define OWN(host) (CONCERNS_ALL_GOALS | (is_own(a, host) ? CONCERNS_HOST : NONE))
-#define NAMED(name) (on_domain(a, model_domain(m, name)) ? CONCERNS_HOST : NONE)
-#define UUID(uuid) (on_domain(a, model_domain_by_uuid(m, uuid)) ? CONCERNS_HOST : NONE)
-#define TASK_ID(id) (on_task(a, model_task(m, id)) ? ANY : NONE)
+#define OWN(host) (CONCERNS_ALL_GOALS | (is_own_host(a, host) ? CONCERNS_HOST : NONE))
+#define NAMED(name) (domain_affects_host(a, model_domain(m, name)) ? CONCERNS_HOST : NONE)
+#define UUID(uuid) (domain_affects_host(a, model_domain_by_uuid(m, uuid)) ? CONCERNS_HOST : NONE)
+#define TASK_ID(id) (task_affects_host(a, model_task(m, id)) ? ANY : NONE)
 
 /* Returns the level of a command that contains specifications of domains. */
-static uint32_t with_specs(uint32_t level, Gantry__DomainSpec *const *specs, size_t n)
+static uint32_t feature_level_for_specs(uint32_t level, Gantry__DomainSpec *const *specs, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		if (spec_level(specs[i]) > level)
-			level = spec_level(specs[i]);
+		if (spec_required_feature_level(specs[i]) > level)
+			level = spec_required_feature_level(specs[i]);
 	return level;
 }
 
 /* Turns the columns that depend on the command into functions. */
-#define FUNCTIONS(BODY, field, by_, level_, concerns_, says_)                                                          \
+#define FUNCTIONS(BODY, field, by_, level_, concerns_, description_)                                                   \
 	static int field##_handle(struct model_apply *a)                                                               \
 	{                                                                                                              \
 		return model__##field(a, a->cmd->field);                                                               \
@@ -59,22 +59,22 @@ static uint32_t with_specs(uint32_t level, Gantry__DomainSpec *const *specs, siz
 COMMANDS(FUNCTIONS)
 
 /* Indexed by body; a duplicate row does not compile. */
-#define ENTRY(BODY, field, by_, level_, concerns_, says_)                                                              \
-	[GANTRY__COMMAND__BODY_##BODY] = {.says = (says_),                                                             \
+#define ENTRY(BODY, field, by_, level_, concerns_, description_)                                                       \
+	[GANTRY__COMMAND__BODY_##BODY] = {.description = (description_),                                               \
 					  .by = (by_),                                                                 \
 					  .handle = field##_handle,                                                    \
 					  .level = field##_level,                                                      \
 					  .concerns = field##_concerns},
 static const struct command_row rows[] = {COMMANDS(ENTRY)};
 
-const struct command_row *command_row(Gantry__Command__BodyCase body)
+const struct command_row *command_lookup(Gantry__Command__BodyCase body)
 {
 	return (size_t)body < ARRAY_SIZE(rows) && rows[body].handle ? &rows[body] : NULL;
 }
 
 uint32_t command_level(const Gantry__Command *command)
 {
-	const struct command_row *row = command_row(command->body_case);
+	const struct command_row *row = command_lookup(command->body_case);
 
 	return row ? row->level(command) : LEVEL_OLDEST;
 }
@@ -108,16 +108,16 @@ bool command_keeps_layout(const Gantry__Command *command)
 	}
 }
 
-const char *command_says(const Gantry__Command *command)
+const char *command_description(const Gantry__Command *command)
 {
-	const struct command_row *row = command_row(command->body_case);
+	const struct command_row *row = command_lookup(command->body_case);
 
-	return row ? row->says : "a command that this clusterd does not know";
+	return row ? row->description : "a command that this clusterd does not know";
 }
 
-const char *command_only_by(const Gantry__Command *command, unsigned by)
+const char *command_required_proposer(const Gantry__Command *command, unsigned by)
 {
-	const struct command_row *row = command_row(command->body_case);
+	const struct command_row *row = command_lookup(command->body_case);
 	unsigned may = row ? row->by : 0;
 
 	if (may & by)

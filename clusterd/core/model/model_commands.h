@@ -24,8 +24,8 @@ enum command_concern {
 };
 
 struct command_row {
-	const char *says; /* for notes and refusals: "adding a pool" */
-	unsigned by;	  /* command_proposer */
+	const char *description; /* for notes and refusals: "adding a pool" */
+	unsigned by;		 /* command_proposer */
 	/* Checks the command and carries it out. Returns 0 or the refusal's errno. */
 	int (*handle)(struct model_apply *a);
 	/* Returns the lowest level at which all members apply it alike. Some fields need a newer one than the rest. */
@@ -35,12 +35,12 @@ struct command_row {
 };
 
 /* Returns NULL if no command has this body. */
-const struct command_row *command_row(Gantry__Command__BodyCase body);
+const struct command_row *command_lookup(Gantry__Command__BodyCase body);
 /* Returns the level that the command needs with its fields. */
 uint32_t command_level(const Gantry__Command *command);
 /* Returns a description for users. */
-const char *command_says(const Gantry__Command *command);
+const char *command_description(const Gantry__Command *command);
 /* Returns NULL if any of `by` may propose it; otherwise who may: "the leader". */
-const char *command_only_by(const Gantry__Command *command, unsigned by);
-/* Returns whether the command leaves the hosts, rules, settings and labels as they are (model_layout()). */
+const char *command_required_proposer(const Gantry__Command *command, unsigned by);
+/* Returns whether the command leaves the hosts, rules, settings and labels as they are (model_layout_version()). */
 bool command_keeps_layout(const Gantry__Command *command);

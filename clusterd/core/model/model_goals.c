@@ -21,23 +21,23 @@ void model__goal_of_domain(const struct model *m, const Gantry__Domain *d, Gantr
 	g->generation = d->generation;
 	g->domid = d->id;
 	g->data = d->data;
-	g->goal = model_empty(d->evicted) ? d->goal : GOAL(STOPPED);
+	g->goal = model_str_empty(d->evicted) ? d->goal : GOAL(STOPPED);
 	/* Fencing itself is an automatic action, too. */
-	g->ha = d->ha && !model_disarmed(m);
+	g->ha = d->ha && !model_is_ha_disarmed(m);
 	g->policy = d->policy;
 	g->stop_how = d->stop_how;
 	g->save = model__image_to_write(m, d);
 	g->restore = model_image_to_restore(m, d);
-	g->volume_move = (Gantry__Task *)model__volume_moving(m, d);
-	g->backup = model__backup_to_make(m, d);
+	g->volume_move = (Gantry__Task *)model__pending_volume_move(m, d);
+	g->backup = model__pending_backup(m, d);
 	g->labels = g->backup ? d->labels : NULL;
 	g->n_labels = g->backup ? d->n_labels : 0;
 	g->restore_task = g->restore ? d->task_id : 0;
-	g->snapshot_work = model__snapshot_work(m, d, &g->snapshot_tag);
+	g->snapshot_work = model__pending_snapshot_op(m, d, &g->snapshot_tag);
 	g->snapshot_task = g->snapshot_work ? d->task_id : 0;
 	/* There is a confirmation for every earlier owner (model__domain_leave, COMMIT), so the agent need not wait for
 	 * its lease. */
-	if (!model_empty(d->previous_host) && !model_empty(d->previous_confirmation) && d->generation > 1) {
+	if (!model_str_empty(d->previous_host) && !model_str_empty(d->previous_confirmation) && d->generation > 1) {
 		g->lease_from = d->previous_host;
 		g->lease_from_generation = d->generation - 1;
 		g->lease_confirmation = d->previous_confirmation;
@@ -73,7 +73,7 @@ static void goal_of_migration(const struct model *m, Gantry__AgentGoals *goals, 
 	g->peer_address = !peer ? (char *)"" : *peer->migration_address ? peer->migration_address : peer->address;
 	g->other_address = peer && *peer->migration_address ? peer->address : (char *)"";
 	g->bandwidth_bytes_per_s = incoming ? 0 : model__migration_bandwidth(m, task);
-	g->known_bandwidth_bytes_per_s = incoming ? 0 : migration_check_bandwidth(m, task->source, task->destination);
+	g->known_bandwidth_bytes_per_s = incoming ? 0 : migration_last_bandwidth(m, task->source, task->destination);
 	g->source_generation = task->generation - 1;
 	if (task->remote && !incoming) {
 		g->peer_address = task->remote->address;
@@ -88,11 +88,11 @@ static void goals_of_tasks(const struct model *m, Gantry__AgentGoals *goals, con
 		const Gantry__Task *task = m->state->tasks[i];
 
 		/* Ended migrations are missing here; both sides notice it. */
-		if (task->kind != KIND(MIGRATE) || task->state != TASK(RUNNING) || model__migration_waits(task))
+		if (task->kind != KIND(MIGRATE) || task->state != TASK(RUNNING) || model__migration_is_queued(task))
 			continue;
-		if (model_is(task->destination, host))
+		if (model_str_equal(task->destination, host))
 			goal_of_migration(m, goals, task, true);
-		else if (model_is(task->source, host))
+		else if (model_str_equal(task->source, host))
 			goal_of_migration(m, goals, task, false);
 	}
 }
@@ -105,7 +105,7 @@ static void goals_of_storage(const struct model *m, Gantry__AgentGoals *goals, c
 		const Gantry__Volume *v = m->state->volumes[i];
 		Gantry__VolumeGoal *g;
 
-		if (!model_volume_in_work(v) || !model_is(v->host, host))
+		if (!model_volume_is_busy(v) || !model_str_equal(v->host, host))
 			continue;
 		g = PB_NEW(Gantry__VolumeGoal, gantry__volume_goal__init);
 		g->volume = (Gantry__Volume *)v;
@@ -124,7 +124,7 @@ static void goals_of_images(const struct model *m, Gantry__AgentGoals *goals, co
 }
 
 /* Returns the index that a report must have seen to count (model_report.c). */
-static uint64_t life_of(const struct model *m, const char *host)
+static uint64_t min_report_index(const struct model *m, const char *host)
 {
 	const Gantry__Host *h = model_host(m, host);
 	uint64_t life = h ? h->online_index : 0, armed = m->state->ha ? m->state->ha->armed_index : 0;
@@ -138,7 +138,7 @@ static bool shares_volume(const Gantry__AgentGoals *goals, const char *peer)
 	for (size_t i = 0; i < goals->n_replicas; i++) {
 		const Gantry__Volume *v = goals->replicas[i];
 
-		if (model_is(v->host, peer) || (v->replica && model_is(v->replica->host, peer)))
+		if (model_str_equal(v->host, peer) || (v->replica && model_str_equal(v->replica->host, peer)))
 			return true;
 	}
 	return false;
@@ -151,8 +151,8 @@ Gantry__AgentGoals *model_goals_view(const struct model *m, const char *host, ui
 	goals->epoch = epoch;
 	goals->index = index;
 	goals->host = (char *)host;
-	goals->life = life_of(m, host);
-	goals->disarmed = model_disarmed(m);
+	goals->life = min_report_index(m, host);
+	goals->disarmed = model_is_ha_disarmed(m);
 	goals->backup_bandwidth_bytes_per_s = SETTING(m->state, BACKUP_BANDWIDTH);
 	goals->cluster_name = m->state->cluster_name;
 	goals->cluster_uuid = m->state->cluster_uuid;
@@ -161,7 +161,7 @@ Gantry__AgentGoals *model_goals_view(const struct model *m, const char *host, ui
 	goals_of_tasks(m, goals, host);
 	goals_of_storage(m, goals, host);
 	goals_of_images(m, goals, host);
-	model__goals_of_fills(m, goals);
+	model__goals_of_live_restores(m, goals);
 	model__goals_of_repositories(m, goals);
 	model__goals_of_known_volumes(m, goals);
 	model__goals_of_networks(m, goals, host);
@@ -172,7 +172,7 @@ Gantry__AgentGoals *model_goals_view(const struct model *m, const char *host, ui
 		const Gantry__Host *h = m->state->hosts[i];
 		Gantry__PeerHost *peer;
 
-		if (model_is(h->name, host))
+		if (model_str_equal(h->name, host))
 			continue;
 		peer = PB_NEW(Gantry__PeerHost, gantry__peer_host__init);
 		peer->node_id = h->node_id;

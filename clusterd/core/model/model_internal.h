@@ -82,18 +82,18 @@ COMMANDS(HANDLER)
 /* ---- model_apply.c */
 /* Applies the command as the next one, without a log. A refusal is -EINVAL with its status. Also fails like
  * model_apply(). */
-int model__do(struct model *m, const Gantry__Command *command, struct err *err);
+int model__apply_unlogged(struct model *m, const Gantry__Command *command, struct err *err);
 
 /* ---- model.c */
 /* Sets the result and returns its status. Cannot fail itself. */
 int model__refuse(struct model_apply *a, Gantry__Status status, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
-void model__event(struct model_apply *a, Gantry__EventSeverity severity, const char *subject_kind,
-		  const char *subject_name, const char *kind, const char *fmt, ...)
+void model__log_event(struct model_apply *a, Gantry__EventSeverity severity, const char *subject_kind,
+		      const char *subject_name, const char *kind, const char *fmt, ...)
 	__attribute__((format(printf, 6, 7)));
 bool model__name_ok(const char *name);
 /* Returns whether a list of words, separated by blanks, contains the word. */
-bool model__has_word(const char *words, const char *word);
+bool model__has_token(const char *list, const char *token);
 /* Refuses, with STATUS_BAD_DATA, new names of domains that look like something else: a number is an id. */
 int model__domain_name_check(struct model_apply *a, const char *name);
 const char *model_host_state_string(Gantry__HostState state);
@@ -104,26 +104,26 @@ Gantry__Task *model_domain_task(const struct model *m, const Gantry__Domain *d);
 /* The same if it is a migration; also returns one that is transferring the domain's memory in the background
  * (memory_task_id). */
 Gantry__Task *model_domain_migration(const struct model *m, const Gantry__Domain *d);
-/* Returns the second host on which a migration uses room: the destination before COMMIT; after it the source, while
+/* Returns the second host on which a migration uses space: the destination before COMMIT; after it the source, while
  * memory is left there; "": none. */
-const char *model_migration_room(const Gantry__Task *task);
+const char *model_migration_reserved_host(const Gantry__Task *task);
 /* Returns whether the domain should run and the leader may choose its host. */
-bool model_domain_wants_place(const Gantry__Domain *d);
+bool model_domain_needs_placement(const Gantry__Domain *d);
 /* Returns "cordoned", "being drained", "in maintenance" or "asleep". */
 const char *model_mode_string(const Gantry__Host *h);
 /* Returns whether the migration is queued; agents do not know it yet. */
-bool model__migration_waits(const Gantry__Task *task);
+bool model__migration_is_queued(const Gantry__Task *task);
 
-static inline bool model_is(const char *a, const char *b)
+static inline bool model_str_equal(const char *a, const char *b)
 {
 	return strcmp(a, b) == 0;
 }
-static inline bool model_empty(const char *s)
+static inline bool model_str_empty(const char *s)
 {
 	return !s || !*s;
 }
 /* Marks all goals of this host's agent as possibly changed. */
-static inline void model__touch(struct model_apply *a)
+static inline void model__mark_host_dirty(struct model_apply *a)
 {
 	a->m->touched = a->m->touched_more = true;
 }
@@ -131,15 +131,15 @@ struct model_index *model__index_new(void);
 /* Objects that somebody has to examine repeatedly; the others are skipped. docs/internals/model.md */
 enum model_set {
 	MODEL_SET_AGENT,      /* domains on this host, or being migrated */
-	MODEL_SET_LEADER,     /* domains that want a host, make room, or wait for their host */
-	MODEL_SET_YIELDS,     /* domains that may make room for others, or are doing so */
+	MODEL_SET_LEADER,     /* domains that want a host, free some space, or wait for their host */
+	MODEL_SET_YIELDS,     /* domains that may free capacity for others, or are doing so */
 	MODEL_SET_ORDER,      /* domains that have an order, so others may wait for them */
 	MODEL_SET_REPLICATED, /* domains that have an asynchronous replica, or have started from one */
-	/* Domains that commands have looked up since the reader of the set last called model_forget_changes(). */
+	/* Domains that commands have looked up since the reader of the set last called model_clear_changes(). */
 	MODEL_SET_NEW_TO_GOALS,
 	MODEL_SET_NEW_TO_PLANNER,
 	MODEL_SET_NEW_TO_CHECK,
-	MODEL_SET_NEW_TO_DISKS, /* read by model__next_user() */
+	MODEL_SET_NEW_TO_DISKS, /* read by model__next_volume_user() */
 	MODEL_SET_VOLUMES,	/* volumes that are in work, being filled, in a replicated pool, or have a void lease */
 	MODEL_SET_LINKED,	/* volumes that have a backing volume */
 	MODEL_SET_RUNNING,	/* tasks that have not ended */
@@ -148,7 +148,7 @@ enum model_set {
 };
 void model__index_free(struct model_index *x);
 /* Discards the index after hosts or domains were removed or renamed. It is rebuilt when needed. */
-void model__index_forget(const struct model *m);
+void model__index_invalidate(const struct model *m);
 /* The last domain of the state is new. */
 void model__index_domain_added(const struct model *m);
 /* Updates the sets after a domain has got another host, or has changed without being looked up. Objects that no longer
@@ -157,34 +157,36 @@ void model__index_domain_changed(const struct model *m, const Gantry__Domain *d)
 void model__index_volume_changed(const struct model *m, size_t at);
 /* Returns the first domain from this position on that may have a volume of this name, in its specification or in the
  * change of that; or SIZE_MAX. It skips nearly all others. */
-size_t model__next_user(const struct model *m, const char *volume, size_t from);
+size_t model__next_volume_user(const struct model *m, const char *volume, size_t from);
 /* A volume or task was inserted at this position of its list (more), or removed from there. */
 void model__index_volumes_shifted(const struct model *m, size_t at, bool more);
 void model__index_tasks_shifted(const struct model *m, size_t at, bool more);
 void model__index_task_ended(const struct model *m, const Gantry__Task *task);
 size_t model__running_tasks(const struct model *m);
 /* Returns the position of the next object in the set, starting at `from`; SIZE_MAX: none. */
-size_t model_next(const struct model *m, enum model_set set, size_t from);
-#define MODEL_EACH(i, m, set) for (size_t i = model_next(m, set, 0); i != SIZE_MAX; i = model_next(m, set, i + 1))
+size_t model_next_in_set(const struct model *m, enum model_set set, size_t from);
+#define MODEL_EACH(i, m, set)                                                                                          \
+	for (size_t i = model_next_in_set(m, set, 0); i != SIZE_MAX; i = model_next_in_set(m, set, i + 1))
 /* The same for the domains that a host owns. */
-size_t model_next_on(const struct model *m, const char *host, size_t from);
+size_t model_next_domain_on_host(const struct model *m, const char *host, size_t from);
 #define MODEL_EACH_ON(i, m, host)                                                                                      \
-	for (size_t i = model_next_on(m, host, 0); i != SIZE_MAX; i = model_next_on(m, host, i + 1))
+	for (size_t i = model_next_domain_on_host(m, host, 0); i != SIZE_MAX;                                          \
+	     i = model_next_domain_on_host(m, host, i + 1))
 /* The same for the agent of one host. It returns all domains for another host than model.own_host. */
 static inline size_t model__agent_domain(const struct model *m, const char *host, size_t from)
 {
-	return m->own_host && model_is(m->own_host, host) ? model_next(m, MODEL_SET_AGENT, from) : from;
+	return m->own_host && model_str_equal(m->own_host, host) ? model_next_in_set(m, MODEL_SET_AGENT, from) : from;
 }
 /* Empties one of the sets MODEL_SET_NEW_TO_*. */
-void model_forget_changes(const struct model *m, enum model_set set);
+void model_clear_changes(const struct model *m, enum model_set set);
 /* Starts or ends recording: each domain and volume that a command looks up counts as changed. */
-void model__index_watch(const struct model *m, bool on);
+void model__index_track_changes(const struct model *m, bool on);
 void model__index_layout_changed(const struct model *m);
 /* Returns whether the sets have all of their volumes, and exactly their tasks from this position on. */
 bool model__index_has_tasks(const struct model *m, size_t from);
 bool model__index_has_volumes(const struct model *m);
 /* Returns whether the domain at this position can be found and is in its sets. */
-bool model__index_is_right(const struct model *m, size_t at);
+bool model__index_is_valid(const struct model *m, size_t at);
 /* Look-ups for the cluster's own commands; NULL if there is none. */
 Gantry__Domain *model_domain_by_uuid(const struct model *m, const char *uuid);
 Gantry__Domain *model__domain_by_name(const struct model *m, const char *name);
@@ -197,34 +199,35 @@ size_t model__volume_position(const struct model *m, const char *pool, const cha
 /* ---- model_reason.c */
 /* A reason, valid while its command is applied. docs/internals/reasons.md */
 struct why {
-	char *words;		/* for events and answers */
+	char *text;		/* for events and answers */
 	Gantry__Reason *reason; /* for the state; NULL: the state gets the words, because a command contained them */
 	struct why *next;
 };
 /* Returns a reason: its code and the arguments, which are strings and are copied. Example: WHY(a, CRASHED, name, host,
  * detail) */
-#define WHY(a, code, ...) model__why(a, NULL, REASON(code), (const char *const[]){__VA_ARGS__ __VA_OPT__(, ) NULL})
+#define WHY(a, code, ...)                                                                                              \
+	model__reason_new(a, NULL, REASON(code), (const char *const[]){__VA_ARGS__ __VA_OPT__(, ) NULL})
 /* Returns `first` with another reason behind it. */
 #define WHY_AND(a, first, code, ...)                                                                                   \
-	model__why(a, first, REASON(code), (const char *const[]){__VA_ARGS__ __VA_OPT__(, ) NULL})
+	model__reason_new(a, first, REASON(code), (const char *const[]){__VA_ARGS__ __VA_OPT__(, ) NULL})
 /* Returns a text that a command contained as a reason. */
-#define SAID(a, text) model__why_was(a, text, NULL)
+#define WHY_TEXT(a, text) model__reason_copy(a, text, NULL)
 /* Return and set the reason of a domain, task, clone, snapshot or volume. */
-#define WHY_OF(a, object) model__why_was(a, (object)->reason, (object)->why)
-#define KEEP_WHY(object, because) model__why_keep(because, &(object)->reason, &(object)->why)
-#define KEEP_HOST_WHY(h, because) model__why_keep(because, &(h)->state_reason, &(h)->why)
+#define WHY_OF(a, object) model__reason_copy(a, (object)->reason, (object)->why)
+#define KEEP_WHY(object, because) model__reason_store(because, &(object)->reason, &(object)->why)
+#define KEEP_HOST_WHY(h, because) model__reason_store(because, &(h)->state_reason, &(h)->why)
 /* Returns a number as an argument. */
-#define NUMBER(a, n) model__why_number(a, n)->words
-const struct why *model__why_number(struct model_apply *a, uint64_t n);
-const struct why *model__why(struct model_apply *a, const struct why *first, Gantry__ReasonCode code,
-			     const char *const *args);
-const struct why *model__why_was(struct model_apply *a, const char *text, const Gantry__Reason *reason);
-void model__why_keep(const struct why *why, char **text, Gantry__Reason **reason);
-void model__whys_free(struct why *whys);
+#define NUMBER(a, n) model__reason_number(a, n)->text
+const struct why *model__reason_number(struct model_apply *a, uint64_t n);
+const struct why *model__reason_new(struct model_apply *a, const struct why *first, Gantry__ReasonCode code,
+				    const char *const *args);
+const struct why *model__reason_copy(struct model_apply *a, const char *text, const Gantry__Reason *reason);
+void model__reason_store(const struct why *why, char **text, Gantry__Reason **reason);
+void model__reasons_free(struct why *whys);
 
 /* ---- cluster/model_incident.c: they do nothing in a cluster without notification targets */
 /* The host is about to get another state. */
-void model__incident_host(struct model_apply *a, const Gantry__Host *h, Gantry__HostState to);
+void model__incident_host_changed(struct model_apply *a, const Gantry__Host *h, Gantry__HostState to);
 /* The domain's host is confirmed dead. */
 void model__incident_domain_lost(struct model_apply *a, const Gantry__Domain *d);
 void model__incident_domain_runs(struct model_apply *a, const Gantry__Domain *d);
@@ -232,11 +235,11 @@ void model__incident_domain_runs(struct model_apply *a, const Gantry__Domain *d)
 /* ---- model_requests.c */
 /* Returns the answer that this request received when it was applied; NULL: it was not, or has no id. */
 const Gantry__CommandResult *model__request_find(struct model *m, const Gantry__Command *c);
-void model__request_keep(struct model *m, const Gantry__Command *c, const Gantry__CommandResult *result);
+void model__cache_request_result(struct model *m, const Gantry__Command *c, const Gantry__CommandResult *result);
 void model__requests_free(struct model *m); /* the index only */
 
 /* Returns whether the host can receive work. */
-static inline bool model_can_work(const Gantry__Host *h)
+static inline bool model_is_host_ready(const Gantry__Host *h)
 {
 	return h && h->state == HOST(ONLINE) && h->agent_connected;
 }
@@ -252,44 +255,44 @@ void model__task_end(struct model_apply *a, Gantry__Task *task, Gantry__TaskStat
 void model__task_preempt(struct model_apply *a, const Gantry__Domain *d);
 void model__tasks_host_died(struct model_apply *a, const char *host);
 /* Returns whether the task is complete when its domain is in this state. */
-bool model__task_done_in(const Gantry__Task *task, Gantry__DomainState state);
+bool model__task_done_in_state(const Gantry__Task *task, Gantry__DomainState state);
 /* Refuses an unknown task with STATUS_NO_SUCH. */
-int model__no_task(struct model_apply *a, uint64_t id);
+int model__refuse_unknown_task(struct model_apply *a, uint64_t id);
 /* Refuses to cancel the task, with STATUS_CONSTRAINT. */
-int model__task_not_cancelled(struct model_apply *a, const Gantry__Task *task);
+int model__refuse_cancel(struct model_apply *a, const Gantry__Task *task);
 /* Describes the task for refusals: "being started by task 3". The text is in buf. */
-const char *model__task_doing(const Gantry__Task *task, char *buf, size_t size);
+const char *model__describe_task(const Gantry__Task *task, char *buf, size_t size);
 #define MODEL_WAY_ON_MAX (2 * LIMIT_NAME_CHARS + 160)
 /* Returns, for refusals, how an administrator can proceed while the domain's host is lost and not confirmed dead, or
  * its agent is missing; otherwise "". */
-const char *model__way_on(const struct model_apply *a, const Gantry__Domain *d, char ret[MODEL_WAY_ON_MAX]);
+const char *model__lost_host_hint(const struct model_apply *a, const Gantry__Domain *d, char ret[MODEL_WAY_ON_MAX]);
 /* Refuses with STATUS_RETRY because another task works on the domain. */
-int model__in_hand(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task);
+int model__refuse_busy(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task);
 /* Refuses, with STATUS_CONSTRAINT, to copy the disks of a domain that runs with I/O threads. d may be NULL. */
-int model__threads_keep_disks(struct model_apply *a, const Gantry__Domain *d);
+int model__refuse_iothread_copy(struct model_apply *a, const Gantry__Domain *d);
 
 /* Returns the facts of the task's kind. NULL: no task; all facts are 0. */
-const struct task_facts *model_task_facts(const Gantry__Task *task);
+const struct task_facts *model_task_traits(const Gantry__Task *task);
 /* Returns whether the task ends when the domain runs (or its disks are done), as a user requested. */
-static inline bool model_task_starts(const Gantry__Task *task)
+static inline bool model_task_starts_domain(const Gantry__Task *task)
 {
-	return model_task_facts(task)->starts || (task && task->on_disks);
+	return model_task_traits(task)->starts || (task && task->on_disks);
 }
 
 /* Returns whether the cluster cancels the task rather than wait for it before it moves, saves or evicts the domain. */
 static inline bool model_task_is_preemptible(const Gantry__Task *task)
 {
-	return model_task_facts(task)->preemptible && !task->on_disks;
+	return model_task_traits(task)->preemptible && !task->on_disks;
 }
 /* Returns the task that the cluster has to wait for before it does that, or NULL. */
-static inline const Gantry__Task *model_domain_held_by(const struct model *m, const Gantry__Domain *d)
+static inline const Gantry__Task *model_domain_blocking_task(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
 
 	return model_task_is_preemptible(task) ? NULL : task;
 }
 /* Returns the task that still creates the domain's volumes from a backup, or NULL. */
-const Gantry__Task *model__restore_of(const struct model *m, const Gantry__Domain *d);
+const Gantry__Task *model__find_restore_task(const struct model *m, const Gantry__Domain *d);
 
 /* ---- model_goals.c */
 /* Borrowed from the model. */

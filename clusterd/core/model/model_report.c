@@ -19,7 +19,7 @@ struct findings {
 	size_t n;
 };
 
-static Gantry__Command *add(struct findings *f, Gantry__Command__BodyCase body)
+static Gantry__Command *add_command(struct findings *f, Gantry__Command__BodyCase body)
 {
 	Gantry__Command *c = PB_NEW(Gantry__Command, gantry__command__init);
 
@@ -36,13 +36,13 @@ static bool pool_is_lost(const struct findings *f, const Gantry__PoolReport *rep
 
 	/* The report may refer to an earlier pool of that name. */
 	return reported->checked && !reported->ok && p &&
-	       (model_empty(reported->target) || model_is(reported->target, p->target));
+	       (model_str_empty(reported->target) || model_str_equal(reported->target, p->target));
 }
 
 static bool pool_is_full(const struct findings *f, const Gantry__Host *h, const Gantry__PoolReport *reported)
 {
 	return model_pool(f->m, reported->name) &&
-	       pool_nearly_full(reported, pb_string_among(h->full_pools, h->n_full_pools, reported->name));
+	       pool_is_nearly_full(reported, pb_strings_contain(h->full_pools, h->n_full_pools, reported->name));
 }
 
 static bool same_pools(const struct findings *f, const Gantry__Host *h)
@@ -53,8 +53,8 @@ static bool same_pools(const struct findings *f, const Gantry__Host *h)
 		const Gantry__PoolReport *reported = f->report->pools[i];
 		bool is_lost = pool_is_lost(f, reported), is_full = pool_is_full(f, h, reported);
 
-		if ((is_lost && !pb_string_among(h->lost_pools, h->n_lost_pools, reported->name)) ||
-		    (is_full && !pb_string_among(h->full_pools, h->n_full_pools, reported->name)))
+		if ((is_lost && !pb_strings_contain(h->lost_pools, h->n_lost_pools, reported->name)) ||
+		    (is_full && !pb_strings_contain(h->full_pools, h->n_full_pools, reported->name)))
 			return false;
 		lost += is_lost;
 		full += is_full;
@@ -79,7 +79,7 @@ static bool same_networks(const struct findings *f, const Gantry__Host *h)
 
 		if (!network_is_lost(f, reported))
 			continue;
-		if (!pb_string_among(h->lost_networks, h->n_lost_networks, reported->name))
+		if (!pb_strings_contain(h->lost_networks, h->n_lost_networks, reported->name))
 			return false;
 		lost++;
 	}
@@ -107,21 +107,21 @@ static bool agent_is_ready(const struct findings *f, const Gantry__Host *h)
 	return h->agent_connected || (!f->report->host->leftovers && f->report->goals_index >= h->online_index);
 }
 
-static bool guards_again(const struct findings *f, const Gantry__Host *h)
+static bool is_self_fence_rearmed(const struct findings *f, const Gantry__Host *h)
 {
-	return h->unguarded && !model_disarmed(f->m) && f->m->state->ha &&
+	return h->unguarded && !model_is_ha_disarmed(f->m) && f->m->state->ha &&
 	       f->report->goals_index >= f->m->state->ha->armed_index;
 }
 
-static bool has_new_facts(const Gantry__Host *h, const Gantry__Host *reported)
+static bool has_host_info_changed(const Gantry__Host *h, const Gantry__Host *reported)
 {
 	return reported->facts && (!h->facts || !pb_equal(h->facts, reported->facts));
 }
 
 /* Returns the level that both of the host's daemons support. */
-static uint32_t level_here(const struct findings *f)
+static uint32_t local_feature_level(const struct findings *f)
 {
-	uint32_t agent = f->report->host->level, own = model_speaks(f->m);
+	uint32_t agent = f->report->host->level, own = model_max_feature_level(f->m);
 
 	return agent < own ? agent : own;
 }
@@ -135,27 +135,30 @@ static void report_host(struct findings *f)
 	if (!reported || !h || !reported->memory_bytes)
 		return;
 	ready = agent_is_ready(f, h);
-	if (h->agent_connected == ready && (ready || h->leftovers == reported->leftovers) && !guards_again(f, h) &&
-	    same_pools(f, h) && same_networks(f, h) && model_is(h->watchdog, reported->watchdog) &&
-	    model_is(h->migration_address, reported->migration_address) && h->memory_bytes == reported->memory_bytes &&
-	    h->huge_2m_bytes == reported->huge_2m_bytes && h->huge_1g_bytes == reported->huge_1g_bytes &&
-	    h->cpus == reported->cpus && model_is(h->qemu_version, reported->qemu_version) &&
-	    model_is(h->accel, reported->accel) && model_is(h->agent_version, reported->agent_version) &&
-	    model_is(h->default_bridge, reported->default_bridge) && !has_new_facts(h, reported) &&
-	    h->level == level_here(f) && model_is(h->boot, reported->boot) && h->runs_dlm == reported->runs_dlm)
+	if (h->agent_connected == ready && (ready || h->leftovers == reported->leftovers) &&
+	    !is_self_fence_rearmed(f, h) && same_pools(f, h) && same_networks(f, h) &&
+	    model_str_equal(h->watchdog, reported->watchdog) &&
+	    model_str_equal(h->migration_address, reported->migration_address) &&
+	    h->memory_bytes == reported->memory_bytes && h->huge_2m_bytes == reported->huge_2m_bytes &&
+	    h->huge_1g_bytes == reported->huge_1g_bytes && h->cpus == reported->cpus &&
+	    model_str_equal(h->qemu_version, reported->qemu_version) && model_str_equal(h->accel, reported->accel) &&
+	    model_str_equal(h->agent_version, reported->agent_version) &&
+	    model_str_equal(h->default_bridge, reported->default_bridge) && !has_host_info_changed(h, reported) &&
+	    h->level == local_feature_level(f) && model_str_equal(h->boot, reported->boot) &&
+	    h->runs_dlm == reported->runs_dlm)
 		return;
-	c = add(f, GANTRY__COMMAND__BODY_HOST_INFO);
+	c = add_command(f, GANTRY__COMMAND__BODY_HOST_INFO);
 	c->host_info = PB_NEW(Gantry__CmdHostInfo, gantry__cmd_host_info__init);
 	c->host_info->host = pb_clone(reported);
 	c->host_info->host->agent_connected = ready;
-	c->host_info->host->level = level_here(f);
-	if (reported->facts && !has_new_facts(h, reported)) {
+	c->host_info->host->level = local_feature_level(f);
+	if (reported->facts && !has_host_info_changed(h, reported)) {
 		gantry__host_facts__free_unpacked(c->host_info->host->facts, NULL);
 		c->host_info->host->facts = NULL;
 	}
 	if (ready)
 		c->host_info->host->leftovers = 0;
-	c->host_info->host->unguarded = !guards_again(f, h) && h->unguarded;
+	c->host_info->host->unguarded = !is_self_fence_rearmed(f, h) && h->unguarded;
 	add_pools(f, h, c->host_info->host);
 	for (size_t i = 0; i < f->report->n_networks; i++)
 		if (network_is_lost(f, f->report->networks[i]))
@@ -171,7 +174,7 @@ static const Gantry__DomainReport *reported_domain(struct findings *f, const cha
 	for (size_t i = 0; i < f->report->n_domains; i++) {
 		const Gantry__DomainReport *reported = f->report->domains[f->next++ % f->report->n_domains];
 
-		if (model_is(reported->uuid, uuid))
+		if (model_str_equal(reported->uuid, uuid))
 			return reported;
 	}
 	return NULL;
@@ -185,9 +188,9 @@ static const Gantry__MigrationReport *reported_migration(const struct findings *
 	return NULL;
 }
 
-static void add_commit(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
+static void add_migrate_commit(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
 {
-	Gantry__Command *c = add(f, GANTRY__COMMAND__BODY_MIGRATE_COMMIT);
+	Gantry__Command *c = add_command(f, GANTRY__COMMAND__BODY_MIGRATE_COMMIT);
 
 	c->migrate_commit = PB_NEW(Gantry__CmdMigrateCommit, gantry__cmd_migrate_commit__init);
 	c->migrate_commit->task_id = task->id;
@@ -195,23 +198,23 @@ static void add_commit(struct findings *f, const Gantry__Task *task, const Gantr
 	c->migrate_commit->post_copy = reported->post_copy;
 }
 
-static void add_release(struct findings *f, const Gantry__Task *task)
+static void add_peer_release(struct findings *f, const Gantry__Task *task)
 {
-	Gantry__Command *c = add(f, GANTRY__COMMAND__BODY_PEER_RELEASE);
+	Gantry__Command *c = add_command(f, GANTRY__COMMAND__BODY_PEER_RELEASE);
 
 	c->peer_release = PB_NEW(Gantry__CmdPeerRelease, gantry__cmd_peer_release__init);
 	c->peer_release->task_id = task->id;
 }
 
 /* Returns the text, or a default if it is empty, because it becomes a reason and part of longer texts. */
-static const char *why(const char *reported)
+static const char *reason_or_default(const char *reported)
 {
 	return *reported ? reported : "no reason was given";
 }
 
-static void add_lost(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
+static void add_migrate_lost(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
 {
-	Gantry__Command *c = add(f, GANTRY__COMMAND__BODY_MIGRATE_LOST);
+	Gantry__Command *c = add_command(f, GANTRY__COMMAND__BODY_MIGRATE_LOST);
 
 	c->migrate_lost = PB_NEW(Gantry__CmdMigrateLost, gantry__cmd_migrate_lost__init);
 	c->migrate_lost->task_id = task->id;
@@ -219,10 +222,10 @@ static void add_lost(struct findings *f, const Gantry__Task *task, const Gantry_
 	pb_set_string(&c->migrate_lost->reason, *reported->reason ? reported->reason : "the rest of it cannot be had");
 }
 
-static void add_abort(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
+static void add_migrate_abort(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
 {
-	Gantry__Command *c = add(f, GANTRY__COMMAND__BODY_MIGRATE_ABORT);
-	char *text = reported->peer_said
+	Gantry__Command *c = add_command(f, GANTRY__COMMAND__BODY_MIGRATE_ABORT);
+	char *text = reported->peer_reply
 			     ? str_dup(reported->reason)
 			     : str_printf("%s: %s", f->host, *reported->reason ? reported->reason : "it cannot go on");
 
@@ -232,7 +235,7 @@ static void add_abort(struct findings *f, const Gantry__Task *task, const Gantry
 	free(text);
 }
 
-static void add_stage(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
+static void add_task_stage(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
 {
 	Gantry__Command *c;
 
@@ -240,7 +243,7 @@ static void add_stage(struct findings *f, const Gantry__Task *task, const Gantry
 	 * which the guest is paused are too short to report. */
 	if (reported->stage <= task->stage || reported->stage > STAGE(PRE_COPY))
 		return;
-	c = add(f, GANTRY__COMMAND__BODY_TASK_STAGE);
+	c = add_command(f, GANTRY__COMMAND__BODY_TASK_STAGE);
 	c->task_stage = PB_NEW(Gantry__CmdTaskStage, gantry__cmd_task_stage__init);
 	c->task_stage->task_id = task->id;
 	c->task_stage->stage = reported->stage;
@@ -249,9 +252,9 @@ static void add_stage(struct findings *f, const Gantry__Task *task, const Gantry
 		c->task_stage->figures = pb_clone(reported->figures);
 }
 
-static void add_done(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
+static void add_task_done(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
 {
-	Gantry__Command *c = add(f, GANTRY__COMMAND__BODY_TASK_DONE);
+	Gantry__Command *c = add_command(f, GANTRY__COMMAND__BODY_TASK_DONE);
 
 	c->task_done = PB_NEW(Gantry__CmdTaskDone, gantry__cmd_task_done__init);
 	c->task_done->task_id = task->id;
@@ -259,10 +262,10 @@ static void add_done(struct findings *f, const Gantry__Task *task, const Gantry_
 		c->task_done->figures = pb_clone(reported->figures);
 }
 
-static void add_domain(struct findings *f, const Gantry__Domain *d, Gantry__DomainState state, const char *reason,
-		       bool host_fault, const Gantry__DomainReport *reported)
+static void add_domain_report(struct findings *f, const Gantry__Domain *d, Gantry__DomainState state,
+			      const char *reason, bool host_fault, const Gantry__DomainReport *reported)
 {
-	Gantry__Command *c = add(f, GANTRY__COMMAND__BODY_DOMAIN_REPORT);
+	Gantry__Command *c = add_command(f, GANTRY__COMMAND__BODY_DOMAIN_REPORT);
 	Gantry__CmdDomainReport *r = PB_NEW(Gantry__CmdDomainReport, gantry__cmd_domain_report__init);
 
 	c->domain_report = r;
@@ -270,7 +273,7 @@ static void add_domain(struct findings *f, const Gantry__Domain *d, Gantry__Doma
 	r->generation = d->generation;
 	pb_set_string(&r->host, f->host);
 	r->state = state;
-	pb_set_string(&r->reason, state == DOM(CRASHED) || state == DOM(FAILED) ? why(reason) : reason);
+	pb_set_string(&r->reason, state == DOM(CRASHED) || state == DOM(FAILED) ? reason_or_default(reason) : reason);
 	r->host_fault = host_fault;
 	r->guest_shutdown = reported && reported->guest_shutdown;
 	r->guest_reboot = reported && reported->guest_reboot;
@@ -278,10 +281,10 @@ static void add_domain(struct findings *f, const Gantry__Domain *d, Gantry__Doma
 	r->ready = reported && reported->ready;
 	r->still = reported && reported->still;
 	r->restarting = reported && reported->restarting;
-	for (size_t i = 0; reported && i < reported->n_lost_discs; i++)
-		pb_string_append(&r->lost_discs, &r->n_lost_discs, reported->lost_discs[i]);
+	for (size_t i = 0; reported && i < reported->n_lost_cdroms; i++)
+		pb_string_append(&r->lost_cdroms, &r->n_lost_cdroms, reported->lost_cdroms[i]);
 	if (reported)
-		pb_strings_set(&r->away_discs, &r->n_away_discs, reported->away_discs, reported->n_away_discs);
+		pb_strings_set(&r->away_cdroms, &r->n_away_cdroms, reported->away_cdroms, reported->n_away_cdroms);
 	pb_set_string(&r->kept, reported ? reported->kept : NULL);
 }
 
@@ -295,7 +298,7 @@ static void report_activation(struct findings *f, const Gantry__Domain *d, const
 	bool paused = here && domain->state == DOM(PAUSED) && d->goal == GOAL(PAUSED);
 
 	if (reported && reported->incoming && (reported->running || (reported->settled && (runs || paused)))) {
-		add_done(f, task, reported);
+		add_task_done(f, task, reported);
 		return;
 	}
 	if (f->report->goals_index < task->committed_index)
@@ -303,48 +306,49 @@ static void report_activation(struct findings *f, const Gantry__Domain *d, const
 	/* Also if the agent has restarted and no longer knows the task. A complete destination that waits for COMMIT is
 	 * paused, too. */
 	if ((runs || paused) && !(reported && reported->ready_to_commit))
-		add_done(f, task, reported);
+		add_task_done(f, task, reported);
 	else if (!runs && !paused && (reported ? reported->failed && !reported->ready_to_commit : !here))
-		add_domain(f, d, DOM(CRASHED),
-			   reported && *reported->reason ? reported->reason : "its image was lost after the commit",
-			   false, NULL);
+		add_domain_report(f, d, DOM(CRASHED),
+				  reported && *reported->reason ? reported->reason
+								: "its image was lost after the commit",
+				  false, NULL);
 }
 
 /* With post-copy the guest runs long before it has all of its memory, so the state of the domain does not count
  * here. */
-static void report_memory(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
+static void report_post_copy(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
 {
 	if (!reported || f->report->goals_index < task->committed_index)
 		return;
 	if (reported->incoming && reported->running && (reported->complete || MUTANT(post_copy_done_early)))
-		add_done(f, task, reported);
-	else if (reported->lost && (reported->incoming || model_empty(task->source_lost)))
-		add_lost(f, task, reported);
+		add_task_done(f, task, reported);
+	else if (reported->lost && (reported->incoming || model_str_empty(task->source_lost)))
+		add_migrate_lost(f, task, reported);
 }
 
 static void report_migration(struct findings *f, const Gantry__Domain *d, const Gantry__Task *task)
 {
 	const Gantry__MigrationReport *reported = reported_migration(f, task->id);
-	bool destination = model_is(task->destination, f->host);
+	bool destination = model_str_equal(task->destination, f->host);
 
 	if (task->committed) {
 		if (task->post_copy)
-			report_memory(f, task, reported);
+			report_post_copy(f, task, reported);
 		else if (destination)
 			report_activation(f, d, task, reported);
 		return;
 	}
-	if (!reported || (!destination && !model_is(task->source, f->host)) || peer_in_doubt(task))
+	if (!reported || (!destination && !model_str_equal(task->source, f->host)) || peer_in_doubt(task))
 		return;
 	/* Comes before anything else in the log, because the guest is paused until COMMIT. */
 	if (reported->failed)
-		add_abort(f, task, reported);
+		add_migrate_abort(f, task, reported);
 	else if (destination && reported->incoming && reported->ready_to_commit && model__arrival_may_commit(task))
-		add_commit(f, task, reported);
+		add_migrate_commit(f, task, reported);
 	else if (!destination && task->remote && reported->stage == STAGE(COMMITMENT) && !task->cancel_requested)
-		add_release(f, task);
+		add_peer_release(f, task);
 	else
-		add_stage(f, task, reported);
+		add_task_stage(f, task, reported);
 }
 
 /* ---- domains ------------------------------------------------------------------------ */
@@ -359,35 +363,35 @@ static bool has_never_begun(const struct findings *f, const Gantry__Domain *d)
 
 /* The owner has seen the goals with the domain and does not run it, although it did or should stop it: the host has
  * restarted. */
-static void report_absent(struct findings *f, const Gantry__Domain *d)
+static void report_absent_domain(struct findings *f, const Gantry__Domain *d)
 {
 	char *reason;
 
 	if (has_never_begun(f, d)) {
-		add_domain(f, d, DOM(STOPPED), "it has never begun there", true, NULL);
+		add_domain_report(f, d, DOM(STOPPED), "it has never begun there", true, NULL);
 		return;
 	}
 	if (!f->report->goals_index || f->report->goals_index < d->owned_index || d->state == DOM(STARTING))
 		return;
 	reason = str_printf("%s was restarted and the domain is gone", f->host);
-	add_domain(f, d, d->state == DOM(STOPPING) ? DOM(STOPPED) : DOM(CRASHED), reason, true, NULL);
+	add_domain_report(f, d, d->state == DOM(STOPPING) ? DOM(STOPPED) : DOM(CRASHED), reason, true, NULL);
 	free(reason);
 }
 
 /* Reports ISO images that have become unavailable or available. */
-static bool has_moved_discs(const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static bool has_cdrom_changes(const Gantry__Domain *d, const Gantry__DomainReport *reported)
 {
-	bool moved = reported->n_away_discs != d->n_away_discs;
+	bool moved = reported->n_away_cdroms != d->n_away_cdroms;
 
-	for (size_t i = 0; i < reported->n_away_discs; i++)
-		moved = moved || !pb_string_among(d->away_discs, d->n_away_discs, reported->away_discs[i]);
+	for (size_t i = 0; i < reported->n_away_cdroms; i++)
+		moved = moved || !pb_strings_contain(d->away_cdroms, d->n_away_cdroms, reported->away_cdroms[i]);
 	return moved && !d->change;
 }
 
-static bool has_lost_discs(const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static bool has_lost_cdroms(const Gantry__Domain *d, const Gantry__DomainReport *reported)
 {
-	for (size_t i = 0; i < reported->n_lost_discs && !d->change; i++)
-		if (model__has_disc(d, reported->lost_discs[i]))
+	for (size_t i = 0; i < reported->n_lost_cdroms && !d->change; i++)
+		if (model__has_cdrom(d, reported->lost_cdroms[i]))
 			return true;
 	return false;
 }
@@ -401,17 +405,17 @@ static void report_alive(struct findings *f, const Gantry__Domain *d, const Gant
 	if (d->state == DOM(STOPPING) || (migrating && d->state != DOM(STARTING)))
 		return;
 	if (reported->state == DOM(STARTING) && d->state == DOM(STARTING) &&
-	    (model_empty(reported->reason) || model_is(reported->reason, d->reason)))
+	    (model_str_empty(reported->reason) || model_str_equal(reported->reason, d->reason)))
 		return;
 	news = reported->state == DOM(RUNNING)
 		       ? (reported->ready && !d->ready) || reported->still != d->still ||
-				 (reported->still && !model_is(reported->reason, d->reason))
-		       : !model_is(reported->reason, d->reason) ||
-				 (!model_empty(reported->kept) && !model_is(reported->kept, d->kept));
-	if (reported->state == d->state && reported->state != DOM(STARTING) && !news && !has_lost_discs(d, reported) &&
-	    !has_moved_discs(d, reported))
+				 (reported->still && !model_str_equal(reported->reason, d->reason))
+		       : !model_str_equal(reported->reason, d->reason) ||
+				 (!model_str_empty(reported->kept) && !model_str_equal(reported->kept, d->kept));
+	if (reported->state == d->state && reported->state != DOM(STARTING) && !news && !has_lost_cdroms(d, reported) &&
+	    !has_cdrom_changes(d, reported))
 		return;
-	add_domain(f, d, reported->state, reported->reason, false, reported);
+	add_domain_report(f, d, reported->state, reported->reason, false, reported);
 }
 
 static void report_change(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
@@ -421,11 +425,11 @@ static void report_change(struct findings *f, const Gantry__Domain *d, const Gan
 	if (!reported->change_task || !d->change || reported->change_task != d->task_id)
 		return;
 	c = PB_NEW(Gantry__CmdDomainChanged, gantry__cmd_domain_changed__init);
-	add(f, GANTRY__COMMAND__BODY_DOMAIN_CHANGED)->domain_changed = c;
+	add_command(f, GANTRY__COMMAND__BODY_DOMAIN_CHANGED)->domain_changed = c;
 	c->task_id = reported->change_task;
 	pb_set_string(&c->host, f->host);
 	c->ok = !reported->change_failed;
-	pb_set_string(&c->reason, c->ok ? reported->change_reason : why(reported->change_reason));
+	pb_set_string(&c->reason, c->ok ? reported->change_reason : reason_or_default(reported->change_reason));
 }
 
 static void report_snapshot(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
@@ -433,32 +437,33 @@ static void report_snapshot(struct findings *f, const Gantry__Domain *d, const G
 	Gantry__CmdSnapshotReport *c;
 	char *tag;
 
-	if (!reported->snapshot_task || reported->snapshot_task != d->task_id || !model__snapshot_work(f->m, d, &tag))
+	if (!reported->snapshot_task || reported->snapshot_task != d->task_id ||
+	    !model__pending_snapshot_op(f->m, d, &tag))
 		return;
 	c = PB_NEW(Gantry__CmdSnapshotReport, gantry__cmd_snapshot_report__init);
-	add(f, GANTRY__COMMAND__BODY_SNAPSHOT_REPORT)->snapshot_report = c;
+	add_command(f, GANTRY__COMMAND__BODY_SNAPSHOT_REPORT)->snapshot_report = c;
 	c->task_id = reported->snapshot_task;
 	c->generation = reported->generation;
 	pb_set_string(&c->host, f->host);
 	c->ok = !reported->snapshot_failed;
-	pb_set_string(&c->reason, c->ok ? reported->snapshot_reason : why(reported->snapshot_reason));
+	pb_set_string(&c->reason, c->ok ? reported->snapshot_reason : reason_or_default(reported->snapshot_reason));
 }
 
 static void report_backup(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
 {
-	const Gantry__Task *task = reported->backup_task ? model__backup_to_make(f->m, d) : NULL;
+	const Gantry__Task *task = reported->backup_task ? model__pending_backup(f->m, d) : NULL;
 	Gantry__CmdBackupReport *c;
 
 	if (!task || task->id != reported->backup_task)
 		return;
 	c = PB_NEW(Gantry__CmdBackupReport, gantry__cmd_backup_report__init);
-	add(f, GANTRY__COMMAND__BODY_BACKUP_REPORT)->backup_report = c;
+	add_command(f, GANTRY__COMMAND__BODY_BACKUP_REPORT)->backup_report = c;
 	c->task_id = task->id;
 	c->generation = reported->generation;
 	pb_set_string(&c->host, f->host);
-	c->ok = reported->backup && model_empty(reported->backup_error);
+	c->ok = reported->backup && model_str_empty(reported->backup_error);
 	if (!c->ok) {
-		pb_set_string(&c->reason, why(reported->backup_error));
+		pb_set_string(&c->reason, reason_or_default(reported->backup_error));
 		return;
 	}
 	c->time_ms = reported->backup->time_ms;
@@ -466,21 +471,21 @@ static void report_backup(struct findings *f, const Gantry__Domain *d, const Gan
 	c->stored_bytes = reported->backup->stored_bytes;
 }
 
-static void report_move(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static void report_volume_move(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
 {
-	const Gantry__Task *task = reported->move_task ? model__volume_moving(f->m, d) : NULL;
+	const Gantry__Task *task = reported->move_task ? model__pending_volume_move(f->m, d) : NULL;
 	Gantry__CmdVolumeMoved *c;
 
 	if (!task || task->id != reported->move_task || task->committed != reported->move_switched)
 		return;
 	c = PB_NEW(Gantry__CmdVolumeMoved, gantry__cmd_volume_moved__init);
-	add(f, GANTRY__COMMAND__BODY_VOLUME_MOVED)->volume_moved = c;
+	add_command(f, GANTRY__COMMAND__BODY_VOLUME_MOVED)->volume_moved = c;
 	c->task_id = task->id;
 	c->generation = reported->generation;
 	pb_set_string(&c->host, f->host);
 	c->ok = !reported->move_failed;
 	c->switched = reported->move_switched;
-	pb_set_string(&c->reason, c->ok ? reported->move_reason : why(reported->move_reason));
+	pb_set_string(&c->reason, c->ok ? reported->move_reason : reason_or_default(reported->move_reason));
 }
 
 static void report_restarts(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
@@ -491,7 +496,7 @@ static void report_restarts(struct findings *f, const Gantry__Domain *d, const G
 	if (!reported->guest_restarts_ms || reported->guest_restarts_ms == d->guest_restarted_ms)
 		return;
 	c = PB_NEW(Gantry__CmdGuestRestarted, gantry__cmd_guest_restarted__init);
-	add(f, GANTRY__COMMAND__BODY_GUEST_RESTARTED)->guest_restarted = c;
+	add_command(f, GANTRY__COMMAND__BODY_GUEST_RESTARTED)->guest_restarted = c;
 	pb_set_string(&c->uuid, d->spec->uuid);
 	c->generation = d->generation;
 	pb_set_string(&c->host, f->host);
@@ -499,12 +504,12 @@ static void report_restarts(struct findings *f, const Gantry__Domain *d, const G
 	c->at_ms = reported->guest_restarts_ms;
 }
 
-static void report_round(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static void report_replication_round(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
 {
-	Gantry__CmdReplicationReport *c = model__async_replica_asked(f->m, d, reported);
+	Gantry__CmdReplicationReport *c = model__async_replica_report_cmd(f->m, d, reported);
 
 	if (c)
-		add(f, GANTRY__COMMAND__BODY_REPLICATION_REPORT)->replication_report = c;
+		add_command(f, GANTRY__COMMAND__BODY_REPLICATION_REPORT)->replication_report = c;
 }
 
 static bool has_ended(Gantry__DomainState state)
@@ -521,19 +526,19 @@ static void report_domain(struct findings *f, const Gantry__Domain *d, bool migr
 		const Gantry__Task *task = model_domain_migration(f->m, d);
 
 		if (!task || !task->committed || task->post_copy)
-			report_absent(f, d);
+			report_absent_domain(f, d);
 		return;
 	}
 	if (reported->generation < d->generation && has_ended(reported->state) && has_never_begun(f, d))
-		report_absent(f, d);
+		report_absent_domain(f, d);
 	if (reported->generation != d->generation)
 		return;
 	report_change(f, d, reported);
 	report_snapshot(f, d, reported);
 	report_backup(f, d, reported);
-	report_move(f, d, reported);
+	report_volume_move(f, d, reported);
 	report_restarts(f, d, reported);
-	report_round(f, d, reported);
+	report_replication_round(f, d, reported);
 	switch (reported->state) {
 	case DOM(STARTING):
 	case DOM(RUNNING):
@@ -543,7 +548,7 @@ static void report_domain(struct findings *f, const Gantry__Domain *d, bool migr
 	case DOM(STOPPED):
 	case DOM(CRASHED):
 	case DOM(FAILED):
-		add_domain(f, d, reported->state, reported->reason, f->report->self_fenced && d->ha, reported);
+		add_domain_report(f, d, reported->state, reported->reason, f->report->self_fenced && d->ha, reported);
 		break;
 	default:
 		break;
@@ -553,15 +558,16 @@ static void report_domain(struct findings *f, const Gantry__Domain *d, bool migr
 /* ---- volumes ------------------------------------------------------------------------- */
 
 /* Returns whether the host is working on the volume with this task. v: NULL if only its replica is left. */
-static bool is_awaited(const struct findings *f, const Gantry__Volume *v, const Gantry__VolumeReport *reported)
+static bool is_volume_report_due(const struct findings *f, const Gantry__Volume *v,
+				 const Gantry__VolumeReport *reported)
 {
-	if (model__replica_is_in_work(f->m, reported->pool, reported->name, f->host, reported->task_id))
+	if (model__replica_is_busy(f->m, reported->pool, reported->name, f->host, reported->task_id))
 		return true;
 	if (model__async_replica_creating(f->m, f->host, reported->task_id))
 		return true;
-	if (!v || model__volume_fills(v))
+	if (!v || model__volume_is_restoring(v))
 		return v && v->fill_task == reported->task_id;
-	return v->task_id == reported->task_id && model_is(v->host, f->host) && model_volume_in_work(v);
+	return v->task_id == reported->task_id && model_str_equal(v->host, f->host) && model_volume_is_busy(v);
 }
 
 static void report_volume(struct findings *f, const Gantry__VolumeReport *reported)
@@ -569,16 +575,16 @@ static void report_volume(struct findings *f, const Gantry__VolumeReport *report
 	const Gantry__Volume *v = model_volume(f->m, reported->pool, reported->name);
 	Gantry__CmdVolumeReport *r;
 
-	if (reported->progress || !is_awaited(f, v, reported))
+	if (reported->progress || !is_volume_report_due(f, v, reported))
 		return;
 	r = PB_NEW(Gantry__CmdVolumeReport, gantry__cmd_volume_report__init);
-	add(f, GANTRY__COMMAND__BODY_VOLUME_REPORT)->volume_report = r;
+	add_command(f, GANTRY__COMMAND__BODY_VOLUME_REPORT)->volume_report = r;
 	pb_set_string(&r->pool, reported->pool);
 	pb_set_string(&r->name, reported->name);
 	pb_set_string(&r->host, f->host);
 	r->task_id = reported->task_id;
 	r->ok = reported->ok;
-	pb_set_string(&r->reason, reported->ok ? reported->reason : why(reported->reason));
+	pb_set_string(&r->reason, reported->ok ? reported->reason : reason_or_default(reported->reason));
 	r->size_bytes = reported->size_bytes;
 	if (v && v->adopt)
 		r->format = reported->format;
@@ -586,17 +592,17 @@ static void report_volume(struct findings *f, const Gantry__VolumeReport *report
 
 static void report_replica(struct findings *f, const Gantry__SecondaryReport *reported)
 {
-	Gantry__CmdSecondaryState *c = model__replica_asked(f->m, f->host, reported);
+	Gantry__CmdSecondaryState *c = model__replica_report_cmd(f->m, f->host, reported);
 
 	if (c)
-		add(f, GANTRY__COMMAND__BODY_SECONDARY_STATE)->secondary_state = c;
+		add_command(f, GANTRY__COMMAND__BODY_SECONDARY_STATE)->secondary_state = c;
 }
 
 static Gantry__CmdPoolDisk *add_pool_disk(struct findings *f, const Gantry__Pool *p)
 {
 	Gantry__CmdPoolDisk *c = PB_NEW(Gantry__CmdPoolDisk, gantry__cmd_pool_disk__init);
 
-	add(f, GANTRY__COMMAND__BODY_POOL_DISK)->pool_disk = c;
+	add_command(f, GANTRY__COMMAND__BODY_POOL_DISK)->pool_disk = c;
 	pb_set_string(&c->pool, p->name);
 	return c;
 }
@@ -609,11 +615,11 @@ static void report_pool(struct findings *f, const Gantry__PoolReport *reported)
 	Gantry__CmdPoolDisk *c;
 
 	if (mark)
-		add(f, GANTRY__COMMAND__BODY_POOL_MARK)->pool_mark = mark;
+		add_command(f, GANTRY__COMMAND__BODY_POOL_MARK)->pool_mark = mark;
 	if (reported->sanlock && model__is_new_sanlock(p, reported->target))
 		pb_set_string(&add_pool_disk(f, p)->sanlock_group, p->target);
-	if (!p || model_empty(p->lun) || !model_empty(p->wwid) || !reported->ok || model_empty(reported->wwid) ||
-	    !model_is(reported->target, p->target))
+	if (!p || model_str_empty(p->lun) || !model_str_empty(p->wwid) || !reported->ok ||
+	    model_str_empty(reported->wwid) || !model_str_equal(reported->target, p->target))
 		return;
 	c = add_pool_disk(f, p);
 	pb_set_string(&c->lun, p->lun);
@@ -625,19 +631,20 @@ static void report_maintenance(struct findings *f)
 	Gantry__CmdRollReport *c = model__maintenance_ended(f->m, f->host, f->report->maintenance);
 
 	if (c)
-		add(f, GANTRY__COMMAND__BODY_ROLL_REPORT)->roll_report = c;
+		add_command(f, GANTRY__COMMAND__BODY_ROLL_REPORT)->roll_report = c;
 }
 
-static void report_data(struct findings *f)
+static void report_xenstore_data(struct findings *f)
 {
 	const Gantry__AgentReport *r = f->report;
 
 	for (size_t i = 0; i < r->n_data_reports; i++)
 		if (model__data_report_is_due(f->m, r->data_reports[i]))
-			add(f, GANTRY__COMMAND__BODY_DATA_REPORT)->data_report = pb_clone(r->data_reports[i]);
+			add_command(f, GANTRY__COMMAND__BODY_DATA_REPORT)->data_report = pb_clone(r->data_reports[i]);
 	for (size_t i = 0; i < r->n_data_requests; i++)
 		if (model__data_request_is_due(f->m, r->data_requests[i]))
-			add(f, GANTRY__COMMAND__BODY_DATA_REQUEST)->data_request = pb_clone(r->data_requests[i]);
+			add_command(f, GANTRY__COMMAND__BODY_DATA_REQUEST)->data_request =
+				pb_clone(r->data_requests[i]);
 }
 
 void model_commands_for_report(const struct model *m, const char *host, const Gantry__AgentReport *report,
@@ -653,12 +660,12 @@ void model_commands_for_report(const struct model *m, const char *host, const Ga
 		size_t before = f.n;
 
 		/* A queued migration does not affect the domain yet. */
-		if (task && model__migration_waits(task))
+		if (task && model__migration_is_queued(task))
 			task = NULL;
 		if (task)
 			report_migration(&f, d, task);
 		/* The report on the activation covers the domain, too. */
-		if (model_is(d->host, host) && !(task && task->committed && f.n > before))
+		if (model_str_equal(d->host, host) && !(task && task->committed && f.n > before))
 			report_domain(&f, d, task || model__image_to_write(m, d));
 	}
 	for (size_t i = 0; i < report->n_volumes; i++)
@@ -669,7 +676,7 @@ void model_commands_for_report(const struct model *m, const char *host, const Ga
 		report_pool(&f, report->pools[i]);
 	report_host(&f);
 	report_maintenance(&f);
-	report_data(&f);
+	report_xenstore_data(&f);
 	*ret = f.commands;
 	*ret_n = f.n;
 }

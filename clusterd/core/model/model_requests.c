@@ -30,12 +30,12 @@ static uint32_t request_hash(const char *client, uint64_t seq)
 	return hash_string(client) + (uint32_t)(seq ^ seq >> 32);
 }
 
-static struct request_node *find(const struct model_requests *index, const char *client, uint64_t seq)
+static struct request_node *find_request(const struct model_requests *index, const char *client, uint64_t seq)
 {
 	HASH_TABLE_EACH_MATCH (e, &index->nodes, request_hash(client, seq)) {
 		struct request_node *n = e->item;
 
-		if (n->record->seq == seq && model_is(n->record->client, client))
+		if (n->record->seq == seq && model_str_equal(n->record->client, client))
 			return n;
 	}
 	return NULL;
@@ -46,7 +46,7 @@ static struct request_client *find_client(const struct model_requests *index, co
 	HASH_TABLE_EACH_MATCH (e, &index->clients, hash_string(client)) {
 		struct request_client *c = e->item;
 
-		if (model_is(c->newest->record->client, client))
+		if (model_str_equal(c->newest->record->client, client))
 			return c;
 	}
 	return NULL;
@@ -101,7 +101,7 @@ void model__requests_free(struct model *m)
 	m->requests = NULL;
 }
 
-static struct model_requests *index_of(struct model *m)
+static struct model_requests *get_request_index(struct model *m)
 {
 	if (m->requests)
 		return m->requests;
@@ -113,18 +113,19 @@ static struct model_requests *index_of(struct model *m)
 
 const Gantry__CommandResult *model__request_find(struct model *m, const Gantry__Command *c)
 {
-	const struct request_node *node = model_empty(c->client) ? NULL : find(index_of(m), c->client, c->seq);
+	const struct request_node *node =
+		model_str_empty(c->client) ? NULL : find_request(get_request_index(m), c->client, c->seq);
 
 	return node ? node->record->result : NULL;
 }
 
-static bool has_more_than_its_share(const struct model_requests *index, const struct request_client *client)
+static bool is_client_over_quota(const struct model_requests *index, const struct request_client *client)
 {
 	return client->n * index->clients.n > LIMIT_REQUESTS_KEPT;
 }
 
 /* Returns the position of a record. They have the order of their commands in the log. */
-static size_t place_of(const Gantry__ClusterModel *s, const Gantry__RequestRecord *record)
+static size_t record_position(const Gantry__ClusterModel *s, const Gantry__RequestRecord *record)
 {
 	size_t low = 0, high = s->n_requests;
 
@@ -144,27 +145,27 @@ static size_t place_of(const Gantry__ClusterModel *s, const Gantry__RequestRecor
 }
 
 /* Chooses the record to remove (see above). client: that of the newest record. */
-static size_t choose_victim(const Gantry__ClusterModel *s, const struct model_requests *index,
-			    const struct request_client *client)
+static size_t choose_record_to_evict(const Gantry__ClusterModel *s, const struct model_requests *index,
+				     const struct request_client *client)
 {
 	size_t i = 0;
 
-	if (client->n > 1 && has_more_than_its_share(index, client))
-		return place_of(s, client->oldest->record);
+	if (client->n > 1 && is_client_over_quota(index, client))
+		return record_position(s, client->oldest->record);
 	/* Ends, because at least one client has more than the average. */
-	while (!has_more_than_its_share(index, find_client(index, s->requests[i]->client)))
+	while (!is_client_over_quota(index, find_client(index, s->requests[i]->client)))
 		i++;
 	return i;
 }
 
-void model__request_keep(struct model *m, const Gantry__Command *c, const Gantry__CommandResult *result)
+void model__cache_request_result(struct model *m, const Gantry__Command *c, const Gantry__CommandResult *result)
 {
 	Gantry__ClusterModel *s = m->state;
-	struct model_requests *index = index_of(m);
+	struct model_requests *index = get_request_index(m);
 	const struct request_client *client;
 	Gantry__RequestRecord *r;
 
-	if (model_empty(c->client) || MUTANT(retry_applied_twice) ||
+	if (model_str_empty(c->client) || MUTANT(retry_applied_twice) ||
 	    (MUTANT(result_not_kept) && result->status != STATUS(OK)))
 		return;
 	r = PB_NEW(Gantry__RequestRecord, gantry__request_record__init);
@@ -174,9 +175,9 @@ void model__request_keep(struct model *m, const Gantry__Command *c, const Gantry
 	PB_APPEND(s, requests, r);
 	client = index_add(index, r);
 	if (s->n_requests > LIMIT_REQUESTS_KEPT) {
-		size_t i = choose_victim(s, index, client);
+		size_t i = choose_record_to_evict(s, index, client);
 
-		index_remove(index, find(index, s->requests[i]->client, s->requests[i]->seq));
+		index_remove(index, find_request(index, s->requests[i]->client, s->requests[i]->seq));
 		PB_REMOVE(s, requests, i);
 	}
 }

@@ -14,12 +14,12 @@
 #define ENTRY(kind, facts, ...) [KIND(kind)] = FACTS facts,
 static const struct task_facts kinds[] = {TASK_KINDS(ENTRY)};
 
-const struct task_facts *model_task_facts(const Gantry__Task *task)
+const struct task_facts *model_task_traits(const Gantry__Task *task)
 {
 	return &kinds[task ? task->kind : KIND(NONE)];
 }
 
-static void forget_oldest(const struct model *m)
+static void prune_finished_tasks(const struct model *m)
 {
 	Gantry__ClusterModel *s = m->state;
 	size_t ended = s->n_tasks > LIMIT_TASKS_KEPT ? s->n_tasks - model__running_tasks(m) : 0;
@@ -53,7 +53,7 @@ Gantry__Task *model__task_new(struct model_apply *a, Gantry__TaskKind kind, Gant
 	}
 	PB_APPEND(a->s, tasks, task);
 	model__index_tasks_shifted(a->m, a->s->n_tasks - 1, true);
-	forget_oldest(a->m);
+	prune_finished_tasks(a->m);
 	return task;
 }
 
@@ -95,21 +95,21 @@ void model__tasks_host_died(struct model_apply *a, const char *host)
 	}
 }
 
-bool model__task_done_in(const Gantry__Task *task, Gantry__DomainState state)
+bool model__task_done_in_state(const Gantry__Task *task, Gantry__DomainState state)
 {
-	return model_task_facts(task)->done & 1u << state;
+	return model_task_traits(task)->done & 1u << state;
 }
 
-const char *model__task_doing(const Gantry__Task *task, char *buf, size_t size)
+const char *model__describe_task(const Gantry__Task *task, char *buf, size_t size)
 {
-	const char *doing = model_task_facts(task)->doing;
+	const char *doing = model_task_traits(task)->doing;
 
 	snprintf(buf, size, "%s%s by task %llu", doing ? doing : "in hand",
 		 task->kind == KIND(MIGRATE) ? task->destination : "", (unsigned long long)task->id);
 	return buf;
 }
 
-const char *model__way_on(const struct model_apply *a, const Gantry__Domain *d, char ret[MODEL_WAY_ON_MAX])
+const char *model__lost_host_hint(const struct model_apply *a, const Gantry__Domain *d, char ret[MODEL_WAY_ON_MAX])
 {
 	const Gantry__Host *h = model_host(a->m, d->host);
 
@@ -128,11 +128,11 @@ const char *model__way_on(const struct model_apply *a, const Gantry__Domain *d, 
 }
 
 /* Tells the user to wait for the other task. */
-int model__in_hand(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
+int model__refuse_busy(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
 {
 	char doing[LIMIT_NAME_CHARS + 64], way_on[MODEL_WAY_ON_MAX];
 
-	model__task_doing(task, doing, sizeof(doing));
+	model__describe_task(task, doing, sizeof(doing));
 	/* The domain has no host yet and may never get one. */
 	if (!*d->host)
 		return model__refuse(a, STATUS(RETRY),
@@ -140,22 +140,22 @@ int model__in_hand(struct model_apply *a, const Gantry__Domain *d, const Gantry_
 				     "('clusterctl destroy %s')",
 				     d->spec->name, doing, (unsigned long long)task->id, d->spec->name);
 	return model__refuse(a, STATUS(RETRY), "domain '%s' is %s: wait for it ('clusterctl task watch %llu')%s",
-			     d->spec->name, doing, (unsigned long long)task->id, model__way_on(a, d, way_on));
+			     d->spec->name, doing, (unsigned long long)task->id, model__lost_host_hint(a, d, way_on));
 }
 
-int model__threads_keep_disks(struct model_apply *a, const Gantry__Domain *d)
+int model__refuse_iothread_copy(struct model_apply *a, const Gantry__Domain *d)
 {
 	if (!d || !d->spec->io_threads || !*d->host || d->disks_only)
 		return 0;
 	return model__refuse(a, STATUS(CONSTRAINT), "domain '%s': " SPEC_THREADS_KEEP_DISKS, d->spec->name);
 }
 
-int model__no_task(struct model_apply *a, uint64_t id)
+int model__refuse_unknown_task(struct model_apply *a, uint64_t id)
 {
 	return model__refuse(a, STATUS(NO_SUCH), "no task %llu; see 'clusterctl task list'", (unsigned long long)id);
 }
 
-int model__task_not_cancelled(struct model_apply *a, const Gantry__Task *task)
+int model__refuse_cancel(struct model_apply *a, const Gantry__Task *task)
 {
 	return model__refuse(a, STATUS(CONSTRAINT), "task %llu is no migration and cannot be cancelled%s%s",
 			     (unsigned long long)task->id,
@@ -167,12 +167,12 @@ int model__task_cancel(struct model_apply *a, const Gantry__CmdTaskCancel *c)
 	Gantry__Task *task = model_task(a->m, c->task_id);
 
 	if (!task)
-		return model__no_task(a, c->task_id);
+		return model__refuse_unknown_task(a, c->task_id);
 	a->result->task_id = task->id;
 	if (task->state != TASK(RUNNING))
 		return model__refuse(a, STATUS(CONSTRAINT), "task %llu has ended already",
 				     (unsigned long long)task->id);
-	return a->kinds[task->kind].cancel ? a->kinds[task->kind].cancel(a, task) : model__task_not_cancelled(a, task);
+	return a->kinds[task->kind].cancel ? a->kinds[task->kind].cancel(a, task) : model__refuse_cancel(a, task);
 }
 
 void model__task_preempt(struct model_apply *a, const Gantry__Domain *d)
@@ -183,14 +183,14 @@ void model__task_preempt(struct model_apply *a, const Gantry__Domain *d)
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, BACKUP_PREEMPTED));
 }
 
-const Gantry__Task *model__restore_of(const struct model *m, const Gantry__Domain *d)
+const Gantry__Task *model__find_restore_task(const struct model *m, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < m->state->n_tasks; i++) {
 		const Gantry__Task *task = m->state->tasks[i];
 
 		if (task->kind == KIND(BACKUP_RESTORE) && task->state == TASK(RUNNING) &&
 		    task->clones[0]->state == GANTRY__CLONE_STATE__CLONE_STATE_MAKING &&
-		    model_is(task->clones[0]->uuid, d->spec->uuid))
+		    model_str_equal(task->clones[0]->uuid, d->spec->uuid))
 			return task;
 	}
 	return NULL;

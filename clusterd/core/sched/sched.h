@@ -12,7 +12,7 @@
  * several questions can be asked of one `struct sched`.
  *
  * No step of a plan overfills a host, breaks a hard rule or uses the reserve, neither during the step (a migrating
- * domain uses room on both hosts) nor together with concurrent steps. Rules that were broken before do not block a
+ * domain uses space on both hosts) nor together with concurrent steps. Rules that were broken before do not block a
  * plan, but no step makes them worse. */
 #pragma once
 
@@ -115,12 +115,12 @@ struct sched_cluster {
 struct sched *sched_new(const struct sched_cluster *cluster);
 struct sched *sched_free(struct sched *s);
 /* Replaces a domain of the snapshot; `in_snapshot` points to it. Its name and labels must stay the same. */
-void sched_replace(struct sched *s, struct sched_domain *in_snapshot, const struct sched_domain *now);
+void sched_replace_domain(struct sched *s, struct sched_domain *in_snapshot, const struct sched_domain *now);
 /* Applies a change of the domain's `host` or `moving_to`, which the caller has made in the snapshot. */
-void sched_follow(struct sched *s, size_t domain);
+void sched_update_domain(struct sched *s, size_t domain);
 /* Applies changes of the hosts' modes. It costs as much as there are domains. */
-void sched_follow_hosts(struct sched *s);
-/* Returns whether two planners with as many hosts, domains and rules count the same room and rules. For tests. */
+void sched_update_hosts(struct sched *s);
+/* Returns whether two planners with as many hosts, domains and rules count the same capacity and rules. For tests. */
 bool sched_equals(const struct sched *a, const struct sched *b);
 
 /* ---- one domain */
@@ -132,17 +132,17 @@ struct sched_result {
 	const char *filter;	       /* the filter that excludes it; NULL: the host can run the domain */
 	char why[SCHED_TEXT_MAX];      /* its reason */
 	double score;		       /* the sum of the parts; higher is better */
-	double parts[SCHED_PARTS_MAX]; /* as sched_part_name() names them */
+	double parts[SCHED_PARTS_MAX]; /* as sched_score_part_name() names them */
 };
 /* Returns the name of a part of the score, or NULL after the last one. */
-const char *sched_part_name(size_t part);
+const char *sched_score_part_name(size_t part);
 /* Returns the best host for a domain, other than its present one, or SCHED_NOWHERE. results: one per host, or NULL.
  * Ignores the reserve. Cannot fail. */
 int sched_place(struct sched *s, size_t domain, struct sched_result *results);
 /* Returns the name of the filter that excludes the host for the domain, or NULL. */
 const char *sched_obstacle(const struct sched *s, size_t domain, int host);
 /* Returns the best host on which the domain can start without using the reserve. SCHED_NOWHERE with *ret_reserve false:
- * no host can run it; true: only the reserve prevents it (sched_reserve_with() has the details). Cannot fail. */
+ * no host can run it; true: only the reserve prevents it (sched_check_reserve_with() has the details). Cannot fail. */
 int sched_admit(struct sched *s, size_t domain, bool *ret_reserve);
 
 /* ---- the reserve */
@@ -160,9 +160,9 @@ struct sched_gap {
 /* Checks whether all HA domains can restart after the loss of any cluster->reserve_hosts hosts, less one for each host
  * in maintenance. All hard rules apply, and the domains of the other hosts stay where they are. ret_gaps (or NULL)
  * receives up to `max` domains, each once. Returns how many cannot restart; 0: the reserve is intact. */
-size_t sched_reserve(struct sched *s, struct sched_gap *ret_gaps, size_t max);
+size_t sched_check_reserve(struct sched *s, struct sched_gap *ret_gaps, size_t max);
 /* The same as if the domain ran on this host. */
-size_t sched_reserve_with(struct sched *s, size_t domain, int host, struct sched_gap *ret_gaps, size_t max);
+size_t sched_check_reserve_with(struct sched *s, size_t domain, int host, struct sched_gap *ret_gaps, size_t max);
 
 /* ---- plans */
 
@@ -188,7 +188,7 @@ void sched_plan_clear(struct sched_plan *plan);
 /* Returns whether a hard rule excludes the host for the domain, regardless of everything else; why: the rule. */
 bool sched_forbids(const struct sched *s, size_t domain, int host, char *why, size_t size);
 /* Returns whether `who` of a rule includes the domain. */
-bool sched_is_named(const struct sched_domain *domain, const char *const *who, size_t n);
+bool sched_rule_selects(const struct sched_domain *domain, const char *const *who, size_t n);
 
 /* A broken rule. */
 struct sched_breach {
@@ -197,7 +197,7 @@ struct sched_breach {
 	char why[SCHED_TEXT_MAX];
 };
 /* Returns how many rules, hard and soft, are broken. ret (or NULL) receives up to `max`. */
-size_t sched_breaches(const struct sched *s, struct sched_breach *ret, size_t max);
+size_t sched_rule_violations(const struct sched *s, struct sched_breach *ret, size_t max);
 
 /* Two hard rules that no placement can satisfy together, even on an empty cluster with all hosts. */
 struct sched_conflict {

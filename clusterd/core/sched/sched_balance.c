@@ -1,7 +1,8 @@
 /* Load balancing and consolidation: which domains move, where to, and in which order.
  *
- * The goal comes first: rules are repaired and hosts equalized or cleared without regard to the way (sched__shift()),
- * and each domain that moves is listed. Then the steps are determined that lead from the present hosts to the goal. */
+ * The goal comes first: rules are repaired and hosts equalized or cleared without regard to the way
+ * (sched__move_domain()), and each domain that moves is listed. Then the steps are determined that lead from the
+ * present hosts to the goal. */
 #include <errno.h>
 #include <math.h>
 #include <stdio.h>
@@ -29,7 +30,7 @@ enum balance_why { BALANCE_MEND = 1, BALANCE_EVEN, BALANCE_CLEAR };
 /* Returns whether the shifted domains leave the reserve as it was. */
 static inline bool keeps_reserve(struct balance *b)
 {
-	return !b->s->c->reserve_hosts || sched__shortage(b->s) <= b->run.shortage;
+	return !b->s->c->reserve_hosts || sched__failover_shortage(b->s) <= b->run.shortage;
 }
 
 static inline bool is_partial(const struct balance *b)
@@ -61,7 +62,7 @@ static bool may_move(const struct balance *b, uint32_t d)
 /* ---- rules */
 
 /* Returns how much the gathered group breaks rules. */
-static uint32_t broken_by(const struct sched *s, size_t n)
+static uint32_t group_violation_cost(const struct sched *s, size_t n)
 {
 	uint32_t cost = 0;
 
@@ -73,21 +74,21 @@ static uint32_t broken_by(const struct sched *s, size_t n)
 	return cost;
 }
 
-static void shift_group(struct sched *s, size_t n, int to)
+static void move_group(struct sched *s, size_t n, int to)
 {
 	for (size_t i = 0; i < n; i++)
-		sched__shift(s, s->group[i], to);
+		sched__move_domain(s, s->group[i], to);
 }
 
-static uint32_t broken_there(struct sched *s, uint32_t d, int to)
+static uint32_t violation_cost_on_host(struct sched *s, uint32_t d, int to)
 {
-	size_t n = sched__gather(s, d);
+	size_t n = sched__gather_affinity_group(s, d);
 	int from = s->at[d];
 	uint32_t cost;
 
-	shift_group(s, n, to);
-	cost = broken_by(s, n);
-	shift_group(s, n, from);
+	move_group(s, n, to);
+	cost = group_violation_cost(s, n);
+	move_group(s, n, from);
 	return cost;
 }
 
@@ -99,11 +100,11 @@ struct mend {
 };
 
 /* Finds the host on which the domain breaks rules the least. */
-static void find_mend(struct balance *b, uint32_t d, struct mend *best)
+static void find_rule_repair_host(struct balance *b, uint32_t d, struct mend *best)
 {
 	struct sched *s = b->s;
-	size_t n = sched__gather(s, d);
-	uint32_t now = broken_by(s, n);
+	size_t n = sched__gather_affinity_group(s, d);
+	uint32_t now = group_violation_cost(s, n);
 
 	for (size_t i = 0; i < n; i++)
 		now = b->free[s->group[i]] ? now : 0;
@@ -113,9 +114,9 @@ static void find_mend(struct balance *b, uint32_t d, struct mend *best)
 		struct mend m = {.domain = d, .from = s->at[d], .to = h};
 		uint32_t then;
 
-		if (sched_hosts_has(&b->refused[d], h) || !sched__may_all(s, d, m.to))
+		if (sched_hosts_has(&b->refused[d], h) || !sched__can_run_group(s, d, m.to))
 			continue;
-		then = broken_there(s, d, m.to);
+		then = violation_cost_on_host(s, d, m.to);
 		if (then >= now)
 			continue;
 		m.mended = now - then;
@@ -125,9 +126,9 @@ static void find_mend(struct balance *b, uint32_t d, struct mend *best)
 	}
 }
 
-static void balance_list(struct balance *b, uint32_t d, enum balance_why why);
+static void balance_list_add(struct balance *b, uint32_t d, enum balance_why why);
 
-static void mend_rules(struct balance *b)
+static void repair_rule_violations(struct balance *b)
 {
 	struct sched *s = b->s;
 
@@ -137,17 +138,17 @@ static void mend_rules(struct balance *b)
 
 		for (uint32_t d = 0; d < s->c->n_domains; d++)
 			if (b->free[d] && sched__has_rules(s, d))
-				find_mend(b, d, &best);
+				find_rule_repair_host(b, d, &best);
 		if (best.to < 0)
 			return;
-		n = sched__gather(s, best.domain);
-		shift_group(s, n, best.to);
+		n = sched__gather_affinity_group(s, best.domain);
+		move_group(s, n, best.to);
 		if (keeps_reserve(b)) {
 			for (size_t i = 0; i < n; i++)
-				balance_list(b, s->group[i], BALANCE_MEND);
+				balance_list_add(b, s->group[i], BALANCE_MEND);
 			continue;
 		}
-		shift_group(s, n, best.from);
+		move_group(s, n, best.from);
 		sched_hosts_put(&b->refused[best.domain], best.to, true);
 	}
 }
@@ -186,7 +187,7 @@ static double deviation(const struct even *e, double sum, double squares)
 	return variance > 0 ? sqrt(variance) : 0;
 }
 
-static void add_up(struct even *e)
+static void sum_host_loads(struct even *e)
 {
 	e->score = 0;
 	for (int m = 0; m < SCHED_MEASURES; m++) {
@@ -202,7 +203,7 @@ static void add_up(struct even *e)
 }
 
 /* Returns the score if this amount moved from one host to the other (negative: back). */
-static inline double score_after(const struct even *e, const double *amount, int from, int to)
+static inline double score_after_move(const struct even *e, const double *amount, int from, int to)
 {
 	double score = 0;
 
@@ -218,38 +219,38 @@ static inline double score_after(const struct even *e, const double *amount, int
 }
 
 /* Returns the cost of a move to the host; 0 if it is there already. */
-static inline double cost_at(const struct even_domain *d, int host)
+static inline double move_cost(const struct even_domain *d, int host)
 {
 	return host == d->home ? 0 : d->cost;
 }
 
-static void count(struct even *e, struct even_domain *d, int to)
+static void account_domain_load(struct even *e, struct even_domain *d, int to)
 {
 	for (int m = 0; m < SCHED_MEASURES; m++) {
 		e->value[d->at][m] -= d->amount[m] * e->per[d->at][m];
 		e->value[to][m] += d->amount[m] * e->per[to][m];
 	}
 	d->at = (int16_t)to;
-	add_up(e);
+	sum_host_loads(e);
 }
 
-static void put(struct even *e, struct even_domain *d, int to)
+static void assign_domain(struct even *e, struct even_domain *d, int to)
 {
-	sched__shift(e->b->s, d->domain, to);
-	count(e, d, to);
+	sched__move_domain(e->b->s, d->domain, to);
+	account_domain_load(e, d, to);
 }
 
 /* Returns whether no rule, hard or soft, gets worse. */
-static bool is_allowed(const struct even *e, const struct even_domain *d, int to)
+static bool is_move_allowed(const struct even *e, const struct even_domain *d, int to)
 {
 	const struct sched *s = e->b->s;
 
-	return !sched_hosts_has(&e->b->refused[d->domain], to) && sched__may(s, d->domain, to) &&
+	return !sched_hosts_has(&e->b->refused[d->domain], to) && sched__can_run(s, d->domain, to) &&
 	       sched__rule_cost(s, d->domain, to, true) <= sched__rule_cost(s, d->domain, d->at, true);
 }
 
 /* Makes the move with the largest gain. Returns false if none is worth it. */
-static bool move_one(struct even *e)
+static bool make_best_move(struct even *e)
 {
 	struct even_domain *best = NULL;
 	double most = 0;
@@ -257,12 +258,12 @@ static bool move_one(struct even *e)
 
 	for (size_t i = 0; i < e->n; i++) {
 		struct even_domain *d = &e->domains[i];
-		double now = e->score + cost_at(d, d->at);
+		double now = e->score + move_cost(d, d->at);
 
 		SCHED_FOR_HOSTS (e->b->s, to, &e->hosts) {
-			double gain = now - score_after(e, d->amount, d->at, to) - cost_at(d, to);
+			double gain = now - score_after_move(e, d->amount, d->at, to) - move_cost(d, to);
 
-			if (gain > most + EPSILON && to != d->at && is_allowed(e, d, to)) {
+			if (gain > most + EPSILON && to != d->at && is_move_allowed(e, d, to)) {
 				best = d;
 				best_to = to;
 				most = gain;
@@ -272,9 +273,9 @@ static bool move_one(struct even *e)
 	if (best) {
 		int from = best->at;
 
-		put(e, best, best_to);
+		assign_domain(e, best, best_to);
 		if (!keeps_reserve(e->b)) {
-			put(e, best, from);
+			assign_domain(e, best, from);
 			sched_hosts_put(&e->b->refused[best->domain], best_to, true);
 		}
 	}
@@ -282,54 +283,55 @@ static bool move_one(struct even *e)
 }
 
 /* Swaps a moved domain with another one. */
-static bool swap(struct even *e, struct even_domain *a, struct even_domain *b)
+static bool try_swap_domains(struct even *e, struct even_domain *a, struct even_domain *b)
 {
 	int a_at = a->at, b_at = b->at;
-	double before = e->score + cost_at(a, a_at) + cost_at(b, b_at), amount[SCHED_MEASURES];
+	double before = e->score + move_cost(a, a_at) + move_cost(b, b_at), amount[SCHED_MEASURES];
 
 	for (int m = 0; m < SCHED_MEASURES; m++)
 		amount[m] = a->amount[m] - b->amount[m];
-	if (before - score_after(e, amount, a_at, b_at) - cost_at(a, b_at) - cost_at(b, a_at) <= EPSILON)
+	if (before - score_after_move(e, amount, a_at, b_at) - move_cost(a, b_at) - move_cost(b, a_at) <= EPSILON)
 		return false;
-	/* Each can use the room of the other. */
-	sched__shift(e->b->s, a->domain, SCHED_NOWHERE);
-	if (is_allowed(e, b, a_at)) {
-		sched__shift(e->b->s, b->domain, a_at);
-		if (is_allowed(e, a, b_at)) {
-			sched__shift(e->b->s, b->domain, b_at);
-			sched__shift(e->b->s, a->domain, a_at);
-			put(e, a, b_at);
-			put(e, b, a_at);
+	/* Each can use the capacity of the other. */
+	sched__move_domain(e->b->s, a->domain, SCHED_NOWHERE);
+	if (is_move_allowed(e, b, a_at)) {
+		sched__move_domain(e->b->s, b->domain, a_at);
+		if (is_move_allowed(e, a, b_at)) {
+			sched__move_domain(e->b->s, b->domain, b_at);
+			sched__move_domain(e->b->s, a->domain, a_at);
+			assign_domain(e, a, b_at);
+			assign_domain(e, b, a_at);
 			if (keeps_reserve(e->b))
 				return true;
-			put(e, a, a_at);
-			put(e, b, b_at);
+			assign_domain(e, a, a_at);
+			assign_domain(e, b, b_at);
 			return false;
 		}
-		sched__shift(e->b->s, b->domain, b_at);
+		sched__move_domain(e->b->s, b->domain, b_at);
 	}
-	sched__shift(e->b->s, a->domain, a_at);
+	sched__move_domain(e->b->s, a->domain, a_at);
 	return false;
 }
 
 /* Leaves a moved domain where it was, and moves another one instead. */
-static bool send_another(struct even *e, struct even_domain *a)
+static bool try_move_other_domain(struct even *e, struct even_domain *a)
 {
 	double before = e->score + a->cost, most = 0;
 	struct even_domain *best = NULL;
 	int there = a->at;
 
-	if (!is_allowed(e, a, a->home))
+	if (!is_move_allowed(e, a, a->home))
 		return false;
-	put(e, a, a->home);
+	assign_domain(e, a, a->home);
 	for (size_t i = 0; i < e->n; i++) {
 		struct even_domain *b = &e->domains[i];
 		double gain;
 
 		if (b == a || b->at == there)
 			continue;
-		gain = before + cost_at(b, b->at) - score_after(e, b->amount, b->at, there) - cost_at(b, there);
-		if (gain > most + EPSILON && is_allowed(e, b, there)) {
+		gain = before + move_cost(b, b->at) - score_after_move(e, b->amount, b->at, there) -
+		       move_cost(b, there);
+		if (gain > most + EPSILON && is_move_allowed(e, b, there)) {
 			best = b;
 			most = gain;
 		}
@@ -337,26 +339,26 @@ static bool send_another(struct even *e, struct even_domain *a)
 	if (best) {
 		int from = best->at;
 
-		put(e, best, there);
+		assign_domain(e, best, there);
 		if (keeps_reserve(e->b))
 			return true;
-		put(e, best, from);
+		assign_domain(e, best, from);
 	}
-	put(e, a, there);
+	assign_domain(e, a, there);
 	return false;
 }
 
-static bool exchange(struct even *e)
+static bool improve_by_exchange(struct even *e)
 {
 	bool better = false;
 
 	for (size_t i = 0; i < e->n; i++) {
 		struct even_domain *a = &e->domains[i];
 
-		if (a->at != a->home && send_another(e, a))
+		if (a->at != a->home && try_move_other_domain(e, a))
 			better = true;
 		for (size_t k = 0; k < e->n && a->at != a->home; k++)
-			if (e->domains[k].at != a->at && swap(e, a, &e->domains[k]))
+			if (e->domains[k].at != a->at && try_swap_domains(e, a, &e->domains[k]))
 				better = true;
 	}
 	return better;
@@ -369,7 +371,7 @@ static void list_moved(struct even *e)
 		struct even_domain *d = &e->domains[i];
 		int to = d->at;
 
-		count(e, d, d->home);
+		account_domain_load(e, d, d->home);
 		d->home = (int16_t)to;
 	}
 	while (true) {
@@ -378,7 +380,7 @@ static void list_moved(struct even *e)
 
 		for (size_t i = 0; i < e->n; i++) {
 			struct even_domain *d = &e->domains[i];
-			double score = d->at == d->home ? 0 : score_after(e, d->amount, d->at, d->home);
+			double score = d->at == d->home ? 0 : score_after_move(e, d->amount, d->at, d->home);
 
 			if (d->at != d->home && (!best || score < least)) {
 				best = d;
@@ -387,8 +389,8 @@ static void list_moved(struct even *e)
 		}
 		if (!best)
 			return;
-		balance_list(e->b, best->domain, BALANCE_EVEN);
-		count(e, best, best->home);
+		balance_list_add(e->b, best->domain, BALANCE_EVEN);
+		account_domain_load(e, best, best->home);
 	}
 }
 
@@ -430,7 +432,7 @@ static void measure_hosts(struct even *e)
 		e->value[h][SCHED_BY_VCPUS] = s->use[h].vcpus / cpus;
 		e->value[h][SCHED_BY_LOAD] = s->use[h].load / cpus;
 	}
-	add_up(e);
+	sum_host_loads(e);
 }
 
 static void find_movable(struct even *e)
@@ -461,7 +463,7 @@ static void find_movable(struct even *e)
 	}
 }
 
-static double fullness(const struct even *e, int h)
+static double host_utilization(const struct even *e, int h)
 {
 	double sum = 0;
 
@@ -477,7 +479,7 @@ static void choose_hosts(struct even *e, struct sched_hosts *among, int sign)
 		int best = SCHED_NOWHERE;
 
 		SCHED_FOR_HOSTS (e->b->s, h, among)
-			if (best < 0 || sign * fullness(e, h) > sign * fullness(e, best))
+			if (best < 0 || sign * host_utilization(e, h) > sign * host_utilization(e, best))
 				best = h;
 		if (best < 0)
 			return;
@@ -487,7 +489,7 @@ static void choose_hosts(struct even *e, struct sched_hosts *among, int sign)
 }
 
 /* Keeps the fullest hosts that have a movable domain, and the emptiest ones. */
-static void narrow(struct even *e)
+static void narrow_candidate_hosts(struct even *e)
 {
 	struct sched_hosts sources = {0}, others = e->hosts;
 
@@ -502,7 +504,7 @@ static void narrow(struct even *e)
 		if (e->domains[i].at != e->domains[i].home)
 			sched_hosts_put(&e->hosts, e->domains[i].at, true);
 	e->n_hosts = (double)sched_hosts_count(&e->hosts);
-	add_up(e);
+	sum_host_loads(e);
 	find_movable(e);
 }
 
@@ -525,38 +527,38 @@ static int balance_even(struct balance *b)
 	measure_hosts(&e);
 	find_movable(&e);
 	if (is_partial(b))
-		narrow(&e);
+		narrow_candidate_hosts(&e);
 	do {
-		while (move_one(&e))
+		while (make_best_move(&e))
 			;
-	} while (exchange(&e));
+	} while (improve_by_exchange(&e));
 	list_moved(&e);
 	free(e.domains);
 	return 0;
 }
 
 /* ---- SCHED_PACK: as few hosts as the reserve allows. Clears and closes the emptiest host, repeatedly, as long as its
- * domains find room and the reserve remains intact. */
+ * domains find capacity and the reserve remains intact. */
 
 #define FULL 0.8	 /* of a host's processors: no more domains are added */
 #define PARTIAL_TRIED 32 /* hosts with domains that a partial plan tries to clear */
 #define PARTIAL_CLEARED 2
 
 /* Returns the best open host that is not full with the domain. */
-static int best_not_full(struct sched *s, uint32_t d)
+static int best_non_full_host(struct sched *s, uint32_t d)
 {
 	struct sched_hosts hosts = {0};
 
 	SCHED_FOR_HOSTS (s, h, &s->open)
 		sched_hosts_put(&hosts, h, s->use[h].load + s->c->domains[d].load_10m <= FULL * s->c->hosts[h].cpus);
-	return sched__best(s, d, &hosts);
+	return sched__best_host(s, d, &hosts);
 }
 
 /* Moves all domains away and closes the host, or changes nothing. list: a buffer for them. */
-static bool clear_host(struct balance *b, int host, uint32_t *list)
+static bool evacuate_host(struct balance *b, int host, uint32_t *list)
 {
 	struct sched *s = b->s;
-	const uint32_t *by_size = sched__by_size(s);
+	const uint32_t *by_size = sched__domains_by_size(s);
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->c->n_domains; i++)
@@ -566,24 +568,24 @@ static bool clear_host(struct balance *b, int host, uint32_t *list)
 	for (size_t i = 0; i <= n; i++) {
 		int to;
 
-		if (i == n && sched__shortage(s) <= b->run.shortage)
+		if (i == n && sched__failover_shortage(s) <= b->run.shortage)
 			return true;
 		if (i < n && s->at[list[i]] != host)
 			continue; /* it moved with a mate */
-		to = i < n && b->free[list[i]] ? best_not_full(s, list[i]) : SCHED_NOWHERE;
+		to = i < n && b->free[list[i]] ? best_non_full_host(s, list[i]) : SCHED_NOWHERE;
 		if (to < 0)
 			break;
-		for (size_t k = sched__gather(s, list[i]); k > 0; k--)
-			sched__shift(s, s->group[k - 1], to);
+		for (size_t k = sched__gather_affinity_group(s, list[i]); k > 0; k--)
+			sched__move_domain(s, s->group[k - 1], to);
 	}
 	for (size_t i = 0; i < n; i++)
-		sched__shift(s, list[i], host);
+		sched__move_domain(s, list[i], host);
 	sched_hosts_put(&s->open, host, true);
 	return false;
 }
 
 /* Returns the open host with the least memory in use that was not tried yet. */
-static int emptiest(const struct sched *s, const struct sched_hosts *tried)
+static int emptiest_host(const struct sched *s, const struct sched_hosts *tried)
 {
 	int host = SCHED_NOWHERE;
 
@@ -597,28 +599,28 @@ static int emptiest(const struct sched *s, const struct sched_hosts *tried)
 static int balance_pack(struct balance *b, int most)
 {
 	struct sched *s = b->s;
-	const uint32_t *by_size = sched__by_size(s);
+	const uint32_t *by_size = sched__domains_by_size(s);
 	uint32_t *list = calloc(s->c->n_domains + 1, sizeof(*list));
 	struct sched_hosts tried = {0};
 	int host, cleared = 0, tries = 0, successes = 0;
 
 	if (!list)
 		return -ENOMEM;
-	while (cleared < most && (host = emptiest(s, &tried)) >= 0) {
+	while (cleared < most && (host = emptiest_host(s, &tried)) >= 0) {
 		bool has_domains = s->use[host].vcpus;
 
 		if (is_partial(b) && (tries == PARTIAL_TRIED || successes == PARTIAL_CLEARED))
 			break;
 		tries += has_domains;
 		sched_hosts_put(&tried, host, true);
-		if (!clear_host(b, host, list))
+		if (!evacuate_host(b, host, list))
 			continue;
 		cleared++;
 		successes += has_domains;
 		tried = (struct sched_hosts){0};
 		for (size_t i = 0; i < s->c->n_domains; i++)
 			if (b->home[by_size[i]] == host && s->at[by_size[i]] != host)
-				balance_list(b, by_size[i], BALANCE_CLEAR);
+				balance_list_add(b, by_size[i], BALANCE_CLEAR);
 	}
 	free(list);
 	return cleared;
@@ -627,7 +629,7 @@ static int balance_pack(struct balance *b, int most)
 /* ---- the goal and the steps */
 
 /* Adds the domain to the list unless it is there. */
-static void balance_list(struct balance *b, uint32_t d, enum balance_why why)
+static void balance_list_add(struct balance *b, uint32_t d, enum balance_why why)
 {
 	if (!b->why[d])
 		b->order[b->n_order++] = d;
@@ -635,7 +637,7 @@ static void balance_list(struct balance *b, uint32_t d, enum balance_why why)
 }
 
 /* Returns how many hosts were cleared, or -ENOMEM. */
-static int find_goal(struct balance *b, int most)
+static int find_target_placement(struct balance *b, int most)
 {
 	const struct sched *s = b->s;
 
@@ -643,26 +645,27 @@ static int find_goal(struct balance *b, int most)
 	memset(b->why, 0, s->c->n_domains);
 	memset(b->refused, 0, s->c->n_domains * sizeof(*b->refused));
 	memcpy(b->home, s->at, s->c->n_domains * sizeof(*b->home));
-	mend_rules(b);
+	repair_rule_violations(b);
 	if (s->c->policy == SCHED_EVEN)
 		return balance_even(b);
 	return s->c->policy == SCHED_PACK ? balance_pack(b, most) : 0;
 }
 
 /* Restores the present hosts; b->goal has the new ones. */
-static void go_home(struct balance *b)
+static void restore_placement(struct balance *b)
 {
 	for (size_t i = 0; i < b->n_order; i++) {
 		uint32_t d = b->order[i];
 
 		b->goal[d] = b->s->at[d];
-		sched__shift(b->s, d, b->home[d]);
+		sched__move_domain(b->s, d, b->home[d]);
 	}
 }
 
-static bool step(struct balance *b, uint32_t d)
+static bool plan_move(struct balance *b, uint32_t d)
 {
-	const struct sched__rule *broken = b->why[d] == BALANCE_MEND ? sched__broken(b->s, d, b->s->at[d]) : NULL;
+	const struct sched__rule *broken =
+		b->why[d] == BALANCE_MEND ? sched__find_violated_rule(b->s, d, b->s->at[d]) : NULL;
 	char reason[SCHED_TEXT_MAX];
 
 	if (b->why[d] == BALANCE_CLEAR)
@@ -673,11 +676,11 @@ static bool step(struct balance *b, uint32_t d)
 		snprintf(reason, sizeof(reason), "%s",
 			 b->why[d] == BALANCE_MEND ? "it mends a rule that is broken"
 						   : "it makes the hosts more equally loaded");
-	return sched__step_all(b->s, &b->run, d, b->goal[d], reason);
+	return sched__plan_group_move(b->s, &b->run, d, b->goal[d], reason);
 }
 
-/* Tries blocked moves again after others have made room. Returns false if a part of the goal cannot be reached. */
-static bool find_way(struct balance *b)
+/* Tries blocked moves again after others have freed capacity. Returns false if a part of the goal cannot be reached. */
+static bool order_moves(struct balance *b)
 {
 	size_t before, left;
 
@@ -687,31 +690,31 @@ static bool find_way(struct balance *b)
 		for (size_t i = 0; i < b->n_order && !b->run.error; i++) {
 			uint32_t d = b->order[i];
 
-			if (sched__bound(b->s, d) == b->goal[d])
+			if (sched__target_host(b->s, d) == b->goal[d])
 				continue;
 			if (b->how->moves_max && b->run.plan->n_steps >= b->how->moves_max)
 				break;
-			left += !step(b, d);
+			left += !plan_move(b, d);
 		}
 	} while (left && b->run.plan->n_steps > before);
-	sched__wait(b->s, &b->run);
+	sched__end_running_steps(b->s, &b->run);
 	return !left;
 }
 
 /* Half a goal may be worse than none, so the next one omits what could not be reached: one host fewer is cleared, or
  * these domains stay. */
-static void give_up(struct balance *b, size_t n, int *most)
+static void exclude_blocked_moves(struct balance *b, size_t n, int *most)
 {
 	for (size_t i = 0; i < b->n_order && !*most; i++)
 		if (b->s->at[b->order[i]] != b->goal[b->order[i]])
 			b->free[b->order[i]] = false;
-	sched__cut(b->s, &b->run, n);
+	sched__truncate_plan(b->s, &b->run, n);
 	b->run.plan->emptied = (struct sched_hosts){0};
 	*most = *most ? *most - 1 : SCHED_HOSTS_MAX;
 }
 
 /* again: includes domains that the plan has moved already. */
-static void set_free(struct balance *b, bool again)
+static void mark_movable_domains(struct balance *b, bool again)
 {
 	for (uint32_t d = 0; d < b->s->c->n_domains; d++)
 		b->free[d] = may_move(b, d);
@@ -727,32 +730,32 @@ static void plan_all(struct balance *b)
 	int most = SCHED_HOSTS_MAX;
 	bool again = false;
 
-	set_free(b, again);
+	mark_movable_domains(b, again);
 	for (int round = 0; round < ROUNDS && !b->run.error; round++) {
 		size_t n = b->run.plan->n_steps;
 
 		b->s->open = open;
-		b->run.shortage = sched__shortage(b->s);
-		most = find_goal(b, most);
+		b->run.shortage = sched__failover_shortage(b->s);
+		most = find_target_placement(b, most);
 		if (most < 0) {
 			b->run.error = most;
 			return;
 		}
 		b->run.plan->emptied = sched_hosts_without(open, &b->s->open);
-		go_home(b);
-		if (!find_way(b)) {
-			give_up(b, n, &most);
+		restore_placement(b);
+		if (!order_moves(b)) {
+			exclude_blocked_moves(b, n, &most);
 			continue;
 		}
 		if (is_partial(b) || (b->run.plan->n_steps == n && (again || !n)))
 			return;
 		again = b->run.plan->n_steps == n;
-		set_free(b, again);
+		mark_movable_domains(b, again);
 		most = SCHED_HOSTS_MAX;
 	}
 }
 
-static bool allocate(struct balance *b)
+static bool allocate_buffers(struct balance *b)
 {
 	size_t n = b->s->c->n_domains + 1;
 
@@ -773,8 +776,8 @@ int sched_balance(struct sched *s, const struct sched_balance *how, struct sched
 
 	if (s->c->policy == SCHED_OFF)
 		return 0;
-	b.run = sched__begin(s, plan, how->parallel);
-	if (allocate(&b)) {
+	b.run = sched__begin_plan(s, plan, how->parallel);
+	if (allocate_buffers(&b)) {
 		plan->score_before = balance_score(&b);
 		plan_all(&b);
 		plan->score_after = balance_score(&b);

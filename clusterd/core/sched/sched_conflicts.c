@@ -9,8 +9,8 @@ struct found {
 	size_t max, n;
 };
 
-static void add(const struct sched *s, struct found *f, const struct sched__rule *a, const struct sched__rule *b,
-		const char *what)
+static void add_conflict(const struct sched *s, struct found *f, const struct sched__rule *a,
+			 const struct sched__rule *b, const char *what)
 {
 	uint32_t rule = (uint32_t)(a - s->rules), other = (uint32_t)(b - s->rules);
 
@@ -35,14 +35,14 @@ static struct sched_hosts all_hosts(const struct sched *s)
 {
 	struct sched_hosts all = {0};
 
-	memset(all.words, 0xff, s->c->n_hosts / 64 * sizeof(*all.words));
+	memset(all.bits, 0xff, s->c->n_hosts / 64 * sizeof(*all.bits));
 	if (s->c->n_hosts % 64)
-		all.words[s->c->n_hosts / 64] = (UINT64_C(1) << s->c->n_hosts % 64) - 1;
+		all.bits[s->c->n_hosts / 64] = (UINT64_C(1) << s->c->n_hosts % 64) - 1;
 	return all;
 }
 
 /* Returns the hosts that one hard rule leaves to its members. */
-static struct sched_hosts hosts_of(const struct sched *s, const struct sched__rule *r)
+static struct sched_hosts rule_allowed_hosts(const struct sched *s, const struct sched__rule *r)
 {
 	struct sched_hosts all = all_hosts(s), unnamed = sched_hosts_without(all, &r->is->hosts);
 
@@ -52,30 +52,30 @@ static struct sched_hosts hosts_of(const struct sched *s, const struct sched__ru
 }
 
 /* Returns those of the hosts that the rule excludes. */
-static struct sched_hosts excluded(const struct sched *s, const struct sched__rule *r, struct sched_hosts hosts)
+static struct sched_hosts excluded_hosts(const struct sched *s, const struct sched__rule *r, struct sched_hosts hosts)
 {
-	struct sched_hosts left = hosts_of(s, r);
+	struct sched_hosts left = rule_allowed_hosts(s, r);
 
 	return sched_hosts_without(hosts, &left);
 }
 
 /* Returns the others. */
-static struct sched_hosts allowed(const struct sched *s, const struct sched__rule *r, struct sched_hosts hosts)
+static struct sched_hosts allowed_hosts(const struct sched *s, const struct sched__rule *r, struct sched_hosts hosts)
 {
-	struct sched_hosts out = excluded(s, r, hosts);
+	struct sched_hosts out = excluded_hosts(s, r, hosts);
 
 	return sched_hosts_without(hosts, &out);
 }
 
 /* Returns the next rule that limits the hosts of a domain or its mates, or NULL. *m, *i: the position; starts with the
  * domain and 0. */
-static const struct sched__rule *next_narrow(const struct sched *s, uint32_t d, uint32_t *m, uint32_t *i)
+static const struct sched__rule *next_restricting_rule(const struct sched *s, uint32_t d, uint32_t *m, uint32_t *i)
 {
 	while (true) {
 		while (s->rules_first[*m] + *i < s->rules_first[*m + 1]) {
 			const struct sched__rule *r = &s->rules[s->rules_of[s->rules_first[*m] + (*i)++]];
 
-			if (!is_empty(excluded(s, r, all_hosts(s))))
+			if (!is_empty(excluded_hosts(s, r, all_hosts(s))))
 				return r;
 		}
 		*m = s->mate[*m];
@@ -87,17 +87,17 @@ static const struct sched__rule *next_narrow(const struct sched *s, uint32_t d, 
 
 /* Returns the hosts that all hard rules leave to a domain and its mates. ret_last: the rule that excluded the last
  * host, or the last rule that excluded any; NULL: none. */
-static struct sched_hosts hosts_for(const struct sched *s, uint32_t d, const struct sched__rule **ret_last)
+static struct sched_hosts domain_allowed_hosts(const struct sched *s, uint32_t d, const struct sched__rule **ret_last)
 {
 	const struct sched__rule *r;
 	struct sched_hosts left = all_hosts(s);
 	uint32_t m = d, i = 0;
 
 	*ret_last = NULL;
-	while (!is_empty(left) && (r = next_narrow(s, d, &m, &i))) {
-		if (!is_empty(excluded(s, r, left)))
+	while (!is_empty(left) && (r = next_restricting_rule(s, d, &m, &i))) {
+		if (!is_empty(excluded_hosts(s, r, left)))
 			*ret_last = r;
-		left = allowed(s, r, left);
+		left = allowed_hosts(s, r, left);
 	}
 	return left;
 }
@@ -110,15 +110,15 @@ static void check_hosts(const struct sched *s, uint32_t d, struct found *f)
 	uint32_t m = d, i = 0;
 	char why[SCHED_TEXT_MAX];
 
-	if (!is_empty(hosts_for(s, d, &last)) || !last)
+	if (!is_empty(domain_allowed_hosts(s, d, &last)) || !last)
 		return;
-	while ((r = next_narrow(s, d, &m, &i)) && r != last)
-		if (!other || is_empty(allowed(s, r, hosts_of(s, last))))
+	while ((r = next_restricting_rule(s, d, &m, &i)) && r != last)
+		if (!other || is_empty(allowed_hosts(s, r, rule_allowed_hosts(s, last))))
 			other = r;
 	other = other ? other : last;
 	snprintf(why, sizeof(why), "rules '%s' and '%s' leave no host to %s%s", other->is->name, last->is->name,
 		 s->c->domains[d].name, s->mate[d] == d ? "" : " and those it must be with");
-	add(s, f, other, last, why);
+	add_conflict(s, f, other, last, why);
 }
 
 /* ---- apart: finds a zone for each member, if possible (a matching, by augmenting paths) */
@@ -134,7 +134,7 @@ struct match {
 static bool find_zone(struct match *m, uint32_t member)
 {
 	const struct sched__rule *last;
-	const struct sched_hosts hosts = hosts_for(m->s, m->r->members[member], &last);
+	const struct sched_hosts hosts = domain_allowed_hosts(m->s, m->r->members[member], &last);
 
 	/* A free zone first: otherwise each member would displace all of those before it. */
 	SCHED_FOR_HOSTS (m->s, h, &hosts) {
@@ -168,18 +168,18 @@ static void check_zones(const struct sched *s, const struct sched__rule *r, stru
 		match.tried = (struct sched_hosts){0};
 		if (find_zone(&match, i))
 			continue;
-		hosts_for(s, r->members[i], &last);
+		domain_allowed_hosts(s, r->members[i], &last);
 		snprintf(why, sizeof(why),
 			 "rule '%s' (apart) has %zu domains, and %s%s%s no %s of its own is left for %s", r->is->name,
 			 r->n, last ? "with rule '" : "there are too few hosts:", last ? last->is->name : "",
 			 last ? "'" : "", r->is->across ? r->is->across : "host", s->c->domains[r->members[i]].name);
-		add(s, f, r, last ? last : r, why);
+		add_conflict(s, f, r, last ? last : r, why);
 		return;
 	}
 }
 
 /* Finds two domains that must be both apart and together. */
-static void check_mates(const struct sched *s, const struct sched__rule *r, struct found *f)
+static void check_affinity_conflicts(const struct sched *s, const struct sched__rule *r, struct found *f)
 {
 	char why[SCHED_TEXT_MAX];
 
@@ -197,7 +197,7 @@ static void check_mates(const struct sched *s, const struct sched__rule *r, stru
 					 "%s and %s must be apart by rule '%s', together by rule '%s'",
 					 s->c->domains[r->members[i]].name, s->c->domains[m].name, r->is->name,
 					 other->is->name);
-				add(s, f, r, other, why);
+				add_conflict(s, f, r, other, why);
 				return;
 			}
 }
@@ -211,7 +211,7 @@ size_t sched_conflicts(const struct sched *s, struct sched_conflict *ret, size_t
 	for (size_t i = 0; i < s->c->n_rules; i++) {
 		if (s->rules[i].is->soft || s->rules[i].is->kind != SCHED_APART)
 			continue;
-		check_mates(s, &s->rules[i], &found);
+		check_affinity_conflicts(s, &s->rules[i], &found);
 		check_zones(s, &s->rules[i], &found);
 	}
 	return found.n;

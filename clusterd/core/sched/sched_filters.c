@@ -8,9 +8,9 @@
 /* Returns true if it excludes the host; why receives the reason. Inner loops pass NULL. */
 typedef bool filter_fn(const struct sched *s, uint32_t d, int h, char *why, size_t size);
 
-static inline bool by_mode(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool filter_by_mode(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
-	static const char *const words[] = {
+	static const char *const mode_names[] = {
 		[SCHED_ACTIVE] = "it is being drained",
 		[SCHED_CORDONED] = "it is cordoned",
 		[SCHED_MAINTENANCE] = "it is in maintenance",
@@ -22,12 +22,13 @@ static inline bool by_mode(const struct sched *s, uint32_t d, int h, char *why, 
 		return false;
 	if (why)
 		snprintf(why, size, "%s",
-			 s->c->hosts[h].mode_why && s->c->hosts[h].mode != SCHED_ACTIVE ? s->c->hosts[h].mode_why
-											: words[s->c->hosts[h].mode]);
+			 s->c->hosts[h].mode_why && s->c->hosts[h].mode != SCHED_ACTIVE
+				 ? s->c->hosts[h].mode_why
+				 : mode_names[s->c->hosts[h].mode]);
 	return true;
 }
 
-static inline bool by_presence(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool filter_by_presence(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	if (s->at[d] != h && s->to[d] != h)
 		return false;
@@ -36,7 +37,7 @@ static inline bool by_presence(const struct sched *s, uint32_t d, int h, char *w
 	return true;
 }
 
-static inline bool by_memory(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool filter_by_memory(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	static const char *const kinds[] = {"", " in pages of 2 MiB", " in pages of 1 GiB"};
 	const struct sched_domain *domain = &s->c->domains[d];
@@ -51,7 +52,7 @@ static inline bool by_memory(const struct sched *s, uint32_t d, int h, char *why
 	return true;
 }
 
-static inline bool by_vcpus(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool filter_by_vcpus(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	uint32_t all = s->c->hosts[h].vcpus_max, used = s->use[h].vcpus, needed = s->c->domains[d].vcpus;
 
@@ -62,7 +63,7 @@ static inline bool by_vcpus(const struct sched *s, uint32_t d, int h, char *why,
 	return true;
 }
 
-static inline bool by_devices(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool filter_by_devices(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	const struct sched_domain *domain = &s->c->domains[d];
 
@@ -83,7 +84,7 @@ static inline bool by_devices(const struct sched *s, uint32_t d, int h, char *wh
 }
 
 /* Constraints of the caller: pools, local ISO images, devices. */
-static inline bool by_constraints(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool filter_by_constraints(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	/* A domain whose host is assumed lost would start again. */
 	bool runs = s->at[d] >= 0 && !s->due[d];
@@ -91,9 +92,9 @@ static inline bool by_constraints(const struct sched *s, uint32_t d, int h, char
 	return s->c->constraint && s->c->constraint(s->c->constraint_data, d, h, runs, why, size);
 }
 
-static inline bool by_rules(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool filter_by_rules(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
-	const struct sched__rule *r = sched__has_rules(s, d) ? sched__forbidden(s, d, h) : NULL;
+	const struct sched__rule *r = sched__has_rules(s, d) ? sched__find_forbidding_rule(s, d, h) : NULL;
 
 	if (r && why)
 		sched__describe_rule(s, r, d, h, why, size);
@@ -105,17 +106,18 @@ static const struct {
 	const char *name;
 	filter_fn *forbids;
 } filters[] = {
-	{"here", by_presence}, {"mode", by_mode},   {"place", by_constraints}, {"devices", by_devices},
-	{"memory", by_memory}, {"vcpus", by_vcpus}, {"rules", by_rules},
+	{"here", filter_by_presence},	{"mode", filter_by_mode},     {"place", filter_by_constraints},
+	{"devices", filter_by_devices}, {"memory", filter_by_memory}, {"vcpus", filter_by_vcpus},
+	{"rules", filter_by_rules},
 };
 
 #define N_FILTERS (sizeof(filters) / sizeof(filters[0]))
 
-bool sched__is_tied(const struct sched *s, uint32_t d, int but)
+bool sched__is_pinned_to_host(const struct sched *s, uint32_t d, int but)
 {
 	for (int h = 0; h < (int)s->c->n_hosts; h++)
 		if (h != but && !sched_hosts_has(&s->lost, h) && sched__may_start(s, d, h) &&
-		    !sched__keeps_off(s, d, h))
+		    !sched__rule_excludes_host(s, d, h))
 			return false;
 	return true;
 }
@@ -125,18 +127,18 @@ bool sched__may_start(const struct sched *s, uint32_t d, int h)
 	return !s->c->constraint || !s->c->constraint(s->c->constraint_data, d, h, false, NULL, 0);
 }
 
-bool sched__fits(const struct sched *s, uint32_t d, int h)
+bool sched__fits_on_host(const struct sched *s, uint32_t d, int h)
 {
 #pragma GCC unroll 8 /* so that the calls become direct ones */
 	for (size_t i = 0; i < N_FILTERS; i++)
-		if (filters[i].forbids != by_constraints && filters[i].forbids(s, d, h, NULL, 0))
+		if (filters[i].forbids != filter_by_constraints && filters[i].forbids(s, d, h, NULL, 0))
 			return false;
 	return true;
 }
 
-bool sched__may(const struct sched *s, uint32_t d, int h)
+bool sched__can_run(const struct sched *s, uint32_t d, int h)
 {
-	return sched__fits(s, d, h) && !by_constraints(s, d, h, NULL, 0);
+	return sched__fits_on_host(s, d, h) && !filter_by_constraints(s, d, h, NULL, 0);
 }
 
 const char *sched__filter(const struct sched *s, uint32_t d, int h, char *why, size_t size)

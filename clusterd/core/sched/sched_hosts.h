@@ -8,13 +8,13 @@
 #define SCHED_HOSTS_MAX 1024
 
 struct sched_hosts {
-	uint64_t words[SCHED_HOSTS_MAX / 64];
+	uint64_t bits[SCHED_HOSTS_MAX / 64];
 };
 
 /* A negative host is in no set. */
 static inline bool sched_hosts_has(const struct sched_hosts *set, int host)
 {
-	return host >= 0 && set->words[host / 64] >> host % 64 & 1;
+	return host >= 0 && set->bits[host / 64] >> host % 64 & 1;
 }
 
 /* Adds the host to the set (in) or removes it. */
@@ -22,7 +22,7 @@ static inline void sched_hosts_put(struct sched_hosts *set, int host, bool in)
 {
 	uint64_t bit = UINT64_C(1) << host % 64;
 
-	set->words[host / 64] = in ? set->words[host / 64] | bit : set->words[host / 64] & ~bit;
+	set->bits[host / 64] = in ? set->bits[host / 64] | bit : set->bits[host / 64] & ~bit;
 }
 
 /* Returns the set with one more host. */
@@ -36,7 +36,7 @@ static inline struct sched_hosts sched_hosts_with(struct sched_hosts set, int ho
 static inline struct sched_hosts sched_hosts_without(struct sched_hosts a, const struct sched_hosts *b)
 {
 	for (size_t i = 0; i < SCHED_HOSTS_MAX / 64; i++)
-		a.words[i] &= ~b->words[i];
+		a.bits[i] &= ~b->bits[i];
 	return a;
 }
 
@@ -45,6 +45,6 @@ static inline size_t sched_hosts_count(const struct sched_hosts *set)
 	size_t n = 0;
 
 	for (size_t i = 0; i < SCHED_HOSTS_MAX / 64; i++)
-		n += set->words[i] ? (size_t)__builtin_popcountll(set->words[i]) : 0;
+		n += set->bits[i] ? (size_t)__builtin_popcountll(set->bits[i]) : 0;
 	return n;
 }

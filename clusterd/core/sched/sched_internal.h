@@ -1,9 +1,9 @@
 /* Shared by the planner's files: the snapshot in arrays, and functions that move domains in it. Questions try moves on
  * this state; sched__reset() restores the snapshot's.
  *
- * A domain *holds* room on one host, or on two during a migration; rules consider these. It is *bound* for one host,
- * where it will be when all moves have ended. Whether a rule is broken depends on that, so that nothing is repaired
- * twice. */
+ * A domain *holds* capacity on one host, or on two during a migration; rules consider these. It is *bound* for one
+ * host, where it will be when all moves have ended. Whether a rule is broken depends on that, so that nothing is
+ * repaired twice. */
 #pragma once
 
 #include "clusterd/core/sched/sched.h"
@@ -14,7 +14,7 @@ struct sched__use {
 	uint16_t devices[SCHED_DEVICE_KINDS];
 	double load, load_1m; /* over 10 minutes and 1, including other processes of the host */
 };
-/* How many members of a rule hold room somewhere, and how many are bound for there. */
+/* How many members of a rule hold capacity somewhere, and how many are bound for there. */
 struct sched__count {
 	uint32_t held, bound;
 };
@@ -29,7 +29,7 @@ struct sched__rule {
 	uint32_t *members; /* ascending */
 	size_t n;
 	uint32_t n_bound;
-	uint32_t n_staying;	 /* room that members hold on hosts that are not in maintenance */
+	uint32_t n_staying;	 /* capacity that members hold on hosts that are not in maintenance */
 	struct sched__place *on; /* by host */
 };
 /* One kind of rule: a row of the table in sched_rules.c. */
@@ -46,7 +46,7 @@ struct sched {
 	uint32_t *rules_first; /* of domain d: rules_of[rules_first[d]] up to rules_first[d + 1] */
 	uint32_t *rules_of;
 	uint32_t *mate;	   /* the next domain that must be with this one, in a ring; itself: none */
-	uint32_t *by_size; /* sched__by_size() */
+	uint32_t *by_size; /* sched__domains_by_size() */
 	bool sorted;
 	uint32_t *scratch; /* sched_reserve.c: domains that must restart */
 	/* sched_reserve.c: the domains that the loss of host h may affect, as ascending positions in by_size, are
@@ -61,16 +61,17 @@ struct sched {
 	struct sched_hosts open;    /* hosts that receive domains */
 	struct sched_hosts leaving; /* in maintenance: no domain must follow another one there */
 	struct sched_hosts lost;    /* their domains and resources do not count */
-	struct sched_loss assumed;  /* those of the lost hosts whose domains still hold room there */
-	bool packs_all;		    /* for tests: the reserve is checked without sched__doubtful() */
+	struct sched_loss assumed;  /* those of the lost hosts whose domains still hold capacity there */
+	bool packs_all;		    /* for tests: the reserve is checked without sched__hosts_at_risk() */
 	bool along;		    /* a domain's mates on its host move with it */
 };
 
 /* Loops over the hosts of a set. */
-#define SCHED_FOR_HOSTS(s, h, set) for (int h = sched__next(s, set, 0); h >= 0; h = sched__next(s, set, h + 1))
+#define SCHED_FOR_HOSTS(s, h, set)                                                                                     \
+	for (int h = sched__next_host(s, set, 0); h >= 0; h = sched__next_host(s, set, h + 1))
 
 /* Returns the lowest host of the set from this one on, or SCHED_NOWHERE. */
-static inline int sched__next(const struct sched *s, const struct sched_hosts *set, int from)
+static inline int sched__next_host(const struct sched *s, const struct sched_hosts *set, int from)
 {
 	while (from < (int)s->c->n_hosts && !sched_hosts_has(set, from))
 		from++;
@@ -80,37 +81,37 @@ static inline bool sched__has_rules(const struct sched *s, uint32_t d)
 {
 	return s->rules_first[d] < s->rules_first[d + 1];
 }
-static inline int sched__bound(const struct sched *s, uint32_t d)
+static inline int sched__target_host(const struct sched *s, uint32_t d)
 {
 	return s->to[d] >= 0 ? s->to[d] : s->at[d];
 }
 
 /* ---- sched_state.c */
-/* Takes room for the domain on the host, or gives it back. */
-void sched__hold(struct sched *s, uint32_t d, int h);
+/* Takes capacity for the domain on the host, or gives it back. */
+void sched__allocate(struct sched *s, uint32_t d, int h);
 void sched__release(struct sched *s, uint32_t d, int h);
 /* Changes the host for which the domain is bound; either may be SCHED_NOWHERE. */
-void sched__bind(struct sched *s, uint32_t d, int from, int to);
+void sched__set_target_host(struct sched *s, uint32_t d, int from, int to);
 /* Moves the domain immediately, for finding a goal. */
-void sched__shift(struct sched *s, uint32_t d, int to);
+void sched__move_domain(struct sched *s, uint32_t d, int to);
 /* Returns the next domain that must be with this one and runs on the same host or waits, too. The domain itself is the
  * last one. */
-uint32_t sched__next_mate(const struct sched *s, uint32_t d, uint32_t after);
+uint32_t sched__next_in_affinity_group(const struct sched *s, uint32_t d, uint32_t after);
 /* Puts the domain and all its mates into s->group until the next call. Returns their number. */
-size_t sched__gather(struct sched *s, uint32_t d);
+size_t sched__gather_affinity_group(struct sched *s, uint32_t d);
 /* Returns all domains by memory, the largest first. */
-const uint32_t *sched__by_size(struct sched *s);
+const uint32_t *sched__domains_by_size(struct sched *s);
 void sched__reset(struct sched *s);
 
 /* ---- sched_rules.c */
 /* Builds the tables of the rules. Returns 0, or -1 if memory runs out. */
 int sched__compile_rules(struct sched *s);
 /* Returns a hard rule that excludes the host for the domain, or NULL. */
-const struct sched__rule *sched__forbidden(const struct sched *s, uint32_t d, int h);
+const struct sched__rule *sched__find_forbidding_rule(const struct sched *s, uint32_t d, int h);
 /* Returns whether a rule excludes the host itself, regardless of other domains. */
-bool sched__keeps_off(const struct sched *s, uint32_t d, int h);
+bool sched__rule_excludes_host(const struct sched *s, uint32_t d, int h);
 /* Returns a rule that the domain would break there, hard ones first, or NULL. */
-const struct sched__rule *sched__broken(const struct sched *s, uint32_t d, int h);
+const struct sched__rule *sched__find_violated_rule(const struct sched *s, uint32_t d, int h);
 /* Describes the rule: "rule 'db' (apart): db2 is on hostA". */
 void sched__describe_rule(const struct sched *s, const struct sched__rule *r, uint32_t d, int h, char *why,
 			  size_t size);
@@ -119,14 +120,14 @@ uint32_t sched__rule_cost(const struct sched *s, uint32_t d, int h, bool soft);
 
 /* ---- sched_filters.c */
 /* Returns whether the host can run the domain. */
-bool sched__may(const struct sched *s, uint32_t d, int h);
+bool sched__can_run(const struct sched *s, uint32_t d, int h);
 /* The same without the caller's constraints, which cost the most. */
-bool sched__fits(const struct sched *s, uint32_t d, int h);
+bool sched__fits_on_host(const struct sched *s, uint32_t d, int h);
 /* Returns whether the caller's constraints let the domain start on the host. */
 bool sched__may_start(const struct sched *s, uint32_t d, int h);
 /* Returns whether no remaining host except `but` could start it even if empty, because its disk is on one host or a
- * rule names hosts. Reserved room cannot help, so the reserve does not cover it. */
-bool sched__is_tied(const struct sched *s, uint32_t d, int but);
+ * rule names hosts. Reserved capacity cannot help, so the reserve does not cover it. */
+bool sched__is_pinned_to_host(const struct sched *s, uint32_t d, int but);
 /* Returns the name of the filter that excludes the host, and its reason, or NULL. */
 const char *sched__filter(const struct sched *s, uint32_t d, int h, char *why, size_t size);
 
@@ -134,18 +135,18 @@ const char *sched__filter(const struct sched *s, uint32_t d, int h, char *why, s
 /* Returns the weighted score of host h for domain d. parts: SCHED_PARTS_MAX, or NULL. */
 double sched__score(const struct sched *s, uint32_t d, int h, double *parts);
 /* Returns whether the host can run the domain and the mates that come with it. */
-bool sched__may_all(struct sched *s, uint32_t d, int h);
+bool sched__can_run_group(struct sched *s, uint32_t d, int h);
 /* Returns the best of these hosts or SCHED_NOWHERE. Cannot fail. */
-int sched__best(struct sched *s, uint32_t d, const struct sched_hosts *among);
+int sched__best_host(struct sched *s, uint32_t d, const struct sched_hosts *among);
 
-/* ---- sched_doubt.c */
+/* ---- sched_reserve_bound.c */
 /* Returns hosts so that all HA domains can restart after each loss of `losses` hosts that includes none of them.
  * *ret_all: no loss is certain to be harmless. */
-struct sched_hosts sched__doubtful(const struct sched *s, uint32_t losses, bool *ret_all);
+struct sched_hosts sched__hosts_at_risk(const struct sched *s, uint32_t losses, bool *ret_all);
 
 /* ---- sched_reserve.c */
 /* Returns how many domains could not restart, over all losses that the reserve covers. */
-size_t sched__shortage(struct sched *s);
+size_t sched__failover_shortage(struct sched *s);
 
 /* ---- sched_plan.c */
 /* A plan in preparation: its last steps may still be running when the next one starts. */
@@ -156,10 +157,10 @@ struct sched__run {
 	size_t shortage; /* of the reserve before the plan */
 	int error;
 };
-struct sched__run sched__begin(struct sched *s, struct sched_plan *plan, uint32_t parallel);
+struct sched__run sched__begin_plan(struct sched *s, struct sched_plan *plan, uint32_t parallel);
 /* Adds the moves of a domain and of the mates on its host. Returns false if any is impossible. */
-bool sched__step_all(struct sched *s, struct sched__run *run, uint32_t d, int to, const char *reason);
+bool sched__plan_group_move(struct sched *s, struct sched__run *run, uint32_t d, int to, const char *reason);
 /* Ends all steps so far. */
-void sched__wait(struct sched *s, struct sched__run *run);
+void sched__end_running_steps(struct sched *s, struct sched__run *run);
 /* Removes all steps except the first n. */
-void sched__cut(struct sched *s, struct sched__run *run, size_t n);
+void sched__truncate_plan(struct sched *s, struct sched__run *run, size_t n);

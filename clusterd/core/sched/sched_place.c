@@ -7,43 +7,43 @@
 /* Returns 0 to 1, higher is better, for the host with the domain on it. */
 typedef double scorer_fn(const struct sched *s, uint32_t d, int h);
 
-static double share(double part, double all)
+static double fraction(double part, double all)
 {
 	return all <= 0 || part >= all ? 1 : part / all;
 }
 
-static inline double memory_left(const struct sched *s, uint32_t d, int h)
+static inline double score_free_memory(const struct sched *s, uint32_t d, int h)
 {
 	const struct sched_domain *domain = &s->c->domains[d];
-	double used = share((double)(s->use[h].memory[domain->pages] + domain->memory_bytes),
-			    (double)s->c->hosts[h].memory_bytes[domain->pages]);
+	double used = fraction((double)(s->use[h].memory[domain->pages] + domain->memory_bytes),
+			       (double)s->c->hosts[h].memory_bytes[domain->pages]);
 
 	return s->c->policy == SCHED_PACK ? used : 1 - used;
 }
 
-static inline double vcpus_left(const struct sched *s, uint32_t d, int h)
+static inline double score_free_vcpus(const struct sched *s, uint32_t d, int h)
 {
-	double used = share(s->use[h].vcpus + s->c->domains[d].vcpus, s->c->hosts[h].vcpus_max);
+	double used = fraction(s->use[h].vcpus + s->c->domains[d].vcpus, s->c->hosts[h].vcpus_max);
 
 	return s->c->policy == SCHED_PACK ? used : 1 - used;
 }
 
 /* The load of a domain that has not run yet is unknown: a tenth of its vCPUs is assumed. */
-static inline double processors_idle(const struct sched *s, uint32_t d, int h)
+static inline double score_idle_cpu(const struct sched *s, uint32_t d, int h)
 {
 	const struct sched_domain *domain = &s->c->domains[d];
 	double load = domain->load_10m > 0 ? domain->load_10m : domain->vcpus * 0.1;
 
-	return 1 - share(s->use[h].load + load, s->c->hosts[h].cpus);
+	return 1 - fraction(s->use[h].load + load, s->c->hosts[h].cpus);
 }
 
-static double no_pressure(const struct sched *s, uint32_t d, int h)
+static double score_pressure(const struct sched *s, uint32_t d, int h)
 {
 	(void)d;
-	return 1 - share(s->c->hosts[h].pressure, 1);
+	return 1 - fraction(s->c->hosts[h].pressure, 1);
 }
 
-static double soft_rules_kept(const struct sched *s, uint32_t d, int h)
+static double score_soft_rules(const struct sched *s, uint32_t d, int h)
 {
 	return sched__has_rules(s, d) ? 1.0 / (1 + sched__rule_cost(s, d, h, true)) : 1;
 }
@@ -53,14 +53,14 @@ static const struct {
 	double weight;
 	scorer_fn *part;
 } scorers[] = {
-	{"memory", 1, memory_left},   {"vcpus", 0.5, vcpus_left},     {"load", 1, processors_idle},
-	{"pressure", 1, no_pressure}, {"wishes", 4, soft_rules_kept},
+	{"memory", 1, score_free_memory}, {"vcpus", 0.5, score_free_vcpus}, {"load", 1, score_idle_cpu},
+	{"pressure", 1, score_pressure},  {"wishes", 4, score_soft_rules},
 };
 
 #define N_SCORERS (sizeof(scorers) / sizeof(scorers[0]))
-_Static_assert(N_SCORERS <= SCHED_PARTS_MAX, "a verdict has room for all parts");
+_Static_assert(N_SCORERS <= SCHED_PARTS_MAX, "a verdict has capacity for all parts");
 
-const char *sched_part_name(size_t part)
+const char *sched_score_part_name(size_t part)
 {
 	return part < N_SCORERS ? scorers[part].name : NULL;
 }
@@ -80,23 +80,23 @@ double sched__score(const struct sched *s, uint32_t d, int h, double *parts)
 	return sum;
 }
 
-bool sched__may_all(struct sched *s, uint32_t d, int h)
+bool sched__can_run_group(struct sched *s, uint32_t d, int h)
 {
 	size_t n, fit = 0;
 
 	if (s->mate[d] == d)
-		return sched__may(s, d, h);
-	n = sched__gather(s, d);
+		return sched__can_run(s, d, h);
+	n = sched__gather_affinity_group(s, d);
 	s->along = true;
-	while (fit < n && sched__may(s, s->group[fit], h))
-		sched__hold(s, s->group[fit++], h);
+	while (fit < n && sched__can_run(s, s->group[fit], h))
+		sched__allocate(s, s->group[fit++], h);
 	for (size_t i = 0; i < fit; i++)
 		sched__release(s, s->group[i], h);
 	s->along = false;
 	return fit == n;
 }
 
-int sched__best(struct sched *s, uint32_t d, const struct sched_hosts *among)
+int sched__best_host(struct sched *s, uint32_t d, const struct sched_hosts *among)
 {
 	int best = SCHED_NOWHERE;
 	double most = 0;
@@ -104,7 +104,7 @@ int sched__best(struct sched *s, uint32_t d, const struct sched_hosts *among)
 	SCHED_FOR_HOSTS (s, h, among) {
 		double score = sched__score(s, d, h, NULL);
 
-		if ((best < 0 || score > most) && sched__may_all(s, d, h)) {
+		if ((best < 0 || score > most) && sched__can_run_group(s, d, h)) {
 			best = h;
 			most = score;
 		}
@@ -118,7 +118,7 @@ const char *sched_obstacle(const struct sched *s, size_t domain, int host)
 }
 
 /* Returns whether the host can run the domain. */
-static bool judge(const struct sched *s, uint32_t d, int h, struct sched_result *ret)
+static bool evaluate_host(const struct sched *s, uint32_t d, int h, struct sched_result *ret)
 {
 	*ret = (struct sched_result){0};
 	ret->filter = sched__filter(s, d, h, ret->why, sizeof(ret->why));
@@ -127,7 +127,7 @@ static bool judge(const struct sched *s, uint32_t d, int h, struct sched_result 
 }
 
 /* Returns the best host, with or without the caller's constraints. */
-static int best_of_all(const struct sched *s, uint32_t d, bool constrained)
+static int find_best_host(const struct sched *s, uint32_t d, bool constrained)
 {
 	int best = SCHED_NOWHERE;
 	double most = 0;
@@ -135,10 +135,10 @@ static int best_of_all(const struct sched *s, uint32_t d, bool constrained)
 	for (int h = 0; h < (int)s->c->n_hosts; h++) {
 		double score;
 
-		if (!sched__fits(s, d, h))
+		if (!sched__fits_on_host(s, d, h))
 			continue;
 		score = sched__score(s, d, h, NULL);
-		if ((best < 0 || score > most) && (!constrained || sched__may(s, d, h))) {
+		if ((best < 0 || score > most) && (!constrained || sched__can_run(s, d, h))) {
 			best = h;
 			most = score;
 		}
@@ -153,11 +153,11 @@ int sched_place(struct sched *s, size_t domain, struct sched_result *results)
 
 	/* The caller's constraints cost the most, and seldom exclude the best host. */
 	if (!results) {
-		best = best_of_all(s, d, false);
-		return best < 0 || sched__may(s, d, best) ? best : best_of_all(s, d, true);
+		best = find_best_host(s, d, false);
+		return best < 0 || sched__can_run(s, d, best) ? best : find_best_host(s, d, true);
 	}
 	for (int h = 0; h < (int)s->c->n_hosts; h++)
-		if (judge(s, d, h, &results[h]) && (best < 0 || results[h].score > results[best].score))
+		if (evaluate_host(s, d, h, &results[h]) && (best < 0 || results[h].score > results[best].score))
 			best = h;
 	return best;
 }
@@ -170,18 +170,18 @@ int sched_admit(struct sched *s, size_t domain, bool *ret_reserve)
 	int h;
 
 	*ret_reserve = false;
-	while ((h = sched__best(s, d, &among)) >= 0) {
+	while ((h = sched__best_host(s, d, &among)) >= 0) {
 		bool waits = s->waits[d];
 		int at = s->at[d];
 		size_t with;
 
 		s->waits[d] = false;
-		sched__shift(s, d, h);
-		with = sched__shortage(s);
-		sched__shift(s, d, at);
+		sched__move_domain(s, d, h);
+		with = sched__failover_shortage(s);
+		sched__move_domain(s, d, at);
 		s->waits[d] = waits;
 		if (with && shortage == SIZE_MAX)
-			shortage = sched__shortage(s);
+			shortage = sched__failover_shortage(s);
 		if (with <= shortage)
 			return h;
 		*ret_reserve = true;

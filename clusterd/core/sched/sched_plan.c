@@ -12,12 +12,12 @@ void sched_plan_clear(struct sched_plan *plan)
 	*plan = (struct sched_plan){0};
 }
 
-struct sched__run sched__begin(struct sched *s, struct sched_plan *plan, uint32_t parallel)
+struct sched__run sched__begin_plan(struct sched *s, struct sched_plan *plan, uint32_t parallel)
 {
 	return (struct sched__run){.plan = plan,
 				   .ended = plan->n_steps,
 				   .parallel = parallel ? parallel : 1,
-				   .shortage = sched__shortage(s)};
+				   .shortage = sched__failover_shortage(s)};
 }
 
 /* Ends the first running step. */
@@ -37,41 +37,41 @@ static void reopen_step(struct sched *s, struct sched__run *run)
 	const struct sched_step *step = &run->plan->steps[--run->ended];
 
 	if (step->from >= 0)
-		sched__hold(s, step->domain, step->from);
+		sched__allocate(s, step->domain, step->from);
 	s->at[step->domain] = (int16_t)step->from;
 	s->to[step->domain] = (int16_t)step->to;
 }
 
-void sched__wait(struct sched *s, struct sched__run *run)
+void sched__end_running_steps(struct sched *s, struct sched__run *run)
 {
 	while (run->ended < run->plan->n_steps)
 		end_step(s, run);
 }
 
-static void set_out(struct sched *s, uint32_t d, int to)
+static void begin_move(struct sched *s, uint32_t d, int to)
 {
 	if (to >= 0)
-		sched__hold(s, d, to);
-	sched__bind(s, d, s->at[d], to);
+		sched__allocate(s, d, to);
+	sched__set_target_host(s, d, s->at[d], to);
 	s->to[d] = (int16_t)to;
 }
 
-static void call_back(struct sched *s, uint32_t d)
+static void undo_move(struct sched *s, uint32_t d)
 {
 	if (s->to[d] >= 0)
 		sched__release(s, d, s->to[d]);
-	sched__bind(s, d, s->to[d], s->at[d]);
+	sched__set_target_host(s, d, s->to[d], s->at[d]);
 	s->to[d] = SCHED_NOWHERE;
 }
 
-void sched__cut(struct sched *s, struct sched__run *run, size_t n)
+void sched__truncate_plan(struct sched *s, struct sched__run *run, size_t n)
 {
 	while (run->plan->n_steps > n) {
 		const struct sched_step *step = &run->plan->steps[run->plan->n_steps - 1];
 
 		if (run->ended == run->plan->n_steps)
 			reopen_step(s, run);
-		call_back(s, step->domain);
+		undo_move(s, step->domain);
 		s->waits[step->domain] = step->from < 0 && s->c->domains[step->domain].ha;
 		run->plan->n_steps--;
 	}
@@ -99,7 +99,7 @@ static bool add_step(struct sched__run *run, struct sched_step step, const char 
 }
 
 /* Returns whether the move leaves the reserve intact, during and after it. HA domains may always start. */
-static bool keeps_reserve(struct sched *s, const struct sched__run *run, uint32_t d)
+static bool keeps_failover_reserve(struct sched *s, const struct sched__run *run, uint32_t d)
 {
 	int from = s->at[d], to = s->to[d];
 	bool kept;
@@ -109,14 +109,14 @@ static bool keeps_reserve(struct sched *s, const struct sched__run *run, uint32_
 	if (from < 0) {
 		s->at[d] = (int16_t)to;
 		s->to[d] = SCHED_NOWHERE;
-		kept = sched__shortage(s) <= run->shortage;
+		kept = sched__failover_shortage(s) <= run->shortage;
 	} else {
-		kept = sched__shortage(s) <= run->shortage;
+		kept = sched__failover_shortage(s) <= run->shortage;
 		sched__release(s, d, from);
 		s->at[d] = (int16_t)to;
 		s->to[d] = SCHED_NOWHERE;
-		kept = kept && sched__shortage(s) <= run->shortage;
-		sched__hold(s, d, from);
+		kept = kept && sched__failover_shortage(s) <= run->shortage;
+		sched__allocate(s, d, from);
 	}
 	s->at[d] = (int16_t)from;
 	s->to[d] = (int16_t)to;
@@ -141,18 +141,18 @@ static bool try_step(struct sched *s, struct sched__run *run, uint32_t d, int to
 	struct sched_step step = {.domain = d, .from = s->at[d], .to = to};
 
 	if (run->plan->n_steps - run->ended >= run->parallel || s->to[d] >= 0 || must_wait(s, run, d) ||
-	    !sched__may(s, d, to))
+	    !sched__can_run(s, d, to))
 		return false;
-	set_out(s, d, to);
-	if (keeps_reserve(s, run, d) && add_step(run, step, reason)) {
+	begin_move(s, d, to);
+	if (keeps_failover_reserve(s, run, d) && add_step(run, step, reason)) {
 		s->waits[d] = false;
 		return true;
 	}
-	call_back(s, d);
+	undo_move(s, d);
 	return false;
 }
 
-static bool step_one(struct sched *s, struct sched__run *run, uint32_t d, int to, const char *reason)
+static bool plan_domain_move(struct sched *s, struct sched__run *run, uint32_t d, int to, const char *reason)
 {
 	size_t ended = run->ended;
 
@@ -167,17 +167,17 @@ static bool step_one(struct sched *s, struct sched__run *run, uint32_t d, int to
 	return true;
 }
 
-bool sched__step_all(struct sched *s, struct sched__run *run, uint32_t d, int to, const char *reason)
+bool sched__plan_group_move(struct sched *s, struct sched__run *run, uint32_t d, int to, const char *reason)
 {
 	/* Gathers the mates before the first one moves away from them. */
-	size_t n = run->plan->n_steps, together = sched__gather(s, d);
+	size_t n = run->plan->n_steps, together = sched__gather_affinity_group(s, d);
 	bool done = true;
 
 	s->along = true;
 	for (size_t i = 0; i < together && done; i++)
-		done = step_one(s, run, s->group[i], to, reason);
+		done = plan_domain_move(s, run, s->group[i], to, reason);
 	s->along = false;
 	if (!done)
-		sched__cut(s, run, n);
+		sched__truncate_plan(s, run, n);
 	return done;
 }

@@ -2,14 +2,14 @@
  * onto the others, the largest ones first, each on the first possible host (first fit decreasing). If a domain finds
  * none, it is moved to the front and the packing starts again, up to REPACKS times. This finds nearly all possible
  * packings; if it does not, the answer is on the safe side. Losses that are certain to be harmless are skipped
- * (sched_doubt.c). */
+ * (sched_reserve_bound.c). */
 #include "clusterd/core/sched/sched_internal.h"
 
 #include <string.h>
 
 #define REPACKS 8
 
-static bool is_lost(const struct sched_loss *lost, int h)
+static bool is_host_lost(const struct sched_loss *lost, int h)
 {
 	for (uint32_t i = 0; i < lost->n; i++)
 		if (lost->hosts[i] == h)
@@ -19,41 +19,42 @@ static bool is_lost(const struct sched_loss *lost, int h)
 
 /* Returns whether an HA domain must restart if these hosts are lost. A migrating domain continues on the remaining
  * host, whether it has arrived or not, unless it could not start on its source again. */
-static bool is_due(const struct sched *s, uint32_t d, const struct sched_loss *lost)
+static bool needs_failover(const struct sched *s, uint32_t d, const struct sched_loss *lost)
 {
 	if (!s->c->domains[d].ha)
 		return false;
 	if (s->at[d] < 0)
-		return s->waits[d] || is_lost(lost, s->to[d]);
+		return s->waits[d] || is_host_lost(lost, s->to[d]);
 	if (s->to[d] < 0)
-		return is_lost(lost, s->at[d]);
-	if (is_lost(lost, s->at[d]))
-		return !sched_hosts_has(&s->open, s->to[d]) || is_lost(lost, s->to[d]);
-	return is_lost(lost, s->to[d]) && (!sched_hosts_has(&s->open, s->at[d]) || sched__forbidden(s, d, s->at[d]));
+		return is_host_lost(lost, s->at[d]);
+	if (is_host_lost(lost, s->at[d]))
+		return !sched_hosts_has(&s->open, s->to[d]) || is_host_lost(lost, s->to[d]);
+	return is_host_lost(lost, s->to[d]) &&
+	       (!sched_hosts_has(&s->open, s->at[d]) || sched__find_forbidding_rule(s, d, s->at[d]));
 }
 
 /* Returns the list in s->near for the host that a domain has, or SCHED_NOWHERE. */
-static int list_of(const struct sched *s, uint32_t d)
+static int host_list_index(const struct sched *s, uint32_t d)
 {
 	return s->at[d] < 0 && s->waits[d] ? (int)s->c->n_hosts : s->at[d];
 }
 
 /* Lists the domains of each host (a counting sort), so that a loss costs only as much as it has domains. */
-static void find_near(struct sched *s)
+static void group_domains_by_host(struct sched *s)
 {
-	const uint32_t *by_size = sched__by_size(s);
+	const uint32_t *by_size = sched__domains_by_size(s);
 	uint32_t *next = s->near_first + 1; /* when the lists are filled, each has become the beginning of the next */
 
 	memset(s->near_first, 0, (s->c->n_hosts + 3) * sizeof(*s->near_first));
 	for (uint32_t d = 0; d < s->c->n_domains; d++) {
-		next[list_of(s, d) + 1] += list_of(s, d) >= 0;
+		next[host_list_index(s, d) + 1] += host_list_index(s, d) >= 0;
 		next[s->to[d] + 1] += s->to[d] >= 0;
 	}
 	for (size_t h = 0; h < s->c->n_hosts; h++)
 		next[h + 1] += next[h];
 	for (uint32_t i = 0; i < s->c->n_domains; i++) {
-		if (list_of(s, by_size[i]) >= 0)
-			s->near[next[list_of(s, by_size[i])]++] = i;
+		if (host_list_index(s, by_size[i]) >= 0)
+			s->near[next[host_list_index(s, by_size[i])]++] = i;
 		if (s->to[by_size[i]] >= 0)
 			s->near[next[s->to[by_size[i]]]++] = i;
 	}
@@ -61,7 +62,7 @@ static void find_near(struct sched *s)
 
 /* Lists and marks the domains that must restart, the largest first, by merging the lists of the lost hosts and that of
  * the waiting domains. Returns their number. */
-static size_t find_due(struct sched *s, const struct sched_loss *lost, uint32_t *ret)
+static size_t list_failover_domains(struct sched *s, const struct sched_loss *lost, uint32_t *ret)
 {
 	struct {
 		const uint32_t *at, *end;
@@ -84,7 +85,7 @@ static size_t find_due(struct sched *s, const struct sched_loss *lost, uint32_t 
 		if (!least)
 			return n;
 		d = s->by_size[*(*least)++];
-		if (!s->due[d] && is_due(s, d, lost)) {
+		if (!s->due[d] && needs_failover(s, d, lost)) {
 			s->due[d] = true;
 			ret[n++] = d;
 		}
@@ -92,15 +93,15 @@ static size_t find_due(struct sched *s, const struct sched_loss *lost, uint32_t 
 }
 
 /* Places a domain and its mates that must restart. Returns false if not all of them fit. */
-static bool put(struct sched *s, uint32_t d, int h)
+static bool place_group(struct sched *s, uint32_t d, int h)
 {
 	uint32_t m = d;
 
 	do {
 		if (s->due[m]) {
-			if (!sched__may(s, m, h))
+			if (!sched__can_run(s, m, h))
 				break;
-			sched__hold(s, m, h);
+			sched__allocate(s, m, h);
 			s->trial[m] = (int16_t)h;
 			s->due[m] = false;
 		}
@@ -118,15 +119,15 @@ static bool put(struct sched *s, uint32_t d, int h)
 }
 
 /* Tries one order. Returns how many domains could not be placed; *ret_first: the position of the first one. */
-static size_t try_order(struct sched *s, const uint32_t *list, size_t n, size_t *ret_first)
+static size_t try_placement_order(struct sched *s, const uint32_t *list, size_t n, size_t *ret_first)
 {
 	size_t without = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		SCHED_FOR_HOSTS (s, h, &s->open)
-			if (!s->due[list[i]] || put(s, list[i], h))
+			if (!s->due[list[i]] || place_group(s, list[i], h))
 				break;
-		if (s->due[list[i]] && sched__is_tied(s, list[i], SCHED_NOWHERE))
+		if (s->due[list[i]] && sched__is_pinned_to_host(s, list[i], SCHED_NOWHERE))
 			s->due[list[i]] = false;
 		if (s->due[list[i]] && !without++)
 			*ret_first = i;
@@ -134,7 +135,7 @@ static size_t try_order(struct sched *s, const uint32_t *list, size_t n, size_t 
 	return without;
 }
 
-static void take_back(struct sched *s, const uint32_t *list, size_t n)
+static void undo_placements(struct sched *s, const uint32_t *list, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		if (s->trial[list[i]] >= 0)
@@ -151,7 +152,7 @@ struct gaps {
 	bool named;	       /* list the domains, not only their number */
 };
 
-static void note_gaps(struct sched *s, const uint32_t *list, size_t n, struct gaps *gaps)
+static void record_failover_gaps(struct sched *s, const uint32_t *list, size_t n, struct gaps *gaps)
 {
 	for (size_t i = 0; i < n; i++) {
 		if (!s->due[list[i]] || s->named[list[i]])
@@ -164,30 +165,30 @@ static void note_gaps(struct sched *s, const uint32_t *list, size_t n, struct ga
 }
 
 /* Checks the loss of these hosts. */
-static void check_loss(struct sched *s, const struct sched_loss *lost, struct gaps *gaps)
+static void check_host_loss(struct sched *s, const struct sched_loss *lost, struct gaps *gaps)
 {
 	const struct sched_hosts open = s->open, gone = s->lost;
 	uint32_t *list = s->scratch;
-	size_t n = find_due(s, lost, list), without, first = 0;
+	size_t n = list_failover_domains(s, lost, list), without, first = 0;
 
 	for (uint32_t i = 0; i < lost->n; i++) {
 		sched_hosts_put(&s->open, lost->hosts[i], false);
 		sched_hosts_put(&s->lost, lost->hosts[i], true);
 	}
 	s->assumed = *lost;
-	without = try_order(s, list, n, &first);
+	without = try_placement_order(s, list, n, &first);
 	for (int i = 0; i < REPACKS && without && first; i++) {
 		uint32_t d = list[first];
 
-		take_back(s, list, n);
+		undo_placements(s, list, n);
 		memmove(list + 1, list, first * sizeof(*list));
 		list[0] = d;
-		without = try_order(s, list, n, &first);
+		without = try_placement_order(s, list, n, &first);
 	}
 	gaps->places += without;
 	if (without && gaps->named)
-		note_gaps(s, list, n, gaps);
-	take_back(s, list, n);
+		record_failover_gaps(s, list, n, gaps);
+	undo_placements(s, list, n);
 	for (size_t i = 0; i < n; i++)
 		s->due[list[i]] = false;
 	s->open = open;
@@ -204,12 +205,12 @@ struct losses {
 
 /* Checks the sets that begin with the hosts in `lost` and continue at host `from` or later. doubted: all of them need
  * it. */
-static void check_losses(struct sched *s, const struct losses *losses, struct sched_loss lost, int from, bool doubted,
-			 struct gaps *gaps)
+static void check_loss_combinations(struct sched *s, const struct losses *losses, struct sched_loss lost, int from,
+				    bool doubted, struct gaps *gaps)
 {
 	if (lost.n == losses->n) {
 		if (doubted)
-			check_loss(s, &lost, gaps);
+			check_host_loss(s, &lost, gaps);
 		return;
 	}
 	lost.n++;
@@ -217,7 +218,7 @@ static void check_losses(struct sched *s, const struct losses *losses, struct sc
 		if (sched_hosts_has(&s->lost, h) || sched_hosts_has(&s->leaving, h))
 			continue;
 		lost.hosts[lost.n - 1] = h;
-		check_losses(s, losses, lost, h + 1, doubted || sched_hosts_has(&losses->doubtful, h), gaps);
+		check_loss_combinations(s, losses, lost, h + 1, doubted || sched_hosts_has(&losses->doubtful, h), gaps);
 	}
 }
 
@@ -234,16 +235,16 @@ static void check_reserve(struct sched *s, struct gaps *gaps)
 	losses.n = losses.n > away ? losses.n - away : 0;
 	losses.n = losses.n < n ? losses.n : n;
 	if (!s->packs_all)
-		losses.doubtful = sched__doubtful(s, losses.n, &all);
+		losses.doubtful = sched__hosts_at_risk(s, losses.n, &all);
 	SCHED_FOR_HOSTS (s, h, &losses.doubtful)
 		losses.last = h;
 	if (!all && losses.last < 0)
 		return;
-	find_near(s);
-	check_losses(s, &losses, (struct sched_loss){0}, 0, all, gaps);
+	group_domains_by_host(s);
+	check_loss_combinations(s, &losses, (struct sched_loss){0}, 0, all, gaps);
 }
 
-size_t sched__shortage(struct sched *s)
+size_t sched__failover_shortage(struct sched *s)
 {
 	struct gaps gaps = {0};
 
@@ -251,7 +252,7 @@ size_t sched__shortage(struct sched *s)
 	return gaps.places;
 }
 
-size_t sched_reserve(struct sched *s, struct sched_gap *ret_gaps, size_t max)
+size_t sched_check_reserve(struct sched *s, struct sched_gap *ret_gaps, size_t max)
 {
 	struct gaps gaps = {.ret = ret_gaps, .max = ret_gaps ? max : 0, .named = true};
 
@@ -260,13 +261,13 @@ size_t sched_reserve(struct sched *s, struct sched_gap *ret_gaps, size_t max)
 	return gaps.n;
 }
 
-size_t sched_reserve_with(struct sched *s, size_t domain, int host, struct sched_gap *ret_gaps, size_t max)
+size_t sched_check_reserve_with(struct sched *s, size_t domain, int host, struct sched_gap *ret_gaps, size_t max)
 {
 	size_t n;
 
 	s->waits[domain] = false;
-	sched__shift(s, (uint32_t)domain, host);
-	n = sched_reserve(s, ret_gaps, max);
+	sched__move_domain(s, (uint32_t)domain, host);
+	n = sched_check_reserve(s, ret_gaps, max);
 	sched__reset(s);
 	return n;
 }

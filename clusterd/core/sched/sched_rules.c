@@ -16,7 +16,7 @@ static bool is_in_zone(const struct sched *s, const struct sched__rule *r, int h
 }
 
 /* Counts the members in the host's zone, without the domain itself. */
-static struct sched__count others_in_zone(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
+static struct sched__count count_others_in_zone(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
 	struct sched__count n = r->on[r->on[h].first].zone;
 
@@ -27,69 +27,69 @@ static struct sched__count others_in_zone(const struct sched *s, const struct sc
 		n.bound -= lost->first == r->on[h].first ? lost->here.bound : 0;
 	}
 	n.held -= (uint32_t)is_in_zone(s, r, h, s->at[d]) + is_in_zone(s, r, h, s->to[d]);
-	n.bound -= is_in_zone(s, r, h, sched__bound(s, d));
+	n.bound -= is_in_zone(s, r, h, sched__target_host(s, d));
 	return n;
 }
 
-static bool apart_forbids(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
+static bool anti_affinity_forbids(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	return others_in_zone(s, r, d, h).held > 0;
+	return count_others_in_zone(s, r, d, h).held > 0;
 }
 
-static uint32_t apart_cost(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
+static uint32_t anti_affinity_cost(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	return others_in_zone(s, r, d, h).bound;
+	return count_others_in_zone(s, r, d, h).bound;
 }
 
-static bool stays(const struct sched *s, int h)
+static bool stays_on_host(const struct sched *s, int h)
 {
 	return h >= 0 && !sched_hosts_has(&s->lost, h) && !sched_hosts_has(&s->leaving, h);
 }
 
 /* The domain must follow the others, except to a host that is being drained; those on its host may move with it. For
  * this kind each host is a zone. */
-static bool together_forbids(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
+static bool affinity_forbids(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	uint32_t elsewhere = r->n_staying - stays(s, s->at[d]) - stays(s, s->to[d]);
+	uint32_t elsewhere = r->n_staying - stays_on_host(s, s->at[d]) - stays_on_host(s, s->to[d]);
 
 	for (uint32_t i = 0; i < s->assumed.n; i++)
 		elsewhere -= r->on[s->assumed.hosts[i]].here.held;
-	if (s->along && stays(s, s->at[d]))
-		elsewhere -= others_in_zone(s, r, d, s->at[d]).held;
-	return elsewhere > 0 && others_in_zone(s, r, d, h).held == 0;
+	if (s->along && stays_on_host(s, s->at[d]))
+		elsewhere -= count_others_in_zone(s, r, d, s->at[d]).held;
+	return elsewhere > 0 && count_others_in_zone(s, r, d, h).held == 0;
 }
 
-static uint32_t together_cost(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
+static uint32_t affinity_cost(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	int bound = sched__bound(s, d);
+	int bound = sched__target_host(s, d);
 	uint32_t others = r->n_bound - (bound >= 0 && !sched_hosts_has(&s->lost, bound));
 
 	for (uint32_t i = 0; i < s->assumed.n; i++)
 		others -= r->on[s->assumed.hosts[i]].here.bound;
-	return others - others_in_zone(s, r, d, h).bound;
+	return others - count_others_in_zone(s, r, d, h).bound;
 }
 
-static uint32_t hosts_cost(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
+static uint32_t host_rule_cost(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
 	(void)s, (void)d;
 	return sched_hosts_has(&r->is->hosts, h) != (r->is->kind == SCHED_HOSTS);
 }
 
-static bool hosts_forbids(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
+static bool host_rule_forbids(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	return hosts_cost(s, r, d, h) > 0;
+	return host_rule_cost(s, r, d, h) > 0;
 }
 
 static const struct sched__kind kinds[] = {
-	[SCHED_APART] = {"apart", apart_forbids, apart_cost},
-	[SCHED_TOGETHER] = {"together", together_forbids, together_cost},
-	[SCHED_HOSTS] = {"hosts", hosts_forbids, hosts_cost},
-	[SCHED_NOT_HOSTS] = {"not-hosts", hosts_forbids, hosts_cost},
+	[SCHED_APART] = {"apart", anti_affinity_forbids, anti_affinity_cost},
+	[SCHED_TOGETHER] = {"together", affinity_forbids, affinity_cost},
+	[SCHED_HOSTS] = {"hosts", host_rule_forbids, host_rule_cost},
+	[SCHED_NOT_HOSTS] = {"not-hosts", host_rule_forbids, host_rule_cost},
 };
 
 /* ---- questions */
 
-const struct sched__rule *sched__forbidden(const struct sched *s, uint32_t d, int h)
+const struct sched__rule *sched__find_forbidding_rule(const struct sched *s, uint32_t d, int h)
 {
 	if (s->c->domains[d].disks_only)
 		return NULL;
@@ -102,12 +102,12 @@ const struct sched__rule *sched__forbidden(const struct sched *s, uint32_t d, in
 	return NULL;
 }
 
-bool sched__keeps_off(const struct sched *s, uint32_t d, int h)
+bool sched__rule_excludes_host(const struct sched *s, uint32_t d, int h)
 {
 	for (uint32_t i = s->rules_first[d]; i < s->rules_first[d + 1]; i++) {
 		const struct sched__rule *r = &s->rules[s->rules_of[i]];
 
-		if (!r->is->soft && r->kind->forbids == hosts_forbids && hosts_forbids(s, r, d, h))
+		if (!r->is->soft && r->kind->forbids == host_rule_forbids && host_rule_forbids(s, r, d, h))
 			return true;
 	}
 	return false;
@@ -115,7 +115,7 @@ bool sched__keeps_off(const struct sched *s, uint32_t d, int h)
 
 bool sched_forbids(const struct sched *s, size_t domain, int host, char *why, size_t size)
 {
-	const struct sched__rule *r = sched__forbidden(s, (uint32_t)domain, host);
+	const struct sched__rule *r = sched__find_forbidding_rule(s, (uint32_t)domain, host);
 
 	if (r)
 		sched__describe_rule(s, r, (uint32_t)domain, host, why, size);
@@ -135,7 +135,7 @@ uint32_t sched__rule_cost(const struct sched *s, uint32_t d, int h, bool soft)
 	return cost;
 }
 
-const struct sched__rule *sched__broken(const struct sched *s, uint32_t d, int h)
+const struct sched__rule *sched__find_violated_rule(const struct sched *s, uint32_t d, int h)
 {
 	const struct sched__rule *request = NULL;
 
@@ -152,7 +152,7 @@ const struct sched__rule *sched__broken(const struct sched *s, uint32_t d, int h
 }
 
 /* Returns whether a member on `other` is why the rule is against host h. */
-static bool is_against(const struct sched *s, const struct sched__rule *r, int h, int other)
+static bool causes_violation(const struct sched *s, const struct sched__rule *r, int h, int other)
 {
 	if (r->is->kind == SCHED_APART)
 		return is_in_zone(s, r, h, other);
@@ -167,9 +167,9 @@ void sched__describe_rule(const struct sched *s, const struct sched__rule *r, ui
 	}
 	for (size_t i = 0; i < r->n; i++) {
 		uint32_t m = r->members[i];
-		int on = is_against(s, r, h, s->at[m]) ? s->at[m] : s->to[m];
+		int on = causes_violation(s, r, h, s->at[m]) ? s->at[m] : s->to[m];
 
-		if (m == d || !is_against(s, r, h, on))
+		if (m == d || !causes_violation(s, r, h, on))
 			continue;
 		snprintf(why, size, "rule '%s' (%s): %s is on %s", r->is->name, r->kind->name, s->c->domains[m].name,
 			 s->c->hosts[on].name);
@@ -179,7 +179,7 @@ void sched__describe_rule(const struct sched *s, const struct sched__rule *r, ui
 }
 
 /* Returns how many domains must move so that the rule holds. */
-static uint32_t moves_for(const struct sched *s, const struct sched__rule *r)
+static uint32_t moves_to_satisfy_rule(const struct sched *s, const struct sched__rule *r)
 {
 	uint32_t moves = 0, most = 0;
 
@@ -187,7 +187,7 @@ static uint32_t moves_for(const struct sched *s, const struct sched__rule *r)
 		const struct sched__place *on = &r->on[h];
 
 		most = on->here.bound > most ? on->here.bound : most;
-		if (hosts_cost(s, r, 0, h))
+		if (host_rule_cost(s, r, 0, h))
 			moves += on->here.bound;
 		if (r->is->kind == SCHED_APART && on->zone.bound > 1)
 			moves += on->zone.bound - 1;
@@ -196,12 +196,12 @@ static uint32_t moves_for(const struct sched *s, const struct sched__rule *r)
 }
 
 /* Describes the first breach: "web1 is on hostA; rule 'web' (apart): web2 is on hostA". */
-static void describe_breach(const struct sched *s, const struct sched__rule *r, char *why, size_t size)
+static void describe_violation(const struct sched *s, const struct sched__rule *r, char *why, size_t size)
 {
 	*why = '\0';
 	for (size_t i = 0; i < r->n; i++) {
 		uint32_t d = r->members[i];
-		int h = sched__bound(s, d), length;
+		int h = sched__target_host(s, d), length;
 
 		if (h < 0 || !r->kind->cost(s, r, d, h))
 			continue;
@@ -212,19 +212,19 @@ static void describe_breach(const struct sched *s, const struct sched__rule *r, 
 	}
 }
 
-size_t sched_breaches(const struct sched *s, struct sched_breach *ret, size_t max)
+size_t sched_rule_violations(const struct sched *s, struct sched_breach *ret, size_t max)
 {
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->c->n_rules; i++) {
-		uint32_t moves = moves_for(s, &s->rules[i]);
+		uint32_t moves = moves_to_satisfy_rule(s, &s->rules[i]);
 
 		if (!moves)
 			continue;
 		if (ret && n < max) {
 			ret[n].rule = (uint32_t)i;
 			ret[n].moves = moves;
-			describe_breach(s, &s->rules[i], ret[n].why, sizeof(ret[n].why));
+			describe_violation(s, &s->rules[i], ret[n].why, sizeof(ret[n].why));
 		}
 		n++;
 	}
@@ -233,9 +233,9 @@ size_t sched_breaches(const struct sched *s, struct sched_breach *ret, size_t ma
 
 /* ---- members */
 
-bool sched_is_named(const struct sched_domain *domain, const char *const *who, size_t n)
+bool sched_rule_selects(const struct sched_domain *domain, const char *const *who, size_t n)
 {
-	return derived_is_named(who, n, domain->name, domain->labels, domain->n_labels);
+	return derived_selects_domain(who, n, domain->name, domain->labels, domain->n_labels);
 }
 
 /* Returns the value of a host's label, or NULL. */
@@ -259,7 +259,7 @@ static int compare_values(const struct labelled *a, const struct labelled *b)
 	return a->value && b->value ? strcmp(a->value, b->value) : !b->value - !a->value;
 }
 
-static int by_value(const void *x, const void *y)
+static int compare_by_value(const void *x, const void *y)
 {
 	const struct labelled *a = x, *b = y;
 
@@ -283,7 +283,7 @@ static int find_zones(const struct sched *s, struct sched__rule *r)
 		return -1;
 	for (int h = 0; h < n; h++)
 		hosts[h] = (struct labelled){label_value(&s->c->hosts[h], r->is->across), h};
-	qsort(hosts, s->c->n_hosts, sizeof(*hosts), by_value);
+	qsort(hosts, s->c->n_hosts, sizeof(*hosts), compare_by_value);
 	for (int i = 1; i < n; i++)
 		if (compare_values(&hosts[i - 1], &hosts[i]) == 0)
 			r->on[hosts[i].host].first = r->on[hosts[i - 1].host].first;
@@ -292,7 +292,7 @@ static int find_zones(const struct sched *s, struct sched__rule *r)
 }
 
 /* Joins two rings of domains that must be together. */
-static void join_rings(struct sched *s, uint32_t a, uint32_t b)
+static void merge_affinity_groups(struct sched *s, uint32_t a, uint32_t b)
 {
 	uint32_t next = s->mate[a];
 
@@ -306,7 +306,7 @@ static void join_rings(struct sched *s, uint32_t a, uint32_t b)
 static int find_members(struct sched *s, struct sched__rule *r)
 {
 	for (uint32_t d = 0; d < s->c->n_domains; d++)
-		if (sched_is_named(&s->c->domains[d], r->is->who, r->is->n_who))
+		if (sched_rule_selects(&s->c->domains[d], r->is->who, r->is->n_who))
 			s->scratch[r->n++] = d;
 	r->members = malloc((r->n + 1) * sizeof(*r->members));
 	if (!r->members)
@@ -315,7 +315,7 @@ static int find_members(struct sched *s, struct sched__rule *r)
 	for (size_t i = 0; i < r->n; i++)
 		s->rules_first[r->members[i] + 1]++;
 	for (size_t i = 1; i < r->n && r->is->kind == SCHED_TOGETHER && !r->is->soft; i++)
-		join_rings(s, r->members[i - 1], r->members[i]);
+		merge_affinity_groups(s, r->members[i - 1], r->members[i]);
 	return 0;
 }
 

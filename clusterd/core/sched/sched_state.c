@@ -1,10 +1,10 @@
-/* The state of the planner in arrays: which domain holds room on which host. */
+/* The state of the planner in arrays: which domain holds capacity on which host. */
 #include "clusterd/core/sched/sched_internal.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-static void count(struct sched *s, uint32_t d, int h, int sign)
+static void account_resources(struct sched *s, uint32_t d, int h, int sign)
 {
 	const struct sched_domain *domain = &s->c->domains[d];
 	struct sched__use *use = &s->use[h];
@@ -24,17 +24,17 @@ static void count(struct sched *s, uint32_t d, int h, int sign)
 	}
 }
 
-void sched__hold(struct sched *s, uint32_t d, int h)
+void sched__allocate(struct sched *s, uint32_t d, int h)
 {
-	count(s, d, h, 1);
+	account_resources(s, d, h, 1);
 }
 
 void sched__release(struct sched *s, uint32_t d, int h)
 {
-	count(s, d, h, -1);
+	account_resources(s, d, h, -1);
 }
 
-static void count_bound(struct sched__rule *r, int h, int sign)
+static void account_rule_members(struct sched__rule *r, int h, int sign)
 {
 	if (h < 0)
 		return;
@@ -43,27 +43,27 @@ static void count_bound(struct sched__rule *r, int h, int sign)
 	r->n_bound += (uint32_t)sign;
 }
 
-void sched__bind(struct sched *s, uint32_t d, int from, int to)
+void sched__set_target_host(struct sched *s, uint32_t d, int from, int to)
 {
 	for (uint32_t i = s->rules_first[d]; i < s->rules_first[d + 1]; i++) {
 		struct sched__rule *r = &s->rules[s->rules_of[i]];
 
-		count_bound(r, from, -1);
-		count_bound(r, to, 1);
+		account_rule_members(r, from, -1);
+		account_rule_members(r, to, 1);
 	}
 }
 
-void sched__shift(struct sched *s, uint32_t d, int to)
+void sched__move_domain(struct sched *s, uint32_t d, int to)
 {
 	if (s->at[d] >= 0)
 		sched__release(s, d, s->at[d]);
 	if (to >= 0)
-		sched__hold(s, d, to);
-	sched__bind(s, d, s->at[d], to);
+		sched__allocate(s, d, to);
+	sched__set_target_host(s, d, s->at[d], to);
 	s->at[d] = (int16_t)to;
 }
 
-uint32_t sched__next_mate(const struct sched *s, uint32_t d, uint32_t after)
+uint32_t sched__next_in_affinity_group(const struct sched *s, uint32_t d, uint32_t after)
 {
 	for (uint32_t m = s->mate[after]; m != d; m = s->mate[m])
 		if (s->at[m] == s->at[d] && s->to[m] < 0 && (s->at[d] >= 0 || s->c->domains[m].wanted))
@@ -71,14 +71,14 @@ uint32_t sched__next_mate(const struct sched *s, uint32_t d, uint32_t after)
 	return d;
 }
 
-size_t sched__gather(struct sched *s, uint32_t d)
+size_t sched__gather_affinity_group(struct sched *s, uint32_t d)
 {
 	uint32_t m = d;
 	size_t n = 0;
 
 	do {
 		s->group[n++] = m;
-		m = sched__next_mate(s, d, m);
+		m = sched__next_in_affinity_group(s, d, m);
 	} while (m != d);
 	return n;
 }
@@ -107,7 +107,7 @@ static void reset_hosts(struct sched *s)
 }
 
 /* Takes the domain's state from the snapshot. */
-static void take(struct sched *s, uint32_t d)
+static void load_domain(struct sched *s, uint32_t d)
 {
 	const struct sched_domain *domain = &s->c->domains[d];
 
@@ -117,39 +117,39 @@ static void take(struct sched *s, uint32_t d)
 	s->trial[d] = SCHED_NOWHERE;
 	s->due[d] = false;
 	if (s->at[d] >= 0)
-		sched__hold(s, d, s->at[d]);
+		sched__allocate(s, d, s->at[d]);
 	if (s->to[d] >= 0)
-		sched__hold(s, d, s->to[d]);
-	sched__bind(s, d, SCHED_NOWHERE, sched__bound(s, d));
+		sched__allocate(s, d, s->to[d]);
+	sched__set_target_host(s, d, SCHED_NOWHERE, sched__target_host(s, d));
 }
 
-/* The reverse of take(). */
-static void drop(struct sched *s, uint32_t d)
+/* The reverse of load_domain(). */
+static void unload_domain(struct sched *s, uint32_t d)
 {
 	if (s->at[d] >= 0)
 		sched__release(s, d, s->at[d]);
 	if (s->to[d] >= 0)
 		sched__release(s, d, s->to[d]);
-	sched__bind(s, d, sched__bound(s, d), SCHED_NOWHERE);
+	sched__set_target_host(s, d, sched__target_host(s, d), SCHED_NOWHERE);
 }
 
-void sched_follow(struct sched *s, size_t domain)
+void sched_update_domain(struct sched *s, size_t domain)
 {
-	drop(s, (uint32_t)domain);
-	take(s, (uint32_t)domain);
+	unload_domain(s, (uint32_t)domain);
+	load_domain(s, (uint32_t)domain);
 }
 
-void sched_replace(struct sched *s, struct sched_domain *in_snapshot, const struct sched_domain *now)
+void sched_replace_domain(struct sched *s, struct sched_domain *in_snapshot, const struct sched_domain *now)
 {
 	uint32_t d = (uint32_t)(in_snapshot - s->c->domains);
 
 	s->sorted = s->sorted && now->memory_bytes == in_snapshot->memory_bytes;
-	drop(s, d);
+	unload_domain(s, d);
 	*in_snapshot = *now;
-	take(s, d);
+	load_domain(s, d);
 }
 
-void sched_follow_hosts(struct sched *s)
+void sched_update_hosts(struct sched *s)
 {
 	sched__reset(s);
 }
@@ -164,7 +164,7 @@ void sched__reset(struct sched *s)
 		s->rules[r].n_staying = s->rules[r].n_bound = 0;
 	}
 	for (uint32_t d = 0; d < s->c->n_domains; d++)
-		take(s, d);
+		load_domain(s, d);
 	count_other_load(s);
 }
 
@@ -192,7 +192,7 @@ static int compare_size(const void *a, const void *b, void *domains)
 }
 
 /* Most planners only place a domain, and never need this order. */
-const uint32_t *sched__by_size(struct sched *s)
+const uint32_t *sched__domains_by_size(struct sched *s)
 {
 	if (s->sorted)
 		return s->by_size;
@@ -203,7 +203,7 @@ const uint32_t *sched__by_size(struct sched *s)
 	return s->by_size;
 }
 
-static bool allocate(struct sched *s)
+static bool allocate_buffers(struct sched *s)
 {
 	size_t n = s->c->n_domains + 1;
 
@@ -236,7 +236,7 @@ struct sched *sched_new(const struct sched_cluster *cluster)
 	if (!s)
 		return NULL;
 	s->c = cluster;
-	if (!allocate(s) || sched__compile_rules(s))
+	if (!allocate_buffers(s) || sched__compile_rules(s))
 		return sched_free(s);
 	sched__reset(s);
 	return s;

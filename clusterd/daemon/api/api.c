@@ -16,19 +16,20 @@
 /* ---- A worker follows the reports of the other hosts only while its clients need them (soft_state.h). So the first
  * such request waits a moment, until the member has sent them. */
 
-static bool needs_soft(const struct api_client *client, const Gantry__CtlMessage *m)
+static bool needs_host_reports(const struct api_client *client, const Gantry__CtlMessage *m)
 {
 	/* Such a request is refused anyway. */
-	if (client->stranger && !*m->credential)
+	if (client->unprivileged && !*m->credential)
 		return false;
 	return m->body_case == GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST ||
-	       m->body_case == GANTRY__CTL_MESSAGE__BODY_PLAN_ASK;
+	       m->body_case == GANTRY__CTL_MESSAGE__BODY_PLAN_REQUEST;
 }
 
 /* Returns true, and takes ownership of the request, if it has to wait for them. */
-static bool hold_request(struct api_client *client, Gantry__CtlMessage *m)
+static bool defer_request(struct api_client *client, Gantry__CtlMessage *m)
 {
-	if (!needs_soft(client, m) || api__want_soft(client->api) || client->n_held == LIMIT_API_REQUESTS)
+	if (!needs_host_reports(client, m) || api__want_host_reports(client->api) ||
+	    client->n_held == LIMIT_API_REQUESTS)
 		return false;
 	PB_APPEND(client, held, m);
 	return true;
@@ -37,9 +38,9 @@ static bool hold_request(struct api_client *client, Gantry__CtlMessage *m)
 static void handle_request(struct api_client *client, Gantry__CtlMessage *m);
 
 /* Handles the client's held requests if the reports have arrived. */
-static void held_review(struct api_client *client)
+static void resume_deferred_requests(struct api_client *client)
 {
-	if (!client->n_held || !api__want_soft(client->api))
+	if (!client->n_held || !api__want_host_reports(client->api))
 		return;
 	while (client->n_held && !client->closing) {
 		Gantry__CtlMessage *m = client->held[0];
@@ -49,7 +50,7 @@ static void held_review(struct api_client *client)
 	}
 }
 
-static void held_free(struct api_client *client)
+static void free_deferred_requests(struct api_client *client)
 {
 	while (client->n_held)
 		PB_REMOVE(client, held, client->n_held - 1);
@@ -58,8 +59,8 @@ static void held_free(struct api_client *client)
 
 /* ---- clients */
 
-/* Returns why the peer may not send this request, or NULL if it may. Local clients are checked by api__may(). */
-static const char *refusal(struct api_client *client, const Gantry__CtlMessage *m)
+/* Returns why the peer may not send this request, or NULL if it may. Local clients are checked by api__authorize(). */
+static const char *refusal_reason(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	const struct model *model = client->api->ops.model(client->api->data);
 	const char *peer;
@@ -82,7 +83,7 @@ static const char *refusal(struct api_client *client, const Gantry__CtlMessage *
 	return NULL;
 }
 
-static void deny(struct api_client *client, const char *why)
+static void deny_request(struct api_client *client, const char *why)
 {
 	/* Hosts send these by themselves, also before the others know them. */
 	if (client->message->body_case != GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCH &&
@@ -90,7 +91,7 @@ static void deny(struct api_client *client, const char *why)
 	    client->message->body_case != GANTRY__CTL_MESSAGE__BODY_CA_KEY &&
 	    client->message->body_case != GANTRY__CTL_MESSAGE__BODY_LINK)
 		api__audit(client, STATUS(PERMISSION), why);
-	api__error(client, client->message->id, STATUS(PERMISSION), "%s", why);
+	api__send_error(client, client->message->id, STATUS(PERMISSION), "%s", why);
 }
 
 static void on_console(struct api_client *client, Gantry__CtlMessage *m)
@@ -104,14 +105,14 @@ static void on_console(struct api_client *client, Gantry__CtlMessage *m)
 }
 
 /* Handles requests that an agent, another program or a thread answers. */
-static void on_question(struct api_client *client, Gantry__CtlMessage *m)
+static void on_query(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_IMAGE_READ)
 		api__on_image_read(client, m->id, m->image_read);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_POOL_CHECK)
 		api__on_pool_check(client, m->id, m->pool_check);
-	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_REPOSITORY_ASK)
-		api__on_repository_ask(client, m->id, m->repository_ask);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST)
+		api__on_repository_request(client, m->id, m->repository_request);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_NOTIFY_TEST)
 		api__on_notify_test(client, m->id, m->notify_test);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_NETWORK_CHECK)
@@ -120,18 +121,18 @@ static void on_question(struct api_client *client, Gantry__CtlMessage *m)
 		api__on_usage(client, m);
 }
 
-static void on_newcomer(struct api_client *client, Gantry__CtlMessage *m)
+static void on_join_request(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_JOIN)
 		api__on_join(client, m->id, m->join);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TOKEN)
-		api__on_token(client, m->id);
+		api__on_join_token(client, m->id);
 	else
 		api__on_host_check(client, m->id, m->host_check);
 }
 
 /* Handles requests for disaster recovery. */
-static void on_loss(struct api_client *client, Gantry__CtlMessage *m)
+static void on_recovery_request(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK)
 		api__on_membership_check(client, m->id, m->membership_check);
@@ -141,15 +142,15 @@ static void on_loss(struct api_client *client, Gantry__CtlMessage *m)
 		api__on_backup(client, m->id, m->backup);
 }
 
-static void on_domain_act(struct api_client *client, Gantry__CtlMessage *m)
+static void on_guest_command(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT)
-		api__on_domain_act(client, m->id, m->domain_act);
+		api__on_guest_command(client, m->id, m->domain_act);
 	else
-		api__on_domain_act_more(client);
+		api__on_guest_command_data(client);
 }
 
-static void on_other(struct api_client *client, Gantry__CtlMessage *m)
+static void on_other_request(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_FACTORS)
 		api__on_factors(client, m->id, m->factors);
@@ -157,14 +158,14 @@ static void on_other(struct api_client *client, Gantry__CtlMessage *m)
 		api__on_peer_allow(client, m->id, m->peer_allow_token);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_CALL)
 		api__on_peer_call(client, m->id, m->peer_call);
-	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_OIDC_ASK)
-		api__on_oidc_ask(client, m->id, m->oidc_ask);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_OIDC_REQUEST)
+		api__on_oidc_request(client, m->id, m->oidc_request);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES)
 		api__on_member_files(client, m->id);
 	else if (!api__on_firewall(client, m))
-		api__error(client, m->id, STATUS(USAGE),
-			   "clusterd %s does not support this request: clusterctl may be of a newer release",
-			   GANTRY_VERSION);
+		api__send_error(client, m->id, STATUS(USAGE),
+				"clusterd %s does not support this request: clusterctl may be of a newer release",
+				GANTRY_VERSION);
 }
 
 static void on_propose(struct api_client *client, uint64_t id, Gantry__Command *command)
@@ -173,7 +174,7 @@ static void on_propose(struct api_client *client, uint64_t id, Gantry__Command *
 
 	if (!r)
 		return;
-	api__transfer_follow(r, command);
+	api__transfer_track_command(r, command);
 	api__propose(r, command);
 }
 
@@ -190,7 +191,7 @@ static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 		api__on_status(client, m->id);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST:
-		api__on_model(client, m->id, m->model_request);
+		api__on_model_request(client, m->id, m->model_request);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_WATCH_TASK:
 		api__on_watch_task(client, m->id, m->watch_task->task_id);
@@ -201,7 +202,7 @@ static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 	case GANTRY__CTL_MESSAGE__BODY_JOIN:
 	case GANTRY__CTL_MESSAGE__BODY_HOST_CHECK:
 	case GANTRY__CTL_MESSAGE__BODY_TOKEN:
-		on_newcomer(client, m);
+		on_join_request(client, m);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_CA_KEY:
 		api__on_ca_key(client, m->id);
@@ -209,8 +210,8 @@ static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 	case GANTRY__CTL_MESSAGE__BODY_WHAT_IF:
 		api__on_what_if(client, m->id, m->what_if);
 		break;
-	case GANTRY__CTL_MESSAGE__BODY_PLAN_ASK:
-		api__on_plan_ask(client, m->id, m->plan_ask);
+	case GANTRY__CTL_MESSAGE__BODY_PLAN_REQUEST:
+		api__on_plan_request(client, m->id, m->plan_request);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_FENCE_TEST:
 		api__on_fence_test(client, m->id, m->fence_test);
@@ -223,21 +224,21 @@ static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_IMAGE_READ:
 	case GANTRY__CTL_MESSAGE__BODY_POOL_CHECK:
-	case GANTRY__CTL_MESSAGE__BODY_USAGE_ASK:
+	case GANTRY__CTL_MESSAGE__BODY_USAGE_REQUEST:
 	case GANTRY__CTL_MESSAGE__BODY_USAGE_PULL:
 	case GANTRY__CTL_MESSAGE__BODY_NETWORK_CHECK:
-	case GANTRY__CTL_MESSAGE__BODY_REPOSITORY_ASK:
+	case GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST:
 	case GANTRY__CTL_MESSAGE__BODY_NOTIFY_TEST:
-		on_question(client, m);
+		on_query(client, m);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT:
 	case GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT_MORE:
-		on_domain_act(client, m);
+		on_guest_command(client, m);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK:
 	case GANTRY__CTL_MESSAGE__BODY_RECOVER:
 	case GANTRY__CTL_MESSAGE__BODY_BACKUP:
-		on_loss(client, m);
+		on_recovery_request(client, m);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_CONSOLE_OPEN:
 	case GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA:
@@ -245,7 +246,7 @@ static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 		on_console(client, m);
 		break;
 	default:
-		on_other(client, m);
+		on_other_request(client, m);
 	}
 }
 
@@ -256,19 +257,19 @@ static void client_free(struct api_client *client)
 
 	client->closing = true;
 	api__console_client_gone(client);
-	api__question_drop(client->image);
-	api__question_drop(client->guest_command);
-	api__question_drop(client->pool);
-	api__question_drop(client->network);
-	api__repository_drop(client->repository);
-	api__notify_test_drop(client->notify_test);
-	api__firewall_drop(client->firewall);
+	api__query_cancel(client->image);
+	api__query_cancel(client->guest_command);
+	api__query_cancel(client->pool);
+	api__query_cancel(client->network);
+	api__repository_cancel_query(client->repository);
+	api__notify_test_cancel(client->notify_test);
+	api__firewall_cancel_query(client->firewall);
 	api__fence_tests_client_gone(client);
 	api__checks_client_gone(client);
 	api__transfers_client_gone(client);
 	api__usage_client_gone(client);
 	api__forwards_client_gone(client);
-	held_free(client);
+	free_deferred_requests(client);
 	api__host_check_client_gone(client);
 	for (struct api_request *r = client->requests; r; r = r->next)
 		r->client = NULL;
@@ -282,11 +283,11 @@ static void client_free(struct api_client *client)
 }
 
 /* Hands the connection over to the log, as another host's clusterd has requested. */
-static void on_link(struct api_client *client, uint64_t id, const Gantry__CtlLink *link)
+static void on_link_request(struct api_client *client, uint64_t id, const Gantry__CtlLink *link)
 {
 	struct api *api = client->api;
 	struct rpc_conn *conn = client->conn;
-	const Gantry__Host *host = api__link_host(client, id, link);
+	const Gantry__Host *host = api__link_peer_host(client, id, link);
 
 	if (!host)
 		return;
@@ -311,22 +312,22 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		rpc_conn_close(conn, "clusterd cannot read this request, or a text in it is not UTF-8");
 		return;
 	}
-	if (refusal(client, m) || !hold_request(client, m))
+	if (refusal_reason(client, m) || !defer_request(client, m))
 		handle_request(client, m);
 }
 
 /* Checks and handles a request, and frees it. */
 static void handle_request(struct api_client *client, Gantry__CtlMessage *m)
 {
-	const char *why = refusal(client, m);
+	const char *why = refusal_reason(client, m);
 
 	if (!why && m->body_case == GANTRY__CTL_MESSAGE__BODY_LINK) {
-		on_link(client, m->id, m->link);
+		on_link_request(client, m->id, m->link);
 	} else {
 		client->message = m;
 		if (why)
-			deny(client, why);
-		else if (api__may(client, m) && !api__refuse_worker(client, m) && !api__on_audit(client, m) &&
+			deny_request(client, why);
+		else if (api__authorize(client, m) && !api__refuse_worker(client, m) && !api__on_audit(client, m) &&
 			 !api__on_users(client, m) && !api__on_transfer(client, m))
 			on_request(client, m);
 		client->message = NULL;
@@ -339,7 +340,7 @@ static void on_open(struct rpc_conn *conn, void *data)
 	const struct api_client *client = data;
 
 	if (client->refusal)
-		rpc_conn_turn_away(conn, client->refusal);
+		rpc_conn_reject(conn, client->refusal);
 }
 
 static void on_drain(struct rpc_conn *conn, void *data)
@@ -356,7 +357,7 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 	if (rc < 0 && client->remote)
 		log_info("client %s: %s", rpc_conn_address(conn), err->text);
 	client_free(client);
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
 static void accept_client(struct api *api, struct rpc_conn *conn, bool remote)
@@ -369,11 +370,11 @@ static void accept_client(struct api *api, struct rpc_conn *conn, bool remote)
 	client->conn = conn;
 	client->remote = remote;
 	client->uid = rpc_conn_uid(conn);
-	client->stranger = !remote && client->uid != 0 && client->uid != geteuid();
+	client->unprivileged = !remote && client->uid != 0 && client->uid != geteuid();
 	client->next = api->clients;
 	api->clients = client;
 	rpc_conn_set_callbacks(conn, &callbacks, client);
-	api__admit(client);
+	api__admit_client(client);
 	if (api->closing)
 		client->refusal = "clusterd is shutting down";
 	client->closing = client->refusal != NULL;
@@ -428,7 +429,7 @@ int api_listen_tls(struct api *api, const char *address, int port, struct tls_co
 	if (rc == 0) {
 		api->tls = tls;
 		if (!api->config.worker)
-			api__seek_ca_key(api);
+			api__fetch_ca_key(api);
 	}
 	return rc;
 }
@@ -440,16 +441,16 @@ int api_port(const struct api *api)
 
 void api_model_changed(struct api *api)
 {
-	api__transfers_review(api);
+	api__transfers_poll(api);
 	for (struct api_client *c = api->clients; c; c = c->next)
-		api__watches_review(c);
+		api__watches_update(c);
 }
 
-void api_soft_changed(struct api *api)
+void api_host_reports_changed(struct api *api)
 {
 	for (struct api_client *c = api->clients; c; c = c->next) {
-		held_review(c);
-		api__watches_review(c);
+		resume_deferred_requests(c);
+		api__watches_update(c);
 	}
 }
 
@@ -475,5 +476,5 @@ void api_close(struct api *api, void (*on_closed)(void *data), void *data)
 		c->closing = true;
 		rpc_conn_close(c->conn, "clusterd is shutting down");
 	}
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }

@@ -24,26 +24,26 @@ struct usage_store;
 struct api_ops {
 	const struct model *(*model)(void *data);
 	const struct soft_state *(*soft)(void *data);
-	/* See cluster_node_want_soft(). Optional. */
+	/* See cluster_node_want_reports(). Optional. */
 	bool (*want_soft)(void *data);
-	/* Returns whether this host is a worker; *ret: see node_member(). Optional. */
+	/* Returns whether this host is a worker; *ret: see node_upstream_member(). Optional. */
 	bool (*member)(void *data, uint32_t *ret);
 	bool (*is_current)(void *data);
 	/* Owner: caller. */
 	Gantry__CtlStatus *(*status)(void *data);
 	/* See cluster_node_propose(). */
 	void (*propose)(void *data, Gantry__Command *command, proposal_cb cb, void *cb_data);
-	/* node_membership_of() */
-	bool (*place_of)(void *data, const Gantry__CtlMembershipCheck *ask, struct buf *why);
-	/* node_demoted() */
-	bool (*demoted)(void *data, const Gantry__CtlMembershipCheck *ask);
+	/* node_is_host_expelled() */
+	bool (*place_of)(void *data, const Gantry__CtlMembershipCheck *request, struct buf *why);
+	/* node_is_host_demoted() */
+	bool (*demoted)(void *data, const Gantry__CtlMembershipCheck *request);
 	/* node_known_member() */
 	const Gantry__Host *(*known_member)(void *data, size_t i);
 	/* See cluster_node_recover(). */
 	void (*recover)(void *data, char *const *hosts, size_t n, proposal_cb cb, void *cb_data);
-	/* See member_links_take(), which takes ownership of the connection. */
+	/* See member_links_accept(), which takes ownership of the connection. */
 	void (*take_link)(void *data, uint32_t node_id, bool worker, struct rpc_conn *conn);
-	/* See usage_sync_note(). */
+	/* See usage_sync_gap_reason(). */
 	char *(*usage_note)(void *data);
 	/* See whatif_fail(). The caller frees *ret. */
 	int (*what_if)(void *data, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err);
@@ -59,7 +59,7 @@ struct api_config {
 	int agent_port, port; /* of the other hosts' agents and clusterds */
 	const char *ca_cert, *ca_key;
 	const char *corosync_conf, *corosync_authkey;
-	const char *transfers;	   /* folder for the files of uploads and exports */
+	const char *transfers;	   /* directory for the files of uploads and exports */
 	uint64_t transfer_idle_ms; /* LIMIT_TRANSFER_IDLE_MS; tests have less */
 
 	struct audit_log *audit; /* NULL: nothing is recorded */
@@ -79,6 +79,6 @@ int api_listen_tls(struct api *api, const char *address, int port, struct tls_co
 int api_port(const struct api *api);
 /* Call these after a change, so that watches report it to their clients. */
 void api_model_changed(struct api *api);
-void api_soft_changed(struct api *api);
+void api_host_reports_changed(struct api *api);
 /* Closes listeners and clients, frees the API later, and then calls on_closed once. */
 void api_close(struct api *api, void (*on_closed)(void *data), void *data);

@@ -12,12 +12,12 @@
 
 /* Returns whether the message needs no token: it belongs to a login, or continues something that was permitted
  * before. */
-static bool goes_on(const Gantry__CtlMessage *m)
+static bool needs_no_token(const Gantry__CtlMessage *m)
 {
 	return m->body_case == GANTRY__CTL_MESSAGE__BODY_LOGIN ||
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA ||
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_CLOSE ||
-	       m->body_case == GANTRY__CTL_MESSAGE__BODY_SETUP_ASK ||
+	       m->body_case == GANTRY__CTL_MESSAGE__BODY_SETUP_REQUEST ||
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT_MORE;
 }
 
@@ -37,42 +37,42 @@ static void refuse_unauthenticated(struct api_client *client, const Gantry__CtlM
 	api__send(client, m->id, &message);
 }
 
-static bool may(struct api_client *client, const struct model *model, const Gantry__CtlMessage *m)
+static bool authorize_request(struct api_client *client, const struct model *model, const Gantry__CtlMessage *m)
 {
 	char hash[CREDENTIAL_HEX + 1];
 	struct err err = {0};
 
 	client->user = NULL;
-	if (goes_on(m) || (!*m->credential && !client->stranger))
+	if (needs_no_token(m) || (!*m->credential && !client->unprivileged))
 		return true;
 	credential_hash(m->credential, hash);
-	client->user = access_by_token(model, hash, api__wall_ms());
+	client->user = access_user_by_token(model, hash, api__wall_ms());
 	if (!client->user) {
 		api__audit(client, STATUS(PERMISSION),
 			   *m->credential ? "the token is invalid or has expired" : "no token");
 		refuse_unauthenticated(client, m);
 		return false;
 	}
-	api__token_shown(client, hash);
+	api__set_client_token(client, hash);
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PRESENT)
 		return false; /* only registers the token */
-	if (access_check_question(model, client->user, m, &err) == 0)
+	if (access_check_query(model, client->user, m, &err) == 0)
 		return true;
 	api__audit_checked(client, &err);
-	api__error(client, m->id, (Gantry__Status)err.status, "%s", err.text);
+	api__send_error(client, m->id, (Gantry__Status)err.status, "%s", err.text);
 	return false;
 }
 
 /* Replaces names of domains by uuids, because another domain may have the name when the request is carried out. */
-bool api__may(struct api_client *client, Gantry__CtlMessage *m)
+bool api__authorize(struct api_client *client, Gantry__CtlMessage *m)
 {
 	const struct model *model = client->api->ops.model(client->api->data);
 
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE)
 		api__mark_fence_secrets(m->propose->command);
-	if (!may(client, model, m))
+	if (!authorize_request(client, model, m))
 		return false;
-	access_name_by_uuid(model, m);
+	access_names_to_uuids(model, m);
 	api__audit_checked(client, NULL);
 	return true;
 }

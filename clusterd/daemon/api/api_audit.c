@@ -23,7 +23,7 @@ static const char *https_address(const struct api_client *client, const Gantry__
 	struct in6_addr bytes;
 
 	if ((!login && !*m->credential) || client->remote ||
-	    (client->stranger && client->uid != client->api->config.httpd_uid))
+	    (client->unprivileged && client->uid != client->api->config.httpd_uid))
 		return NULL;
 	/* A socket for IPv6 reports its IPv4 clients in this form. */
 	if (strncmp(address, MAPPED, strlen(MAPPED)) == 0 && strchr(address, '.'))
@@ -37,16 +37,16 @@ static char *own_address(const struct api_client *client)
 	const char *port = strrchr(label, ':');
 
 	if (!client->remote)
-		return client->stranger ? str_printf("uid %u", (unsigned)client->uid) : str_dup("");
+		return client->unprivileged ? str_printf("uid %u", (unsigned)client->uid) : str_dup("");
 	return peer ? str_dup(peer) : str_printf("%.*s", port ? (int)(port - label) : 0, label);
 }
 
-Gantry__Actor *api__actor(const struct api_client *client)
+Gantry__Actor *api__request_actor(const struct api_client *client)
 {
 	const Gantry__CtlMessage *m = client->message;
 	const struct model *model = client->api->ops.model(client->api->data);
 	Gantry__Actor *by = PB_NEW(Gantry__Actor, gantry__actor__init);
-	bool trusted = client->remote ? rpc_conn_peer(client->conn) != NULL : !client->stranger;
+	bool trusted = client->remote ? rpc_conn_peer(client->conn) != NULL : !client->unprivileged;
 	const char *https = https_address(client, m);
 	_cleanup_free_ char *own = own_address(client);
 	const Gantry__Token *token = NULL;
@@ -55,7 +55,7 @@ Gantry__Actor *api__actor(const struct api_client *client)
 		char hash[CREDENTIAL_HEX + 1];
 
 		credential_hash(m->credential, hash);
-		token = access_token(model, hash);
+		token = access_find_token(model, hash);
 	} else if (trusted && m->body_case != GANTRY__CTL_MESSAGE__BODY_LOGIN) {
 		pb_set_string(&by->user, "root");
 	}
@@ -69,7 +69,7 @@ Gantry__Actor *api__actor(const struct api_client *client)
 	return by;
 }
 
-void api__sign(const struct api_request *r, Gantry__Command *command)
+void api__set_command_actor(const struct api_request *r, Gantry__Command *command)
 {
 	command->by = r->by;
 	command->object = audit_entry_object(r->api->ops.model(r->api->data), command);
@@ -77,17 +77,17 @@ void api__sign(const struct api_request *r, Gantry__Command *command)
 
 /* ---- recording */
 
-static void record(struct api *api, Gantry__AuditEntry *e, Gantry__Status status, const char *why)
+static void record_audit_entry(struct api *api, Gantry__AuditEntry *e, Gantry__Status status, const char *why)
 {
-	audit_entry_end(e, status, why);
+	audit_entry_set_outcome(e, status, why);
 	if (api->config.audit)
 		audit_log_add(api->config.audit, e);
 	else
 		gantry__audit_entry__free_unpacked(e, NULL);
 }
 
-void api__audit_later(struct api *api, const Gantry__Actor *by, const Gantry__CtlMessage *m, Gantry__Status status,
-		      const char *why)
+void api__audit_deferred(struct api *api, const Gantry__Actor *by, const Gantry__CtlMessage *m, Gantry__Status status,
+			 const char *why)
 {
 	Gantry__AuditEntry *e = audit_entry_of_request(api__model(api), by, m, clock_wall_ms());
 
@@ -96,35 +96,35 @@ void api__audit_later(struct api *api, const Gantry__Actor *by, const Gantry__Ct
 		pb_set_string(&e->object, NULL);
 		pb_set_string(&e->details, NULL);
 	}
-	record(api, e, status, why);
+	record_audit_entry(api, e, status, why);
 }
 
 void api__audit(struct api_client *client, Gantry__Status status, const char *why)
 {
-	Gantry__Actor *by = api__actor(client);
+	Gantry__Actor *by = api__request_actor(client);
 
-	api__audit_later(client->api, by, client->message, status, why);
+	api__audit_deferred(client->api, by, client->message, status, why);
 	gantry__actor__free_unpacked(by, NULL);
 }
 
-void api__audit_as(struct api_client *client, const char *action, const char *object, Gantry__Status status,
-		   const char *why)
+void api__audit_action(struct api_client *client, const char *action, const char *object, Gantry__Status status,
+		       const char *why)
 {
 	Gantry__AuditEntry *e = audit_entry_new(NULL, action, clock_wall_ms());
 
-	e->by = api__actor(client);
+	e->by = api__request_actor(client);
 	pb_set_string(&e->object, object);
-	record(client->api, e, status, why);
+	record_audit_entry(client->api, e, status, why);
 }
 
 void api__audit_checked(struct api_client *client, const struct err *refusal)
 {
 	struct access_object on;
 
-	if (!refusal && audit_entry_is_due(client->message))
+	if (!refusal && audit_entry_is_required(client->message))
 		api__audit(client, STATUS(OK), "");
 	/* The web console keeps asking about the cluster, also for users who may only see some domains. */
-	else if (refusal && access_of_question(client->message, &on) != RIGHT_VIEW)
+	else if (refusal && access_right_for_query(client->message, &on) != RIGHT_VIEW)
 		api__audit(client, STATUS(PERMISSION), refusal->text);
 }
 
@@ -141,17 +141,17 @@ void api__audit_unlogged(struct api_request *r, const Gantry__CommandResult *res
 		return;
 	command->time_ms = clock_wall_ms();
 	e = audit_entry_of_command(command);
-	audit_entry_describe(e, command);
-	record(r->api, e, result->status, result->text);
+	audit_entry_add_details(e, command);
+	record_audit_entry(r->api, e, result->status, result->text);
 	gantry__command__free_unpacked(command, NULL);
 }
 
 void api__audit_login(struct api *api, const Gantry__Actor *from, const char *user, const char *why)
 {
 	Gantry__AuditEntry *e = audit_entry_new(from, "login", clock_wall_ms());
-	bool unknown = user && !access_user(api__model(api), user);
+	bool unknown = user && !access_find_user(api__model(api), user);
 
 	if (user)
 		pb_set_string(&e->by->user, unknown ? NULL : user);
-	record(api, e, STATUS(PERMISSION), unknown ? "there is no such user" : why);
+	record_audit_entry(api, e, STATUS(PERMISSION), unknown ? "there is no such user" : why);
 }

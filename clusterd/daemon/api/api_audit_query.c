@@ -7,35 +7,35 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
-struct question {
+struct query {
 	struct api *api;
 	struct api_request *request;
-	Gantry__CtlMessage *asked, *answer;
+	Gantry__CtlMessage *message, *reply;
 	uint64_t appended; /* of audit_log_state, when it was asked */
 };
 
-static void send_nothing(struct api_request *r, const Gantry__CommandResult *result)
+static void send_empty_reply(struct api_request *r, const Gantry__CommandResult *result)
 {
 }
 
-static int run(struct audit_db *db, void *data, struct err *err)
+static int run_audit_query(struct audit_db *db, void *data, struct err *err)
 {
 	/* Each host has the notes about damage, so only the one that a user asks reports them. */
 	Gantry__AuditVerify file_only = GANTRY__AUDIT_VERIFY__INIT;
-	const struct question *q = data;
+	const struct query *q = data;
 	Gantry__AuditVerified *found;
-	Gantry__AuditFetched *given = q->answer->audit_fetched;
+	Gantry__AuditFetched *given = q->reply->audit_fetched;
 	int rc;
 
-	if (q->asked->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_QUERY)
-		return audit_db_query(db, q->asked->audit_query, q->answer->audit_page, err);
-	if (q->asked->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY)
-		return audit_db_verify(db, q->asked->audit_verify, clock_wall_ms(), q->answer->audit_verified, err);
-	rc = q->asked->audit_fetch->own_only
-		     ? audit_db_check_own(db, q->request->by->address, q->asked->audit_fetch, clock_wall_ms(), err)
-		     : 0;
-	rc = rc ?: audit_db_give(db, q->asked->audit_fetch, given, err);
-	if (rc < 0 || !q->asked->audit_fetch->verify)
+	if (q->message->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_QUERY)
+		return audit_db_query(db, q->message->audit_query, q->reply->audit_page, err);
+	if (q->message->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY)
+		return audit_db_verify(db, q->message->audit_verify, clock_wall_ms(), q->reply->audit_verified, err);
+	rc = q->message->audit_fetch->own_only ? audit_db_check_own_chain(db, q->request->by->address,
+									  q->message->audit_fetch, clock_wall_ms(), err)
+					       : 0;
+	rc = rc ?: audit_db_export(db, q->message->audit_fetch, given, err);
+	if (rc < 0 || !q->message->audit_fetch->verify)
 		return rc;
 	file_only.since_ms = UINT64_MAX;
 	found = PB_NEW(Gantry__AuditVerified, gantry__audit_verified__init);
@@ -47,83 +47,84 @@ static int run(struct audit_db *db, void *data, struct err *err)
 
 static void on_done(void *data, int rc, const struct err *err)
 {
-	struct question *q = data;
+	struct query *q = data;
 	struct api_request *r = q->request;
 	struct api *api = q->api;
 
-	if (q->answer->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCHED)
-		audit_log_missing(api->config.audit, &q->answer->audit_fetched->missing,
-				  &q->answer->audit_fetched->n_missing);
-	if (r->client && rc == 0 && q->answer->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCHED &&
-	    q->asked->audit_fetch->own_only && !q->answer->audit_fetched->more)
-		audit_peers_copied(api->config.audit_peers, q->appended);
+	if (q->reply->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCHED)
+		audit_log_missing(api->config.audit, &q->reply->audit_fetched->missing,
+				  &q->reply->audit_fetched->n_missing);
+	if (r->client && rc == 0 && q->reply->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCHED &&
+	    q->message->audit_fetch->own_only && !q->reply->audit_fetched->more)
+		audit_peers_mark_fetched(api->config.audit_peers, q->appended);
 	if (r->client && rc < 0)
-		api__error(r->client, r->id, err->status ? err->status : STATUS(FAILED), "%s%s", err->text,
-			   err->status ? "" : "; ask another host, and see 'Repair' in audit.md");
+		api__send_error(r->client, r->id, err->status ? err->status : STATUS(FAILED), "%s%s", err->text,
+				err->status ? "" : "; ask another host, and see 'Repair' in audit.md");
 	else if (r->client)
-		api__send(r->client, r->id, q->answer);
+		api__send(r->client, r->id, q->reply);
 	api__refuse(r, STATUS(RETRY), "");
-	gantry__ctl_message__free_unpacked(q->asked, NULL);
-	gantry__ctl_message__free_unpacked(q->answer, NULL);
+	gantry__ctl_message__free_unpacked(q->message, NULL);
+	gantry__ctl_message__free_unpacked(q->reply, NULL);
 	free(q);
-	api->n_audit_questions--;
+	api->n_audit_queries--;
 	api->pending--;
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
 static void on_synced(void *data, const Gantry__AuditVerified *found)
 {
-	struct question *q = data;
+	struct query *q = data;
 
 	if (!found) {
 		on_done(q, -1, &(struct err){.status = STATUS(UNAVAILABLE), .text = "clusterd is shutting down"});
 		return;
 	}
-	if (q->asked->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY) {
-		q->answer->body_case = GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFIED;
-		q->answer->audit_verified = pb_clone(found);
+	if (q->message->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY) {
+		q->reply->body_case = GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFIED;
+		q->reply->audit_verified = pb_clone(found);
 	} else {
 		Gantry__AuditPage *page = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
 
 		pb_strings_set(&page->missing, &page->n_missing, found->missing, found->n_missing);
 		for (size_t i = 0; i < found->n_faults; i++)
 			pb_string_append(&page->missing, &page->n_missing, found->faults[i]);
-		q->answer->body_case = GANTRY__CTL_MESSAGE__BODY_AUDIT_PAGE;
-		q->answer->audit_page = page;
+		q->reply->body_case = GANTRY__CTL_MESSAGE__BODY_AUDIT_PAGE;
+		q->reply->audit_page = page;
 	}
-	audit_log_job(q->api->config.audit, run, on_done, q);
+	audit_log_queue_job(q->api->config.audit, run_audit_query, on_done, q);
 }
 
-static void ask(struct api_client *client, const Gantry__CtlMessage *m)
+static void start_audit_query(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	bool verify = m->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY;
 	bool fetch = m->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCH;
 	struct api *api = client->api;
 	struct api_request *r;
-	struct question *q;
+	struct query *q;
 
 	if (!fetch && api__forward(client, "the audit log"))
 		return;
-	if (!api->config.audit || (!fetch && api->n_audit_questions >= LIMIT_AUDIT_LOG_QUESTIONS)) {
-		api__error(client, m->id, STATUS(RETRY), "the audit log of %s is busy: try again", api->config.host);
+	if (!api->config.audit || (!fetch && api->n_audit_queries >= LIMIT_AUDIT_LOG_QUERIES)) {
+		api__send_error(client, m->id, STATUS(RETRY), "the audit log of %s is busy: try again",
+				api->config.host);
 		return;
 	}
 	r = api__request_new(client, m->id);
 	if (!r)
 		return;
-	r->then = send_nothing;
+	r->then = send_empty_reply;
 	q = mem_alloc(sizeof(*q));
-	*q = (struct question){api, r, pb_clone(m), PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init),
-			       audit_log_state(api->config.audit)->appended};
-	api->n_audit_questions++;
+	*q = (struct query){api, r, pb_clone(m), PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init),
+			    audit_log_state(api->config.audit)->appended};
+	api->n_audit_queries++;
 	api->pending++;
 	if (fetch) {
-		q->answer->body_case = GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCHED;
-		q->answer->audit_fetched = PB_NEW(Gantry__AuditFetched, gantry__audit_fetched__init);
-		audit_log_job(api->config.audit, run, on_done, q);
+		q->reply->body_case = GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCHED;
+		q->reply->audit_fetched = PB_NEW(Gantry__AuditFetched, gantry__audit_fetched__init);
+		audit_log_queue_job(api->config.audit, run_audit_query, on_done, q);
 	} else if (!verify && *m->audit_query->after) {
 		/* The first page has waited for the other hosts. */
-		on_synced(q, audit_peers_found(api->config.audit_peers));
+		on_synced(q, audit_peers_last_result(api->config.audit_peers));
 	} else {
 		audit_peers_sync(api->config.audit_peers, verify, client->remote ? rpc_conn_peer(client->conn) : NULL,
 				 on_synced, q);
@@ -136,6 +137,6 @@ bool api__on_audit(struct api_client *client, const Gantry__CtlMessage *m)
 	    m->body_case != GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY &&
 	    m->body_case != GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCH)
 		return false;
-	ask(client, m);
+	start_audit_query(client, m);
 	return true;
 }

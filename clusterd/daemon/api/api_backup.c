@@ -10,7 +10,7 @@
 
 #define AUTHKEY_MAX 4096
 
-static void wipe(struct buf *b)
+static void wipe_backup(struct buf *b)
 {
 	if (b->data)
 		explicit_bzero(b->data, b->len);
@@ -19,15 +19,15 @@ static void wipe(struct buf *b)
 
 void api__backup_drop(struct api_client *client)
 {
-	wipe(&client->backup);
+	wipe_backup(&client->backup);
 }
 
-static ProtobufCBinaryData bytes(const struct buf *b)
+static ProtobufCBinaryData to_binary_data(const struct buf *b)
 {
 	return (ProtobufCBinaryData){.data = b->data, .len = b->len};
 }
 
-static int make(struct api *api, struct buf *out, struct err *err)
+static int build_cluster_backup(struct api *api, struct buf *out, struct err *err)
 {
 	Gantry__ClusterBackup backup = GANTRY__CLUSTER_BACKUP__INIT;
 	struct buf state = {0}, ca = {0}, ca_key = {0}, authkey = {0};
@@ -42,16 +42,16 @@ static int make(struct api *api, struct buf *out, struct err *err)
 		backup.release = (char *)GANTRY_VERSION;
 		backup.saved_ms = (uint64_t)time(NULL) * 1000;
 		backup.host = (char *)api->config.host;
-		backup.state = bytes(&state);
-		backup.ca = bytes(&ca);
-		backup.ca_key = bytes(&ca_key);
-		backup.authkey = bytes(&authkey);
+		backup.state = to_binary_data(&state);
+		backup.ca = to_binary_data(&ca);
+		backup.ca_key = to_binary_data(&ca_key);
+		backup.authkey = to_binary_data(&authkey);
 		pb_pack(&backup, out);
 	}
-	wipe(&state);
+	wipe_backup(&state);
 	buf_free(&ca);
-	wipe(&ca_key);
-	wipe(&authkey);
+	wipe_backup(&ca_key);
+	wipe_backup(&authkey);
 	return rc;
 }
 
@@ -64,19 +64,20 @@ void api__on_backup(struct api_client *client, uint64_t id, const Gantry__CtlBac
 	uint64_t left;
 
 	if (!api->ops.model(api->data)->state->n_hosts) {
-		api__error(client, id, STATUS(UNAVAILABLE), "host %s is in no cluster yet", api->config.host);
+		api__send_error(client, id, STATUS(UNAVAILABLE), "host %s is in no cluster yet", api->config.host);
 		return;
 	}
 	if (!request->offset) {
 		api__backup_drop(client);
-		if (make(api, &client->backup, &err) < 0) {
-			api__error(client, id, STATUS(UNAVAILABLE), "host %s does not have all keys of the cluster: %s",
-				   api->config.host, err.text);
+		if (build_cluster_backup(api, &client->backup, &err) < 0) {
+			api__send_error(client, id, STATUS(UNAVAILABLE),
+					"host %s does not have all keys of the cluster: %s", api->config.host,
+					err.text);
 			return;
 		}
 	}
 	if (request->offset >= client->backup.len) {
-		api__error(client, id, STATUS(RETRY), "the connection was lost in between: begin again");
+		api__send_error(client, id, STATUS(RETRY), "the connection was lost in between: begin again");
 		return;
 	}
 	left = client->backup.len - request->offset;
@@ -85,7 +86,7 @@ void api__on_backup(struct api_client *client, uint64_t id, const Gantry__CtlBac
 	part.data.len = left < LIMIT_API_PAGE_BYTES ? left : LIMIT_API_PAGE_BYTES;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_BACKUP_PART;
 	message.backup_part = &part;
-	api__send_whole(client, id, &message);
+	api__send_with_secrets(client, id, &message);
 	if (left == part.data.len)
 		api__backup_drop(client);
 }

@@ -15,7 +15,7 @@
 #define CONNECT_MS 5000
 #define REPLY_MS 15000
 
-static void wipe(struct buf *key)
+static void wipe_key(struct buf *key)
 {
 	if (key->data)
 		explicit_bzero(key->data, key->len);
@@ -31,21 +31,21 @@ void api__on_ca_key(struct api_client *client, uint64_t id)
 	int rc = atomic_file_read(client->api->config.ca_key, API_PEM_MAX, &key, &err);
 
 	if (rc < 0) {
-		api__error(client, id, STATUS(UNAVAILABLE), "host %s does not have the CA's key: %s",
-			   client->api->config.host, err.text);
+		api__send_error(client, id, STATUS(UNAVAILABLE), "host %s does not have the CA's key: %s",
+				client->api->config.host, err.text);
 	} else {
 		body.key.data = key.data;
 		body.key.len = key.len;
 		message.body_case = GANTRY__CTL_MESSAGE__BODY_CA_KEY_IS;
 		message.ca_key_is = &body;
-		api__send_whole(client, id, &message);
+		api__send_with_secrets(client, id, &message);
 	}
-	wipe(&key);
+	wipe_key(&key);
 }
 
 /* ---- requesting the key */
 
-static void take(struct api *api, const char *from, const ProtobufCBinaryData *received)
+static void store_ca_key(struct api *api, const char *from, const ProtobufCBinaryData *received)
 {
 	const struct buf key = {.data = received->data, .len = received->len};
 	struct buf ca = {0};
@@ -68,12 +68,12 @@ static void on_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct
 	struct api *api = data;
 
 	if (reply && reply->body_case == GANTRY__CTL_MESSAGE__BODY_CA_KEY_IS) {
-		take(api, api->key_host, &reply->ca_key_is->key);
+		store_ca_key(api, api->key_host, &reply->ca_key_is->key);
 		explicit_bzero(reply->ca_key_is->key.data, reply->ca_key_is->key.len);
 	}
 	str_set(&api->key_host, NULL);
 	api->key_call = NULL;
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
 static void request_key(struct api *api, const Gantry__Host *host)
@@ -93,12 +93,12 @@ static void request_key(struct api *api, const Gantry__Host *host)
 	api->key_call = rpc_call(api->loop, &options, &message, on_reply, api);
 }
 
-static void ask_next(struct api *api)
+static void query_next_member(struct api *api)
 {
 	const Gantry__ClusterModel *s = api->ops.model(api->data)->state;
 
 	for (size_t i = 0; i < s->n_hosts; i++) {
-		const Gantry__Host *host = s->hosts[api->key_asked++ % s->n_hosts];
+		const Gantry__Host *host = s->hosts[api->key_requested++ % s->n_hosts];
 
 		if (host->worker || strcmp(host->name, api->config.host) == 0)
 			continue;
@@ -107,7 +107,7 @@ static void ask_next(struct api *api)
 	}
 }
 
-static void on_seek(uv_timer_t *timer)
+static void on_fetch_timer(uv_timer_t *timer)
 {
 	struct api *api = timer->data;
 
@@ -116,10 +116,10 @@ static void on_seek(uv_timer_t *timer)
 		return;
 	}
 	if (!api->key_call && api->ops.is_current(api->data))
-		ask_next(api);
+		query_next_member(api);
 }
 
-void api__seek_ca_key(struct api *api)
+void api__fetch_ca_key(struct api *api)
 {
-	uv_timer_start(&api->timer, on_seek, 0, SEEK_MS);
+	uv_timer_start(&api->timer, on_fetch_timer, 0, SEEK_MS);
 }

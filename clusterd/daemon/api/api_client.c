@@ -12,7 +12,7 @@
 #include "lib/pb/pb.h"
 #include "lib/pb/secrets.h"
 
-void api__send_whole(struct api_client *client, uint64_t id, Gantry__CtlMessage *message)
+void api__send_with_secrets(struct api_client *client, uint64_t id, Gantry__CtlMessage *message)
 {
 	int rc;
 
@@ -21,26 +21,26 @@ void api__send_whole(struct api_client *client, uint64_t id, Gantry__CtlMessage 
 	message->id = id;
 	rc = rpc_send_message(client->conn, FRAME_CTL, &message->base);
 	if (rc == -EMSGSIZE)
-		api__error(client, id, STATUS(FAILED), "the answer is larger than a message may be (%u bytes)",
-			   LIMIT_FRAME_BYTES);
+		api__send_error(client, id, STATUS(FAILED), "the answer is larger than a message may be (%u bytes)",
+				LIMIT_FRAME_BYTES);
 }
 
 void api__send(struct api_client *client, uint64_t id, Gantry__CtlMessage *message)
 {
 	Gantry__CtlMessage *shown;
 
-	if (!secrets_any(message)) {
-		api__send_whole(client, id, message);
+	if (!secrets_present(message)) {
+		api__send_with_secrets(client, id, message);
 		return;
 	}
 	/* The message may contain parts of the model, which must not be changed. */
 	shown = pb_clone(message);
-	secrets_hide(shown);
-	api__send_whole(client, id, shown);
+	secrets_redact(shown);
+	api__send_with_secrets(client, id, shown);
 	gantry__ctl_message__free_unpacked(shown, NULL);
 }
 
-void api__error(struct api_client *client, uint64_t id, Gantry__Status status, const char *fmt, ...)
+void api__send_error(struct api_client *client, uint64_t id, Gantry__Status status, const char *fmt, ...)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlError error = GANTRY__CTL_ERROR__INIT;
@@ -50,7 +50,7 @@ void api__error(struct api_client *client, uint64_t id, Gantry__Status status, c
 	va_start(args, fmt);
 	vsnprintf(text, sizeof(text), fmt, args);
 	va_end(args);
-	err_text_close(text, sizeof(text));
+	err_text_tidy(text, sizeof(text));
 	error.status = status;
 	error.text = text;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_ERROR;
@@ -82,7 +82,7 @@ static void on_review_closed(uv_handle_t *handle)
 	uv_close((uv_handle_t *)&api->timer, on_timer_closed);
 }
 
-void api__maybe_closed(struct api *api)
+void api__finish_close_if_idle(struct api *api)
 {
 	if (api->closing && !api->clients && !api->pending && !api->fence_tests && !api->checks && !api->key_call &&
 	    !uv_is_closing((uv_handle_t *)&api->review))
@@ -94,7 +94,7 @@ uint64_t api__wall_ms(void)
 	return (uint64_t)time(NULL) * 1000;
 }
 
-bool api__want_soft(struct api *api)
+bool api__want_host_reports(struct api *api)
 {
 	return !api->ops.want_soft || api->ops.want_soft(api->data);
 }

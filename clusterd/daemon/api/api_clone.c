@@ -1,5 +1,5 @@
-/* Checks whether the pools have room for full clones: each clone may fit alone, but not all together. The free space
- * is not in the log, so it is checked here, for requests of clients, and not when the command is applied. */
+/* Checks whether the pools have capacity for full clones: each clone may fit alone, but not all together. The free
+ * space is not in the log, so it is checked here, for requests of clients, and not when the command is applied. */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -10,7 +10,7 @@
 
 /* Returns the largest free space that a host reports, as the hosts' local pools differ. Returns UINT64_MAX if no
  * host reports any. */
-static uint64_t free_bytes(const struct soft_state *soft, const Gantry__Pool *p)
+static uint64_t pool_available_bytes(const struct soft_state *soft, const Gantry__Pool *p)
 {
 	bool known = false;
 	uint64_t most = 0;
@@ -28,42 +28,43 @@ static uint64_t free_bytes(const struct soft_state *soft, const Gantry__Pool *p)
 
 /* Returns the space that a clone needs at least. Copies of qcow2 files are not counted: only their used part is
  * copied, and its size is unknown. */
-static uint64_t copy_bytes(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Pool *p)
+static uint64_t clone_size_bytes(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Pool *p)
 {
 	uint64_t bytes = 0;
 
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
-		const Gantry__Volume *v = derived_is_written(disk) && strcmp(disk->pool, p->name) == 0
+		const Gantry__Volume *v = derived_is_disk_writable(disk) && strcmp(disk->pool, p->name) == 0
 						  ? model_volume(m, disk->pool, disk->volume)
 						  : NULL;
 
-		if (v && (pool_kind_has_devices(p) || v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW))
+		if (v && (pool_kind_is_block(p) || v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW))
 			bytes += v->size_bytes;
 	}
 	return bytes;
 }
 
-int api__clone_room(const struct api *api, const Gantry__CmdDomainClone *c, struct err *err)
+int api__check_clone_space(const struct api *api, const Gantry__CmdDomainClone *c, struct err *err)
 {
 	const struct model *m = api->ops.model(api->data);
 	const Gantry__Domain *source = model_domain(m, c->source);
 
-	/* The model refuses invalid commands and answers repeated ones. Linked clones need no room. */
+	/* The model refuses invalid commands and answers repeated ones. Linked clones need no capacity. */
 	if (!source || !c->n_clones || model_domain(m, c->clones[0]->uuid) || (source->is_template && !c->full))
 		return 0;
 	for (size_t i = 0; i < m->state->n_pools; i++) {
 		const Gantry__Pool *p = m->state->pools[i];
-		uint64_t need = c->n_clones * copy_bytes(m, source->spec, p),
-			 room = need ? free_bytes(api->ops.soft(api->data), p) : 0;
+		uint64_t need = c->n_clones * clone_size_bytes(m, source->spec, p),
+			 available = need ? pool_available_bytes(api->ops.soft(api->data), p) : 0;
 
-		if (need > room)
+		if (need > available)
 			return err_set_status(err, ENOSPC, STATUS(CONSTRAINT),
 					      "%zu whole cop%s of '%s' need%s %" PRIu64 " MiB in pool '%s', which has "
-					      "%" PRIu64 " MiB free: make fewer, or room there; a template's clones "
+					      "%" PRIu64
+					      " MiB free: make fewer, or free some space there; a template's clones "
 					      "take only what differs from it",
 					      c->n_clones, c->n_clones == 1 ? "y" : "ies", source->spec->name,
-					      c->n_clones == 1 ? "s" : "", need >> 20, p->name, room >> 20);
+					      c->n_clones == 1 ? "s" : "", need >> 20, p->name, available >> 20);
 	}
 	return 0;
 }

@@ -34,27 +34,27 @@ static void send_closed(struct api_console *c, const char *reason)
 	api__send(c->client, c->id, &message);
 }
 
-static void detach(struct api_console *c)
+static void detach_client(struct api_console *c)
 {
 	if (c->client)
 		c->client->console = NULL;
 	c->client = NULL;
 }
 
-static void disconnect(struct api_console *c)
+static void disconnect_console(struct api_console *c)
 {
-	detach(c);
+	detach_client(c);
 	if (!c->closing)
 		rpc_conn_close(c->conn, NULL);
 	c->closing = true;
 }
 
-static int send_agent(struct api_console *c, Gantry__AgentMessage *m)
+static int send_to_agent(struct api_console *c, Gantry__AgentMessage *m)
 {
 	return rpc_send_message(c->conn, FRAME_AGENT, &m->base);
 }
 
-static void send_typed(struct api_console *c, const void *data, size_t len)
+static void send_console_input(struct api_console *c, const void *data, size_t len)
 {
 	Gantry__AgentMessage m = GANTRY__AGENT_MESSAGE__INIT;
 	Gantry__ConsoleData body = GANTRY__CONSOLE_DATA__INIT;
@@ -62,7 +62,7 @@ static void send_typed(struct api_console *c, const void *data, size_t len)
 	body.data = (ProtobufCBinaryData){.data = (uint8_t *)data, .len = len};
 	m.body_case = GANTRY__AGENT_MESSAGE__BODY_CONSOLE_DATA;
 	m.console_data = &body;
-	send_agent(c, &m);
+	send_to_agent(c, &m);
 }
 
 static void on_open(struct rpc_conn *conn, void *data)
@@ -79,12 +79,12 @@ static void on_open(struct rpc_conn *conn, void *data)
 	hello.host = (char *)c->api->config.host;
 	m.body_case = GANTRY__AGENT_MESSAGE__BODY_HELLO;
 	m.hello = &hello;
-	send_agent(c, &m);
+	send_to_agent(c, &m);
 	m.body_case = GANTRY__AGENT_MESSAGE__BODY_CONSOLE_OPEN;
 	m.console_open = c->request;
-	send_agent(c, &m);
+	send_to_agent(c, &m);
 	if (c->early.len)
-		send_typed(c, c->early.data, c->early.len);
+		send_console_input(c, c->early.data, c->early.len);
 	buf_free(&c->early);
 }
 
@@ -97,7 +97,7 @@ static void relay_data(struct api_console *c, Gantry__ConsoleData *data)
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA;
 	message.console_data = data;
 	api__send(c->client, c->id, &message);
-	if (!c->client->closing && rpc_conn_queued(c->client->conn) > LIMIT_CONSOLE_QUEUE_BYTES)
+	if (!c->client->closing && rpc_conn_queued_bytes(c->client->conn) > LIMIT_CONSOLE_QUEUE_BYTES)
 		rpc_conn_pause_reading(c->conn, true);
 }
 
@@ -108,16 +108,16 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 
 	if (!m || c->closing) {
 		if (!m)
-			disconnect(c);
+			disconnect_console(c);
 	} else if (m->body_case == GANTRY__AGENT_MESSAGE__BODY_CONSOLE_DATA) {
 		relay_data(c, m->console_data);
 	} else if (m->body_case == GANTRY__AGENT_MESSAGE__BODY_CONSOLE_CLOSE) {
 		send_closed(c, m->console_close->reason);
-		disconnect(c);
+		disconnect_console(c);
 	} else if (m->body_case == GANTRY__AGENT_MESSAGE__BODY_ERROR) {
 		if (c->client)
-			api__error(c->client, c->id, m->error->status, "%s", m->error->text);
-		disconnect(c);
+			api__send_error(c->client, c->id, m->error->status, "%s", m->error->text);
+		disconnect_console(c);
 	}
 	if (m)
 		gantry__agent_message__free_unpacked(m, NULL);
@@ -137,19 +137,20 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 	struct api *api = c->api;
 
 	if (!c->closing && !c->open && c->client)
-		api__error(c->client, c->id, STATUS(UNAVAILABLE), "console of %s: its host's agent does not answer: %s",
-			   c->name, rc < 0 ? err->text : "it closed the connection");
+		api__send_error(c->client, c->id, STATUS(UNAVAILABLE),
+				"console of %s: its host's agent does not answer: %s", c->name,
+				rc < 0 ? err->text : "it closed the connection");
 	else if (!c->closing)
 		send_closed(c, rc < 0 ? err->text : "the agent closed the console");
 	if (c->client && !c->client->closing)
 		rpc_conn_pause_reading(c->client->conn, false);
-	detach(c);
+	detach_client(c);
 	gantry__console_open__free_unpacked(c->request, NULL);
 	buf_free(&c->early);
 	free(c->name);
 	free(c);
 	api->pending--;
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
 int api__connect_agent(struct api *api, const Gantry__Host *host, const struct rpc_callbacks *callbacks, void *data,
@@ -176,18 +177,18 @@ void api__on_console_open(struct api_client *client, uint64_t id, Gantry__Consol
 	struct err err = {0};
 
 	if (client->console) {
-		api__error(client, id, STATUS(EXISTS), "this connection has a console open already");
+		api__send_error(client, id, STATUS(EXISTS), "this connection has a console open already");
 		return;
 	}
 	if (!domain) {
-		api__error(client, id, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", open->domain);
+		api__send_error(client, id, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", open->domain);
 		return;
 	}
 	host = domain->host[0] ? model_host(model, domain->host) : NULL;
 	if (!host) {
-		api__error(client, id, STATUS(UNAVAILABLE),
-			   "domain '%s' does not run; start it with 'clusterctl start %s'", domain->spec->name,
-			   domain->spec->name);
+		api__send_error(client, id, STATUS(UNAVAILABLE),
+				"domain '%s' does not run; start it with 'clusterctl start %s'", domain->spec->name,
+				domain->spec->name);
 		return;
 	}
 	c = mem_alloc(sizeof(*c));
@@ -198,8 +199,8 @@ void api__on_console_open(struct api_client *client, uint64_t id, Gantry__Consol
 	pb_set_string(&c->request->domain, domain->spec->uuid);
 	c->name = str_dup(domain->spec->name);
 	if (api__connect_agent(api, host, &callbacks, c, &c->conn, &err) < 0) {
-		api__error(client, id, STATUS(UNAVAILABLE), "console of %s: the agent of %s does not answer: %s",
-			   domain->spec->name, host->name, err.text);
+		api__send_error(client, id, STATUS(UNAVAILABLE), "console of %s: the agent of %s does not answer: %s",
+				domain->spec->name, host->name, err.text);
 		gantry__console_open__free_unpacked(c->request, NULL);
 		free(c->name);
 		free(c);
@@ -222,21 +223,21 @@ void api__on_console_data(struct api_client *client, const Gantry__ConsoleData *
 			buf_append(&c->early, data->data.data, data->data.len);
 		return;
 	}
-	send_typed(c, data->data.data, data->data.len);
-	if (rpc_conn_queued(c->conn) > LIMIT_CONSOLE_QUEUE_BYTES)
+	send_console_input(c, data->data.data, data->data.len);
+	if (rpc_conn_queued_bytes(c->conn) > LIMIT_CONSOLE_QUEUE_BYTES)
 		rpc_conn_pause_reading(client->conn, true);
 }
 
 void api__on_console_close(struct api_client *client)
 {
 	if (client->console)
-		disconnect(client->console);
+		disconnect_console(client->console);
 }
 
 void api__console_client_gone(struct api_client *client)
 {
 	if (client->console)
-		disconnect(client->console);
+		disconnect_console(client->console);
 }
 
 void api__console_end(struct api_client *client, const char *why)
@@ -244,7 +245,7 @@ void api__console_end(struct api_client *client, const char *why)
 	if (!client->console)
 		return;
 	send_closed(client->console, why);
-	disconnect(client->console);
+	disconnect_console(client->console);
 }
 
 const char *api__console_domain(const struct api_client *client)

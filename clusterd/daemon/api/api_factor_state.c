@@ -4,7 +4,7 @@
 
 #include "clusterd/daemon/api/api_internal.h"
 
-static void forget(struct api_factor_user **at)
+static void free_factor_state(struct api_factor_user **at)
 {
 	struct api_factor_user *u = *at;
 
@@ -16,7 +16,7 @@ static void forget(struct api_factor_user **at)
 void api__factors_free(struct api *api)
 {
 	while (api->factor_users)
-		forget(&api->factor_users);
+		free_factor_state(&api->factor_users);
 }
 
 struct api_factor_user *api__factor_state(struct api *api, const char *name)
@@ -24,10 +24,10 @@ struct api_factor_user *api__factor_state(struct api *api, const char *name)
 	struct api_factor_user **at = &api->factor_users;
 
 	while (*at && strcmp((*at)->name, name) != 0)
-		if (access_user(api__model(api), (*at)->name))
+		if (access_find_user(api__model(api), (*at)->name))
 			at = &(*at)->next;
 		else
-			forget(at);
+			free_factor_state(at);
 	if (!*at) {
 		*at = mem_alloc(sizeof(**at));
 		(*at)->name = str_dup(name);

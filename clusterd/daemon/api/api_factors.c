@@ -33,7 +33,7 @@ static char *take_challenge(struct api *api, const char *user)
 	return challenge;
 }
 
-static Gantry__FactorShown *shown(const Gantry__SecondFactor *f)
+static Gantry__FactorShown *factor_to_view(const Gantry__SecondFactor *f)
 {
 	Gantry__FactorShown *s = PB_NEW(Gantry__FactorShown, gantry__factor_shown__init);
 
@@ -51,9 +51,9 @@ static Gantry__FactorShown *shown(const Gantry__SecondFactor *f)
 
 /* ---- logins */
 
-void api__ask_for_factor(struct api_request *r, const Gantry__CommandResult *result)
+void api__request_second_factor(struct api_request *r, const Gantry__CommandResult *result)
 {
-	const Gantry__User *user = access_user(api__model(r->api), r->name);
+	const Gantry__User *user = access_find_user(api__model(r->api), r->name);
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	struct err err = {0};
 
@@ -63,11 +63,11 @@ void api__ask_for_factor(struct api_request *r, const Gantry__CommandResult *res
 	message.factor_needed = PB_NEW(Gantry__CtlFactorNeeded, gantry__ctl_factor_needed__init);
 	pb_set_string(&message.factor_needed->detail, result->text);
 	for (size_t i = 0; i < user->n_factors; i++)
-		PB_APPEND(message.factor_needed, factors, shown(user->factors[i]));
+		PB_APPEND(message.factor_needed, factors, factor_to_view(user->factors[i]));
 	if (new_challenge(r->api, user->name, &message.factor_needed->challenge, &err) == 0)
 		api__send(r->client, r->id, &message);
 	else
-		api__error(r->client, r->id, STATUS(FAILED), "%s", err.text);
+		api__send_error(r->client, r->id, STATUS(FAILED), "%s", err.text);
 	gantry__ctl_factor_needed__free_unpacked(message.factor_needed, NULL);
 }
 
@@ -79,8 +79,8 @@ static void count_failure(struct api_factor_user *u, uint64_t now_ms)
 					   LIMIT_TOTP_PAUSE_MAX_MS);
 }
 
-static int check_code(struct api *api, const Gantry__User *user, const char *code, Gantry__FactorUse *use,
-		      struct err *err)
+static int check_totp_code(struct api *api, const Gantry__User *user, const char *code, Gantry__FactorUse *use,
+			   struct err *err)
 {
 	struct api_factor_user *u = api__factor_state(api, user->name);
 	uint64_t now_ms = uv_now(api->loop);
@@ -95,7 +95,7 @@ static int check_code(struct api *api, const Gantry__User *user, const char *cod
 			       (unsigned)((u->retry_ms - now_ms + 999) / 1000));
 	for (size_t i = 0; i < user->n_factors; i++) {
 		use->name = user->factors[i]->name;
-		use->counter = totp_step_of(user->factors[i]->totp_secret, code, api__wall_ms());
+		use->counter = totp_match_code(user->factors[i]->totp_secret, code, api__wall_ms());
 		if (use->counter > 0 && access_factor_is_fresh(user->factors[i], use->counter)) {
 			u->failures = 0;
 			return 0;
@@ -106,8 +106,8 @@ static int check_code(struct api *api, const Gantry__User *user, const char *cod
 	return err_set(err, EACCES, used ? "this code was used already: wait for the next one" : "the code is wrong");
 }
 
-static int check_key(struct api *api, const Gantry__User *user, const Gantry__KeyResponse *key, Gantry__FactorUse *use,
-		     struct err *err)
+static int check_webauthn_key(struct api *api, const Gantry__User *user, const Gantry__KeyResponse *key,
+			      Gantry__FactorUse *use, struct err *err)
 {
 	_cleanup_free_ char *challenge = take_challenge(api, user->name);
 
@@ -133,20 +133,20 @@ static int check_key(struct api *api, const Gantry__User *user, const Gantry__Ke
 
 int api__check_factor(struct api *api, const Gantry__CtlLogin *login, Gantry__FactorUse *use, struct err *err)
 {
-	const Gantry__User *user = access_user(api__model(api), login->user);
+	const Gantry__User *user = access_find_user(api__model(api), login->user);
 
 	if (!user || user->n_factors == 0)
 		return 0;
 	if (login->key)
-		return check_key(api, user, login->key, use, err);
+		return check_webauthn_key(api, user, login->key, use, err);
 	if (*login->code)
-		return check_code(api, user, login->code, use, err);
+		return check_totp_code(api, user, login->code, use, err);
 	return err_set(err, ENOKEY, "a second factor is needed: repeat the login with 'code' or 'key'");
 }
 
 /* ---- a user's factors */
 
-static void list(struct api_client *client, uint64_t id, const Gantry__User *user)
+static void list_factors(struct api_client *client, uint64_t id, const Gantry__User *user)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 
@@ -155,13 +155,13 @@ static void list(struct api_client *client, uint64_t id, const Gantry__User *use
 	pb_set_string(&message.factors_are->user, user->name);
 	message.factors_are->oidc = *user->oidc_subject;
 	for (size_t i = 0; i < user->n_factors; i++)
-		PB_APPEND(message.factors_are, factors, shown(user->factors[i]));
+		PB_APPEND(message.factors_are, factors, factor_to_view(user->factors[i]));
 	api__send(client, id, &message);
 	gantry__ctl_factors_are__free_unpacked(message.factors_are, NULL);
 }
 
-static int offer_key(struct api *api, const char *user, const char *page, Gantry__CtlFactorOffer *offer,
-		     struct err *err)
+static int offer_webauthn_key(struct api *api, const char *user, const char *page, Gantry__CtlFactorOffer *offer,
+			      struct err *err)
 {
 	_cleanup_free_ char *origin = webauthn_origin(api__model(api), page);
 
@@ -172,22 +172,23 @@ static int offer_key(struct api *api, const char *user, const char *page, Gantry
 	return new_challenge(api, user, &offer->challenge, err);
 }
 
-static int offer(struct api_client *client, uint64_t id, const char *user, const Gantry__CtlFactors *c, struct err *err)
+static int offer_enrollment(struct api_client *client, uint64_t id, const char *user, const Gantry__CtlFactors *c,
+			    struct err *err)
 {
 	Gantry__CtlFactorOffer *body = PB_NEW(Gantry__CtlFactorOffer, gantry__ctl_factor_offer__init);
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
-	int rc = *c->origin ? offer_key(client->api, user, c->origin, body, err)
-			    : totp_offer(api__model(client->api)->state->cluster_name, user, body, err);
+	int rc = *c->origin ? offer_webauthn_key(client->api, user, c->origin, body, err)
+			    : totp_new_enrollment(api__model(client->api)->state->cluster_name, user, body, err);
 
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_FACTOR_OFFER;
 	message.factor_offer = body;
 	if (rc == 0)
-		api__send_whole(client, id, &message);
+		api__send_with_secrets(client, id, &message);
 	gantry__ctl_factor_offer__free_unpacked(body, NULL);
 	return rc;
 }
 
-static void propose(struct api_client *client, uint64_t id, Gantry__Command *command)
+static void propose_factor_command(struct api_client *client, uint64_t id, Gantry__Command *command)
 {
 	struct api_request *r = api__request_new(client, id);
 
@@ -202,7 +203,7 @@ static int register_totp(const Gantry__CtlFactors *c, Gantry__SecondFactor *f, s
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "a second factor needs 'key', or 'totp_secret' with at least 128 bits in base32");
 	pb_set_string(&f->totp_secret, c->totp_secret);
-	f->counter = totp_step_of(c->totp_secret, c->code, api__wall_ms());
+	f->counter = totp_match_code(c->totp_secret, c->code, api__wall_ms());
 	if (f->counter == 0)
 		return err_set_status(
 			err, EINVAL, STATUS(BAD_DATA),
@@ -210,7 +211,7 @@ static int register_totp(const Gantry__CtlFactors *c, Gantry__SecondFactor *f, s
 	return 0;
 }
 
-static int add(struct api_client *client, uint64_t id, char *user, const Gantry__CtlFactors *c, struct err *err)
+static int add_factor(struct api_client *client, uint64_t id, char *user, const Gantry__CtlFactors *c, struct err *err)
 {
 	const struct model *m = api__model(client->api);
 	_cleanup_free_ char *challenge = c->key ? take_challenge(client->api, user) : NULL;
@@ -220,14 +221,14 @@ static int add(struct api_client *client, uint64_t id, char *user, const Gantry_
 
 	body.user = user;
 	if (client->user)
-		body.session = access_token(m, client->token)->name;
+		body.session = access_find_token(m, client->token)->name;
 	body.factor = PB_NEW(Gantry__SecondFactor, gantry__second_factor__init);
 	pb_set_string(&body.factor->name, c->name);
 	rc = c->key ? webauthn_register(m, c->key, challenge, body.factor, err) : register_totp(c, body.factor, err);
 	command.body_case = GANTRY__COMMAND__BODY_FACTOR_ADD;
 	command.factor_add = &body;
 	if (rc == 0)
-		propose(client, id, &command);
+		propose_factor_command(client, id, &command);
 	gantry__second_factor__free_unpacked(body.factor, NULL);
 	return rc;
 }
@@ -241,14 +242,14 @@ static void delete_factors(struct api_client *client, uint64_t id, char *user, c
 	body.name = name;
 	command.body_case = GANTRY__COMMAND__BODY_FACTOR_DELETE;
 	command.factor_delete = &body;
-	propose(client, id, &command);
+	propose_factor_command(client, id, &command);
 }
 
 /* Neither a stolen API token nor a browser that was left open is enough to change the own factors. */
 static int check_request(struct api_client *client, const Gantry__User *user, const Gantry__CtlFactors *c,
 			 struct err *err)
 {
-	const Gantry__Token *token = client->user ? access_token(api__model(client->api), client->token) : NULL;
+	const Gantry__Token *token = client->user ? access_find_token(api__model(client->api), client->token) : NULL;
 
 	if (!user)
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no user '%.*s'; see 'clusterctl user list'",
@@ -267,20 +268,20 @@ static int check_request(struct api_client *client, const Gantry__User *user, co
 
 void api__on_factors(struct api_client *client, uint64_t id, const Gantry__CtlFactors *c)
 {
-	const Gantry__User *user = *c->user ? access_user(api__model(client->api), c->user) : client->user;
+	const Gantry__User *user = *c->user ? access_find_user(api__model(client->api), c->user) : client->user;
 	struct err err = {0};
 	int rc = check_request(client, user, c, &err);
 
 	if (rc == 0 && c->verb == GANTRY__FACTOR_VERB__FACTOR_VERB_OFFER)
-		rc = offer(client, id, user->name, c, &err);
+		rc = offer_enrollment(client, id, user->name, c, &err);
 	else if (rc == 0 && c->verb == GANTRY__FACTOR_VERB__FACTOR_VERB_ADD)
-		rc = add(client, id, user->name, c, &err);
+		rc = add_factor(client, id, user->name, c, &err);
 	else if (rc == 0 && c->verb == GANTRY__FACTOR_VERB__FACTOR_VERB_DELETE)
 		delete_factors(client, id, user->name, c->name);
 	else if (rc == 0)
-		list(client, id, user);
-	if (rc < 0 && err_status(&err, rc) == STATUS(PERMISSION))
+		list_factors(client, id, user);
+	if (rc < 0 && err_exit_status(&err, rc) == STATUS(PERMISSION))
 		api__audit(client, STATUS(PERMISSION), err.text);
 	if (rc < 0)
-		api__error(client, id, (Gantry__Status)err_status(&err, rc), "%s", err.text);
+		api__send_error(client, id, (Gantry__Status)err_exit_status(&err, rc), "%s", err.text);
 }

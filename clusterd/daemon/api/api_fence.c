@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/cluster/object_words.h"
+#include "lib/cluster/object_strings.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "fencing/fence_agent.h"
 #include "lib/base/log.h"
@@ -68,12 +68,12 @@ static void send_end(struct api_fence_test *t)
 	api__send(t->client, t->id, &message);
 }
 
-static void on_noted(void *data, const Gantry__CommandResult *result)
+static void on_event_logged(void *data, const Gantry__CommandResult *result)
 {
 }
 
 /* Records the test in the event history, where users look for the reason why the host was lost for a while. */
-static void note(struct api_fence_test *t, Gantry__EventSeverity severity, const char *what)
+static void log_test_event(struct api_fence_test *t, Gantry__EventSeverity severity, const char *what)
 {
 	const Gantry__FenceDevice *d = t->host->fence[t->at];
 	Gantry__Command command = GANTRY__COMMAND__INIT;
@@ -86,7 +86,7 @@ static void note(struct api_fence_test *t, Gantry__EventSeverity severity, const
 			       what);
 	command.body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
 	command.event_note = &body;
-	t->api->ops.propose(t->api->data, &command, on_noted, NULL);
+	t->api->ops.propose(t->api->data, &command, on_event_logged, NULL);
 	free(body.subject);
 	free(body.text);
 }
@@ -103,7 +103,7 @@ static void on_timer_closed(uv_handle_t *handle)
 	*at = t->next;
 	gantry__host__free_unpacked(t->host, NULL);
 	free(t);
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
 static void test_end(struct api_fence_test *t)
@@ -142,7 +142,7 @@ static bool is_watchdog(const Gantry__FenceDevice *d)
 	return !strcmp(d->agent, FENCE_WATCHDOG);
 }
 
-static void go_on(struct api_fence_test *t, enum step step)
+static void schedule_step(struct api_fence_test *t, enum step step)
 {
 	t->step = step;
 	t->step_began_ms = uv_now(t->api->loop);
@@ -152,11 +152,13 @@ static void go_on(struct api_fence_test *t, enum step step)
 static void next_device(struct api_fence_test *t)
 {
 	if (t->really && !is_watchdog(t->host->fence[t->at]))
-		note(t, t->device_failed ? GANTRY__EVENT_SEVERITY__EVENT_WARNING : GANTRY__EVENT_SEVERITY__EVENT_INFO,
-		     t->device_failed ? "failed" : "it switched the host off and on again");
+		log_test_event(t,
+			       t->device_failed ? GANTRY__EVENT_SEVERITY__EVENT_WARNING
+						: GANTRY__EVENT_SEVERITY__EVENT_INFO,
+			       t->device_failed ? "failed" : "it switched the host off and on again");
 	t->at++;
 	t->device_failed = false;
-	go_on(t, STEP_STATUS);
+	schedule_step(t, STEP_STATUS);
 }
 
 static void after_status(struct api_fence_test *t, int rc, const char *text)
@@ -169,19 +171,19 @@ static void after_status(struct api_fence_test *t, int rc, const char *text)
 	else
 		send_result(t, "status", rc == 0, text);
 	if (t->really && rc == 0 && !off)
-		go_on(t, STEP_OFF);
+		schedule_step(t, STEP_OFF);
 	else
 		next_device(t);
 }
 
-static void after_off(struct api_fence_test *t, int rc, const char *text)
+static void after_power_off(struct api_fence_test *t, int rc, const char *text)
 {
 	send_result(t, "off", rc == 0, text);
 	/* The device may have switched the host off although it reported a failure. */
-	go_on(t, rc == 0 ? STEP_SEEN : STEP_ON);
+	schedule_step(t, rc == 0 ? STEP_SEEN : STEP_ON);
 }
 
-static void after_on(struct api_fence_test *t, int rc, const char *text)
+static void after_power_on(struct api_fence_test *t, int rc, const char *text)
 {
 	t->is_off = rc != 0;
 	send_result(t, "on", rc == 0, text);
@@ -200,9 +202,9 @@ static void on_run_end(void *data, int rc, Gantry__FenceMethod confirmed_by, con
 	else if (t->step == STEP_STATUS)
 		after_status(t, rc, text);
 	else if (t->step == STEP_OFF)
-		after_off(t, rc, text);
+		after_power_off(t, rc, text);
 	else
-		after_on(t, rc, text);
+		after_power_on(t, rc, text);
 }
 
 /* Lists the domains that would be lost if the host were switched off now. */
@@ -220,12 +222,12 @@ static void list_domains(struct api *api, const char *host, struct buf *out)
 			buf_printf(out, "%s%s (on its way there)", out->len ? ", " : "", s->tasks[i]->domain_name);
 }
 
-static const char *step_word(enum step step)
+static const char *step_to_string(enum step step)
 {
-	static const char *const words[] = {
+	static const char *const names[] = {
 		[STEP_STATUS] = "status", [STEP_OFF] = "off", [STEP_SEEN] = "seen", [STEP_ON] = "on"};
 
-	return words[step];
+	return names[step];
 }
 
 /* Checks again before switching off. Returns true if the host runs domains now, or the quorum was lost. */
@@ -259,7 +261,7 @@ static void run_step(struct api_fence_test *t)
 		return;
 	}
 	if (t->step == STEP_OFF) {
-		note(t, GANTRY__EVENT_SEVERITY__EVENT_WARNING, "the host is switched off, and on again");
+		log_test_event(t, GANTRY__EVENT_SEVERITY__EVENT_WARNING, "the host is switched off, and on again");
 		t->is_off = true;
 		rc = fence_off(t->api->loop, &target, on_run_end, t, &t->run, &err);
 	} else if (t->step == STEP_ON) {
@@ -268,12 +270,12 @@ static void run_step(struct api_fence_test *t)
 		rc = fence_status(t->api->loop, &target, on_run_end, t, &t->run, &err);
 	}
 	if (rc < 0) {
-		send_result(t, step_word(t->step), false, err.text);
+		send_result(t, step_to_string(t->step), false, err.text);
 		next_device(t);
 	}
 }
 
-static void send_watchdog(struct api_fence_test *t)
+static void send_watchdog_result(struct api_fence_test *t)
 {
 	const Gantry__Host *h = model_host(t->api->ops.model(t->api->data), t->host->name);
 	bool there = h && h->watchdog[0];
@@ -289,7 +291,7 @@ static void send_watchdog(struct api_fence_test *t)
 
 /* Waits until the cluster has handled the loss of the host. If the host were switched on earlier, it would be fenced
  * while it boots. */
-static void look_whether_seen(struct api_fence_test *t)
+static void poll_host_loss_handled(struct api_fence_test *t)
 {
 	const struct model *model = t->api->ops.model(t->api->data);
 	const Gantry__Host *h = model_host(model, t->host->name);
@@ -309,7 +311,7 @@ static void look_whether_seen(struct api_fence_test *t)
 		    : held  ? "the cluster has lost it, but does not fence it: see 'clusterctl fence history'"
 		    : stays ? "it is still online: does it have another power supply?"
 			    : "the cluster has not fenced it on its own");
-	go_on(t, STEP_ON);
+	schedule_step(t, STEP_ON);
 }
 
 void api__fence_test_step(uv_timer_t *timer)
@@ -323,9 +325,9 @@ void api__fence_test_step(uv_timer_t *timer)
 		return;
 	}
 	if (is_watchdog(t->host->fence[t->at]))
-		send_watchdog(t);
+		send_watchdog_result(t);
 	else if (t->step == STEP_SEEN)
-		look_whether_seen(t);
+		poll_host_loss_handled(t);
 	else
 		run_step(t);
 }
@@ -352,7 +354,7 @@ void api__mark_fence_secrets(Gantry__Command *command)
 
 /* ---- the request */
 
-static bool is_under_way(const struct api *api, const char *host)
+static bool is_test_running(const struct api *api, const char *host)
 {
 	for (const struct api_fence_test *t = api->fence_tests; t; t = t->next)
 		if (!strcmp(t->host->name, host))
@@ -361,7 +363,7 @@ static bool is_under_way(const struct api *api, const char *host)
 }
 
 /* Returns whether the host may be switched off. If not, sends the reason to the client. */
-static bool may_switch(struct api_client *client, uint64_t id, const Gantry__Host *h)
+static bool may_power_off(struct api_client *client, uint64_t id, const Gantry__Host *h)
 {
 	struct api *api = client->api;
 	struct buf names = {0};
@@ -369,25 +371,29 @@ static bool may_switch(struct api_client *client, uint64_t id, const Gantry__Hos
 
 	list_domains(api, h->name, &names);
 	if (!strcmp(h->name, api->config.host))
-		api__error(client, id, STATUS(CONSTRAINT),
-			   "host '%s' cannot test its own fence devices, because it could not switch itself on again: "
-			   "use another host (clusterctl --host ADDRESS fence test %s --really --yes)",
-			   h->name, h->name);
+		api__send_error(
+			client, id, STATUS(CONSTRAINT),
+			"host '%s' cannot test its own fence devices, because it could not switch itself on again: "
+			"use another host (clusterctl --host ADDRESS fence test %s --really --yes)",
+			h->name, h->name);
 	else if (!api->ops.is_current(api->data))
-		api__error(client, id, STATUS(NO_QUORUM),
-			   "host %s has no quorum, and does not know which domains run on host '%s': use a host that "
-			   "has one (clusterctl --host)",
-			   api->config.host, h->name);
+		api__send_error(
+			client, id, STATUS(NO_QUORUM),
+			"host %s has no quorum, and does not know which domains run on host '%s': use a host that "
+			"has one (clusterctl --host)",
+			api->config.host, h->name);
 	else if (names.len)
-		api__error(client, id, STATUS(CONSTRAINT),
-			   "host '%s' is not switched off while it runs domains: %.300s; move them away ('clusterctl "
-			   "migrate') or shut them down first",
-			   h->name, buf_str(&names));
+		api__send_error(
+			client, id, STATUS(CONSTRAINT),
+			"host '%s' is not switched off while it runs domains: %.300s; move them away ('clusterctl "
+			"migrate') or shut them down first",
+			h->name, buf_str(&names));
 	else if (h->leftovers)
-		api__error(client, id, STATUS(CONSTRAINT),
-			   "host '%s' is not switched off while it runs %u QEMUs that the cluster does not know; see "
-			   "'clusterctl cluster verify'",
-			   h->name, h->leftovers);
+		api__send_error(
+			client, id, STATUS(CONSTRAINT),
+			"host '%s' is not switched off while it runs %u QEMUs that the cluster does not know; see "
+			"'clusterctl cluster verify'",
+			h->name, h->leftovers);
 	else
 		may = true;
 	buf_free(&names);
@@ -401,22 +407,23 @@ void api__on_fence_test(struct api_client *client, uint64_t id, const Gantry__Ct
 	struct api_fence_test *t;
 
 	if (!h) {
-		api__error(client, id, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'", request->host);
+		api__send_error(client, id, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'",
+				request->host);
 		return;
 	}
 	if (!h->n_fence) {
-		api__error(
+		api__send_error(
 			client, id, STATUS(CONSTRAINT),
 			"host '%s' has no fence device: give it one with 'clusterctl fence set %s AGENT key=value...'",
 			h->name, h->name);
 		return;
 	}
-	if (is_under_way(api, h->name)) {
-		api__error(client, id, STATUS(RETRY),
-			   "host '%s': a test of its fence devices is under way: wait for its end", h->name);
+	if (is_test_running(api, h->name)) {
+		api__send_error(client, id, STATUS(RETRY),
+				"host '%s': a test of its fence devices is under way: wait for its end", h->name);
 		return;
 	}
-	if (request->really && !may_switch(client, id, h))
+	if (request->really && !may_power_off(client, id, h))
 		return;
 	t = mem_alloc(sizeof(*t));
 	t->api = api;
@@ -428,5 +435,5 @@ void api__on_fence_test(struct api_client *client, uint64_t id, const Gantry__Ct
 	api->fence_tests = t;
 	uv_timer_init(api->loop, &t->timer);
 	t->timer.data = t;
-	go_on(t, STEP_STATUS);
+	schedule_step(t, STEP_STATUS);
 }

@@ -19,7 +19,7 @@
 #define WHOLE_MS 20000
 
 /* The host's part is done when it has `ended` and `page` is taken. */
-struct asked_host {
+struct queried_host {
 	struct api_firewall *q;
 	char *name;
 	struct rpc_conn *conn; /* NULL: closed */
@@ -34,19 +34,19 @@ struct api_firewall {
 	struct api_client *client; /* NULL: the question has ended */
 	uint64_t id, due_ms;
 	bool names_hosts; /* the client may see them */
-	Gantry__FirewallAsk *ask;
+	Gantry__FirewallRequest *request;
 	Gantry__CtlFirewallSets *status; /* either this */
 	struct firewall_flows *flows;	 /* or this */
 	char **notes;
 	size_t n_notes, n_hosts;
-	struct asked_host *hosts;
+	struct queried_host *hosts;
 	uv_timer_t timer;
 	unsigned handles; /* the timer and the open connections */
 };
 
 /* ---- the end ------------------------------------------------------------------- */
 
-static void release(struct api_firewall *q)
+static void release_query(struct api_firewall *q)
 {
 	struct api *api = q->api;
 
@@ -61,20 +61,20 @@ static void release(struct api_firewall *q)
 		free(q->notes[--q->n_notes]);
 	free(q->notes);
 	if (q->flows)
-		gantry__ctl_firewall_flows__free_unpacked(firewall_flows_end(q->flows, 0), NULL);
+		gantry__ctl_firewall_flows__free_unpacked(firewall_flows_finish(q->flows, 0), NULL);
 	gantry__ctl_firewall_sets__free_unpacked(q->status, NULL);
-	gantry__firewall_ask__free_unpacked(q->ask, NULL);
+	gantry__firewall_request__free_unpacked(q->request, NULL);
 	free(q);
 	api->pending--;
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
 static void on_timer_closed(uv_handle_t *timer)
 {
-	release(timer->data);
+	release_query(timer->data);
 }
 
-static void end_host(struct asked_host *h)
+static void close_host_query(struct queried_host *h)
 {
 	if (h->ended)
 		return;
@@ -83,21 +83,21 @@ static void end_host(struct asked_host *h)
 		rpc_conn_close(h->conn, NULL);
 }
 
-void api__firewall_drop(struct api_firewall *q)
+void api__firewall_cancel_query(struct api_firewall *q)
 {
 	if (!q)
 		return;
 	q->client->firewall = NULL;
 	q->client = NULL;
 	for (size_t i = 0; i < q->n_hosts; i++)
-		end_host(&q->hosts[i]);
+		close_host_query(&q->hosts[i]);
 	uv_close((uv_handle_t *)&q->timer, on_timer_closed);
 }
 
-static void answer(struct api_firewall *q)
+static void send_reply(struct api_firewall *q)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
-	Gantry__CtlFirewallFlows *flows = q->flows ? firewall_flows_end(TAKE_PTR(q->flows), api__wall_ms()) : NULL;
+	Gantry__CtlFirewallFlows *flows = q->flows ? firewall_flows_finish(TAKE_PTR(q->flows), api__wall_ms()) : NULL;
 	struct api_client *client = q->client;
 
 	for (size_t i = 0; i < q->n_notes; i++)
@@ -108,39 +108,39 @@ static void answer(struct api_firewall *q)
 		message.firewall_flows = flows;
 	else
 		message.firewall_sets = q->status;
-	api__firewall_drop(q);
+	api__firewall_cancel_query(q);
 	api__send(client, q->id, &message);
 	gantry__ctl_firewall_flows__free_unpacked(flows, NULL);
 }
 
 /* ---- the hosts ----------------------------------------------------------------- */
 
-static void give_up(struct asked_host *h, const char *why)
+static void fail_host_query(struct queried_host *h, const char *why)
 {
 	struct api_firewall *q = h->q;
 	_cleanup_free_ char *note = q->names_hosts ? str_printf("what %s has seen is missing: %s", h->name, why)
 						   : str_dup("what a host has seen is missing");
 
-	if (!pb_string_among(q->notes, q->n_notes, note))
+	if (!pb_strings_contain(q->notes, q->n_notes, note))
 		pb_string_append(&q->notes, &q->n_notes, note);
-	end_host(h);
+	close_host_query(h);
 }
 
-static void ask_page(struct asked_host *h, char *after)
+static void request_page(struct queried_host *h, char *after)
 {
 	Gantry__AgentMessage request = GANTRY__AGENT_MESSAGE__INIT;
-	Gantry__FirewallAsk ask = *h->q->ask;
+	Gantry__FirewallRequest query = *h->q->request;
 
-	ask.host = h->name;
-	ask.after = after;
-	request.body_case = GANTRY__AGENT_MESSAGE__BODY_FIREWALL_ASK;
-	request.firewall_ask = &ask;
+	query.host = h->name;
+	query.after = after;
+	request.body_case = GANTRY__AGENT_MESSAGE__BODY_FIREWALL_REQUEST;
+	request.firewall_request = &query;
 	h->due_ms = uv_now(h->q->api->loop) + PAGE_MS;
 	rpc_send_message(h->conn, FRAME_AGENT, &request.base);
 }
 
 /* Takes a little more of the host's page. After the whole page it asks for the next one. */
-static void take_some(struct asked_host *h)
+static void process_flow_batch(struct queried_host *h)
 {
 	const Gantry__FirewallFacts *facts = h->page->firewall_facts;
 	struct api_firewall *q = h->q;
@@ -149,7 +149,7 @@ static void take_some(struct asked_host *h)
 		const Gantry__FirewallSeen *seen = facts->domains[h->domain];
 
 		if (q->flows)
-			h->flow = firewall_flows_take(q->flows, api__model(q->api), seen, h->flow);
+			h->flow = firewall_flows_add_batch(q->flows, api__model(q->api), seen, h->flow);
 		else
 			firewall_status_count(q->status, api__model(q->api), seen);
 		if (!q->flows || h->flow == seen->n_flows) {
@@ -159,93 +159,93 @@ static void take_some(struct asked_host *h)
 		return;
 	}
 	if (!h->ended)
-		ask_page(h, facts->last);
+		request_page(h, facts->last);
 	gantry__agent_message__free_unpacked(TAKE_PTR(h->page), NULL);
 	h->domain = 0;
 }
 
-static void on_turn(uv_timer_t *timer)
+static void on_work_timer(uv_timer_t *timer)
 {
 	struct api_firewall *q = timer->data;
 	uint64_t now_ms = uv_now(q->api->loop), end_ns = uv_hrtime() + TURN_NS;
 	bool work = false, waits = false;
 
 	for (size_t i = 0; i < q->n_hosts; i++) {
-		struct asked_host *h = &q->hosts[i];
+		struct queried_host *h = &q->hosts[i];
 
 		while (h->page && uv_hrtime() < end_ns)
-			take_some(h);
+			process_flow_batch(h);
 		if (now_ms > q->due_ms && (h->page || !h->ended)) {
 			gantry__agent_message__free_unpacked(TAKE_PTR(h->page), NULL);
-			give_up(h, "there is more than can be read in time");
+			fail_host_query(h, "there is more than can be read in time");
 		} else if (!h->page && !h->ended && now_ms > h->due_ms) {
-			give_up(h, "its agent does not answer");
+			fail_host_query(h, "its agent does not answer");
 		}
 		work = work || h->page;
 		waits = waits || !h->ended;
 	}
 	/* With a time-out of 0, libuv would not read from the sockets in between. */
 	if (work || waits)
-		uv_timer_start(timer, on_turn, work ? 1 : PAGE_MS / 10, 0);
+		uv_timer_start(timer, on_work_timer, work ? 1 : PAGE_MS / 10, 0);
 	else
-		answer(q);
+		send_reply(q);
 }
 
-static void wake(struct api_firewall *q)
+static void schedule_work(struct api_firewall *q)
 {
 	if (q->client)
-		uv_timer_start(&q->timer, on_turn, 0, 0);
+		uv_timer_start(&q->timer, on_work_timer, 0, 0);
 }
 
 static void on_open(struct rpc_conn *conn, void *data)
 {
-	struct asked_host *h = data;
+	struct queried_host *h = data;
 
 	if (!h->ended)
-		ask_page(h, (char *)"");
+		request_page(h, (char *)"");
 }
 
 static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
-	struct asked_host *h = data;
+	struct queried_host *h = data;
 	Gantry__AgentMessage *m =
 		h->ended || h->page ? NULL : pb_unpack(&gantry__agent_message__descriptor, frame->len, frame->payload);
 
 	if (!m)
 		return;
 	if (m->body_case == GANTRY__AGENT_MESSAGE__BODY_ERROR)
-		give_up(h, m->error->text);
+		fail_host_query(h, m->error->text);
 	if (m->body_case == GANTRY__AGENT_MESSAGE__BODY_FIREWALL_FACTS) {
 		h->page = TAKE_PTR(m);
 		if (!*h->page->firewall_facts->last)
-			end_host(h);
+			close_host_query(h);
 	}
 	gantry__agent_message__free_unpacked(m, NULL);
-	wake(h->q);
+	schedule_work(h->q);
 }
 
 static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
-	struct asked_host *h = data;
+	struct queried_host *h = data;
 
 	h->conn = NULL;
 	if (!h->ended)
-		give_up(h, "its agent does not answer");
-	wake(h->q);
-	release(h->q);
+		fail_host_query(h, "its agent does not answer");
+	schedule_work(h->q);
+	release_query(h->q);
 }
 
-static void ask_host(struct api_firewall *q, const Gantry__Host *host)
+static void query_host(struct api_firewall *q, const Gantry__Host *host)
 {
 	static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
-	struct asked_host *h = &q->hosts[q->n_hosts++];
+	struct queried_host *h = &q->hosts[q->n_hosts++];
 	struct err err = {0};
 
-	*h = (struct asked_host){.q = q, .name = str_dup(host->name), .due_ms = uv_now(q->api->loop) + PAGE_MS};
+	*h = (struct queried_host){.q = q, .name = str_dup(host->name), .due_ms = uv_now(q->api->loop) + PAGE_MS};
 	if (host->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE)
-		give_up(h, "it is not online");
+		fail_host_query(h, "it is not online");
 	else if (api__connect_agent(q->api, host, &callbacks, h, &h->conn, &err) < 0)
-		give_up(h, err.text);
+		fail_host_query(h, err.text);
 	else
 		q->handles++;
 }
@@ -253,7 +253,7 @@ static void ask_host(struct api_firewall *q, const Gantry__Host *host)
 /* ---- the questions ------------------------------------------------------------- */
 
 /* Returns false after sending the client an error. */
-static bool has_room(struct api_client *client, uint64_t id)
+static bool admit_query(struct api_client *client, uint64_t id)
 {
 	size_t all = 0, own = 0;
 
@@ -261,14 +261,15 @@ static bool has_room(struct api_client *client, uint64_t id)
 		all += c->firewall != NULL;
 		own += c->firewall && client->user && c->name && strcmp(c->name, client->user->name) == 0;
 	}
-	if (!client->firewall && all < LIMIT_FIREWALL_QUESTIONS && own < LIMIT_FIREWALL_USER_QUESTIONS)
+	if (!client->firewall && all < LIMIT_FIREWALL_QUERIES && own < LIMIT_FIREWALL_USER_QUERIES)
 		return true;
-	api__error(client, id, STATUS(RETRY), "too many questions about the firewall wait for the hosts: try again");
+	api__send_error(client, id, STATUS(RETRY),
+			"too many questions about the firewall wait for the hosts: try again");
 	return false;
 }
 
 /* The caller gives it `status` or `flows`, and completes `ask`, before the loop continues. */
-static struct api_firewall *ask_hosts(struct api_client *client, uint64_t id)
+static struct api_firewall *query_hosts(struct api_client *client, uint64_t id)
 {
 	struct api_firewall *q = mem_alloc(sizeof(*q));
 	const struct model *m = api__model(client->api);
@@ -278,7 +279,7 @@ static struct api_firewall *ask_hosts(struct api_client *client, uint64_t id)
 	q->id = id;
 	q->due_ms = uv_now(q->api->loop) + WHOLE_MS;
 	q->names_hosts = access_sees_all(m, client->user);
-	q->ask = PB_NEW(Gantry__FirewallAsk, gantry__firewall_ask__init);
+	q->request = PB_NEW(Gantry__FirewallRequest, gantry__firewall_request__init);
 	uv_timer_init(q->api->loop, &q->timer);
 	q->timer.data = q;
 	q->handles = 1;
@@ -287,11 +288,11 @@ static struct api_firewall *ask_hosts(struct api_client *client, uint64_t id)
 	client->firewall = q;
 	for (size_t i = 0; m->state->n_firewall_sets && i < m->state->n_hosts; i++)
 		if (m->state->hosts[i]->mode != GANTRY__HOST_MODE__HOST_MODE_ASLEEP)
-			ask_host(q, m->state->hosts[i]);
+			query_host(q, m->state->hosts[i]);
 	if (!m->state->n_firewall_sets)
 		pb_string_append(&q->notes, &q->n_notes,
 				 "the hosts watch the guests' connections only while the cluster has a rule set");
-	wake(q);
+	schedule_work(q);
 	return q;
 }
 
@@ -305,8 +306,8 @@ static int on_status(struct api_client *client, uint64_t id, const Gantry__CtlFi
 	message.body_case = BODY(FIREWALL_SETS);
 	if (!c->counters || !message.firewall_sets->n_sets)
 		api__send(client, id, &message);
-	else if (has_room(client, id))
-		ask_hosts(client, id)->status = TAKE_PTR(message.firewall_sets);
+	else if (admit_query(client, id))
+		query_hosts(client, id)->status = TAKE_PTR(message.firewall_sets);
 	gantry__ctl_firewall_sets__free_unpacked(message.firewall_sets, NULL);
 	return 0;
 }
@@ -320,30 +321,30 @@ static int on_log(struct api_client *client, uint64_t id, const Gantry__CtlFirew
 	if (*c->domain && !d)
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no domain '%.200s'; see 'clusterctl list'",
 				      c->domain);
-	if (!has_room(client, id))
+	if (!admit_query(client, id))
 		return 0;
-	q = ask_hosts(client, id);
+	q = query_hosts(client, id);
 	q->flows = firewall_flows_refused(m, client->user);
-	q->ask->flows = q->ask->refused_only = true;
+	q->request->flows = q->request->refused_only = true;
 	if (d)
-		pb_string_append(&q->ask->uuids, &q->ask->n_uuids, d->spec->uuid);
+		pb_string_append(&q->request->uuids, &q->request->n_uuids, d->spec->uuid);
 	return 0;
 }
 
-static int on_try(struct api_client *client, uint64_t id, const Gantry__CtlFirewallTry *c, struct err *err)
+static int on_dry_run(struct api_client *client, uint64_t id, const Gantry__CtlFirewallTry *c, struct err *err)
 {
 	struct firewall_flows *flows;
 	struct api_firewall *q;
 	int rc;
 
-	if (!has_room(client, id))
+	if (!admit_query(client, id))
 		return 0;
 	rc = firewall_flows_changed_by(api__model(client->api), c->command, &flows, err);
 	if (rc < 0)
 		return rc;
-	q = ask_hosts(client, id);
+	q = query_hosts(client, id);
 	q->flows = flows;
-	q->ask->flows = true;
+	q->request->flows = true;
 	return 0;
 }
 
@@ -370,12 +371,12 @@ bool api__on_firewall(struct api_client *client, const Gantry__CtlMessage *m)
 	else if (m->body_case == BODY(FIREWALL_LOG))
 		rc = on_log(client, m->id, m->firewall_log, &err);
 	else if (m->body_case == BODY(FIREWALL_TRY))
-		rc = on_try(client, m->id, m->firewall_try, &err);
+		rc = on_dry_run(client, m->id, m->firewall_try, &err);
 	else if (m->body_case == BODY(FIREWALL_TEST))
 		rc = on_test(client, m->id, m->firewall_test, &err);
 	else
 		return false;
 	if (rc < 0)
-		api__error(client, m->id, (Gantry__Status)err.status, "%s", err.text);
+		api__send_error(client, m->id, (Gantry__Status)err.status, "%s", err.text);
 	return true;
 }

@@ -8,7 +8,7 @@
 #include "lib/rpc/rpc_call.h"
 
 #define CONNECT_MS 5000
-#define ANSWER_MS 60000
+#define REPLY_MS 60000
 #define VERIFY_MS 600000 /* all members read their whole audit logs */
 
 struct api_forward {
@@ -30,17 +30,18 @@ static void on_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct
 	if (f->client && reply)
 		api__send(f->client, f->id, reply);
 	else if (f->client)
-		api__error(f->client, f->id, STATUS(UNAVAILABLE),
-			   "the members keep %s, and %s does not answer (%s): try again, or ask a member (clusterctl "
-			   "--host)",
-			   f->what, f->member, err->text);
+		api__send_error(
+			f->client, f->id, STATUS(UNAVAILABLE),
+			"the members keep %s, and %s does not answer (%s): try again, or ask a member (clusterctl "
+			"--host)",
+			f->what, f->member, err->text);
 	free(f->member);
 	free(f);
 	api->pending--;
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
-static void start(struct api_client *client, const char *what, const Gantry__Host *member)
+static void start_forward(struct api_client *client, const char *what, const Gantry__Host *member)
 {
 	bool verify = client->message->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY;
 	struct api_forward *f = mem_alloc(sizeof(*f));
@@ -50,7 +51,7 @@ static void start(struct api_client *client, const char *what, const Gantry__Hos
 						 .host = member->name,
 						 .tls = api->tls,
 						 .connect_ms = CONNECT_MS,
-						 .timeout_ms = verify ? VERIFY_MS : ANSWER_MS};
+						 .timeout_ms = verify ? VERIFY_MS : REPLY_MS};
 
 	*f = (struct api_forward){
 		.api = api, .client = client, .id = client->message->id, .what = what, .member = str_dup(member->name)};
@@ -72,14 +73,14 @@ bool api__forward(struct api_client *client, const char *what)
 	for (struct api_forward *f = LIST_FIRST(&api->forwards); f; f = LIST_NEXT(f, of_api))
 		n++;
 	if (!member || !api->tls)
-		api__error(client, client->message->id, STATUS(UNAVAILABLE),
-			   "the members keep %s, and worker %s reaches none: ask a member (clusterctl --host)", what,
-			   api->config.host);
+		api__send_error(client, client->message->id, STATUS(UNAVAILABLE),
+				"the members keep %s, and worker %s reaches none: ask a member (clusterctl --host)",
+				what, api->config.host);
 	else if (n >= LIMIT_API_FORWARDS)
-		api__error(client, client->message->id, STATUS(RETRY),
-			   "%s is busy with other questions to its member: try again", api->config.host);
+		api__send_error(client, client->message->id, STATUS(RETRY),
+				"%s is busy with other questions to its member: try again", api->config.host);
 	else
-		start(client, what, member);
+		start_forward(client, what, member);
 	return true;
 }
 

@@ -19,8 +19,8 @@ struct api_host_check {
 	bool waited_for;
 };
 
-static void answer(struct api_client *client, uint64_t id, const struct api_host_check *c,
-		   const struct path_probe_result *r)
+static void send_check_result(struct api_client *client, uint64_t id, const struct api_host_check *c,
+			      const struct path_probe_result *r)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlHostChecked body = GANTRY__CTL_HOST_CHECKED__INIT;
@@ -50,40 +50,41 @@ static void on_probed(void *data, const struct path_probe_result *result)
 
 	if (c->client) {
 		c->client->host_check = NULL;
-		answer(c->client, c->id, c, result);
+		send_check_result(c->client, c->id, c, result);
 	}
 	free(c->address);
 	free(c);
 	api->pending--;
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
-void api__on_host_check(struct api_client *client, uint64_t id, const Gantry__CtlHostCheck *asked)
+void api__on_host_check(struct api_client *client, uint64_t id, const Gantry__CtlHostCheck *request)
 {
 	struct api *api = client->api;
 	struct path_probe_options options = {.udp_port = PORT_COROSYNC,
 					     .tcp_ports = {PORT_CTL, PORT_MIGRATION},
-					     .secret = asked->probe,
+					     .secret = request->probe,
 					     .timeout_ms = PROBE_MS};
 	struct api_host_check found = {.api = api, .client = client, .id = id}, *c;
 	struct err err = {0};
 
-	if (!asked->join || client->host_check) {
-		api__error(client, id, STATUS(USAGE), "a connection can check one host at a time, and has to name it");
+	if (!request->join || client->host_check) {
+		api__send_error(client, id, STATUS(USAGE),
+				"a connection can check one host at a time, and has to name it");
 		return;
 	}
 	/* Without a valid token the client learns nothing, and nothing is sent to the address that it names. */
-	if (api__join_refusal(api, asked->join, &found.waited_for, &found.refusal) == -EACCES) {
+	if (api__check_join(api, request->join, &found.waited_for, &found.refusal) == -EACCES) {
 		api__audit(client, STATUS(PERMISSION), "the join token is not valid");
 		found.waited_for = false;
-		answer(client, id, &found, NULL);
+		send_check_result(client, id, &found, NULL);
 		return;
 	}
 	c = mem_dup(&found, sizeof(found));
-	c->address = str_dup(asked->join->address);
+	c->address = str_dup(request->join->address);
 	options.peer = c->address;
 	if (path_probe_start(api->loop, &options, on_probed, c, &err) < 0) {
-		api__error(client, id, STATUS(FAILED), "%s", err.text);
+		api__send_error(client, id, STATUS(FAILED), "%s", err.text);
 		free(c->address);
 		free(c);
 		return;

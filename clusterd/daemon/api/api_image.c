@@ -1,4 +1,4 @@
-/* Reads the contents of a saved image through an agent that can access it (api_question.c): this host's agent for a
+/* Reads the contents of a saved image through an agent that can access it (api_query.c): this host's agent for a
  * shared pool, otherwise the one of the host that has the file. A client connection can read one image at a time. */
 #include <stdlib.h>
 #include <string.h>
@@ -7,7 +7,7 @@
 #include "lib/pb/pb.h"
 
 /* Parses POOL/NAME, HOST:/PATH, or /PATH for a file on this host. */
-static Gantry__SavedImage *image_of(const struct model *model, const char *own_host, const char *text)
+static Gantry__SavedImage *parse_image_location(const struct model *model, const char *own_host, const char *text)
 {
 	const char *slash = strchr(text, '/'), *colon = strstr(text, ":/");
 	Gantry__SavedImage *image;
@@ -36,7 +36,7 @@ static Gantry__SavedImage *image_of(const struct model *model, const char *own_h
 	return image;
 }
 
-static const Gantry__Host *reader_of(struct api *api, const Gantry__SavedImage *image)
+static const Gantry__Host *choose_reader_host(struct api *api, const Gantry__SavedImage *image)
 {
 	const struct model *model = api->ops.model(api->data);
 	const Gantry__Pool *pool = *image->pool ? model_pool(model, image->pool) : NULL;
@@ -47,16 +47,17 @@ static const Gantry__Host *reader_of(struct api *api, const Gantry__SavedImage *
 void api__on_image_read(struct api_client *client, uint64_t id, const Gantry__CtlImageRead *read)
 {
 	struct api *api = client->api;
-	Gantry__SavedImage *image = image_of(api->ops.model(api->data), api->config.host, read->image);
-	const Gantry__Host *host = image ? reader_of(api, image) : NULL;
+	Gantry__SavedImage *image = parse_image_location(api->ops.model(api->data), api->config.host, read->image);
+	const Gantry__Host *host = image ? choose_reader_host(api, image) : NULL;
 	Gantry__AgentMessage *request;
 
 	if (!host || client->image) {
-		api__error(client, id, host ? STATUS(EXISTS) : STATUS(NO_SUCH),
-			   host ? "this connection reads an image already"
-				: "'%s' is no image: POOL/NAME, HOST:/PATH, or /PATH on this host; see 'clusterctl "
-				  "image list'",
-			   read->image);
+		api__send_error(
+			client, id, host ? STATUS(EXISTS) : STATUS(NO_SUCH),
+			host ? "this connection reads an image already"
+			     : "'%s' is no image: POOL/NAME, HOST:/PATH, or /PATH on this host; see 'clusterctl "
+			       "image list'",
+			read->image);
 		if (image)
 			gantry__saved_image__free_unpacked(image, NULL);
 		return;
@@ -66,5 +67,5 @@ void api__on_image_read(struct api_client *client, uint64_t id, const Gantry__Ct
 	request->image_read = PB_NEW(Gantry__ImageRead, gantry__image_read__init);
 	request->image_read->image = image;
 	request->image_read->whole = read->whole;
-	api__ask_agent(client, &client->image, id, host, request, str_dup(image->place));
+	api__query_agent(client, &client->image, id, host, request, str_dup(image->place));
 }

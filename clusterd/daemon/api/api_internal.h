@@ -1,20 +1,20 @@
 /* The internal interface of the API, for the api*.c files only:
  *   api.c           listeners, clients, which requests a peer may send
  *   api_access.c    which requests users other than root may send
- *   api_strangers.c limits for such users; ends what they have open when their token or right ends
+ *   api_client_limits.c limits for such users; ends what they have open when their token or right ends
  *   api_login.c     exchanges a password for a token
  *   api_factors.c   second factors: one-time codes and security keys
  *   api_oidc.c      logins at the OpenID provider
  *   api_audit.c     who has sent a request; entries and queries of the audit log
  *   api_propose.c   commands of clients: which are allowed, what clusterd adds to them
  *   api_users.c     who the client is; passwords and tokens for clients that cannot hash them
- *   api_clone.c     whether the pools have room for full clones
+ *   api_clone.c     whether the pools have capacity for full clones
  *   api_read.c      status and model; secrets only of the requested domain
  *   api_client.c    replies; api_request.c: commands on their way through the log
  *   api_forward.c   on a worker: passes on questions that only a member can answer
  *   api_watch.c     sends tasks and events whenever they change
  *   api_console.c   relays a console to the agent of the domain's host
- *   api_question.c  requests to an agent
+ *   api_query.c  requests to an agent
  *   api_image.c     the contents of a saved image
  *   api_transfer.c  uploads and exports of volumes; spool.c has their files
  *   api_pool.c      whether a host can use a pool
@@ -82,7 +82,7 @@ struct api_hashing;
 struct api_check;
 struct api_host_check;
 struct api_notify_test;
-struct api_question;
+struct api_query;
 struct api_repository;
 struct api_transfers;
 struct api_usage;
@@ -92,7 +92,7 @@ struct api_client {
 	struct api *api;
 	struct rpc_conn *conn;
 	bool remote, closing;
-	bool stranger;			   /* a user of this host other than root and clusterd's own */
+	bool unprivileged;		   /* a user of this host other than root and clusterd's own */
 	const Gantry__User *user;	   /* the user of the current request; NULL: root */
 	uid_t uid;			   /* of a client on the unix socket */
 	const Gantry__CtlMessage *message; /* the current request; NULL between requests */
@@ -112,7 +112,7 @@ struct api_client {
 	size_t n_held;
 	struct api_console *console;
 	struct api_host_check *host_check;
-	struct api_question *image, *guest_command, *pool, *network;
+	struct api_query *image, *guest_command, *pool, *network;
 	struct api_repository *repository;
 	struct api_notify_test *notify_test;
 	struct api_firewall *firewall;
@@ -139,7 +139,7 @@ struct api {
 	struct hidden_tpm_key tpm_keys[HIDDEN_TPM_KEYS]; /* api_tpm_keys.c; the oldest is replaced */
 	size_t n_tpm_keys;
 	struct api_hashing *hashing; /* api_users.c; the first one is in the thread pool */
-	size_t n_audit_questions;
+	size_t n_audit_queries;
 	LIST_HEAD(, api_request) requests; /* those that are left when the API ends get a NULL as their `api` */
 	bool join_running;
 	struct api_fence_test *fence_tests;
@@ -158,7 +158,7 @@ struct api {
 	uv_timer_t timer; /* used by api_ca_key.c; closed last */
 	struct rpc_call *key_call;
 	char *key_host; /* the server of key_call */
-	size_t key_asked;
+	size_t key_requested;
 	void (*on_closed)(void *data);
 	void *closed_data;
 };
@@ -187,7 +187,7 @@ void api__forwards_client_gone(struct api_client *client);
 
 /* ---- api_tpm_keys.c */
 /* Notes the key for a restore that this client may ask for next. */
-void api__tpm_key_note(struct api *api, const Gantry__Backup *backup);
+void api__tpm_key_remember(struct api *api, const Gantry__Backup *backup);
 /* Gives the specifications in a command the keys of their TPMs. -EIO: there are no random numbers. */
 int api__tpm_keys_fill(struct api *api, Gantry__Command *command);
 
@@ -197,19 +197,19 @@ void api__on_factors(struct api_client *client, uint64_t id, const Gantry__CtlFa
  * has none. -ENOKEY: the login has no code or key; -EACCES: it is wrong. */
 int api__check_factor(struct api *api, const Gantry__CtlLogin *login, Gantry__FactorUse *use, struct err *err);
 /* An api_request.then after -ENOKEY: sends the factors of the user r->name, and a challenge. */
-void api__ask_for_factor(struct api_request *r, const Gantry__CommandResult *result);
+void api__request_second_factor(struct api_request *r, const Gantry__CommandResult *result);
 
 /* ---- api_peers.c */
-void api__on_peer_allow(struct api_client *client, uint64_t id, const Gantry__CtlPeerAllow *asked);
+void api__on_peer_allow(struct api_client *client, uint64_t id, const Gantry__CtlPeerAllow *requested);
 void api__on_peer_call(struct api_client *client, uint64_t id, const Gantry__CtlPeerCall *call);
 /* Checks a migration of the domain to another cluster. */
 void api__on_peer_check(struct api_client *client, uint64_t id, const Gantry__Domain *d,
-			const Gantry__CtlMigrateCheck *asked);
+			const Gantry__CtlMigrateCheck *requested);
 
 /* ---- api_oidc.c */
 /* Handles a login through the OpenID provider. origin: the client's address, for the limits. */
-void api__on_oidc_login(struct api_client *client, uint64_t id, const Gantry__OidcLogin *asked, const char *origin);
-void api__on_oidc_ask(struct api_client *client, uint64_t id, const Gantry__CtlOidcAsk *ask);
+void api__on_oidc_login(struct api_client *client, uint64_t id, const Gantry__OidcLogin *requested, const char *origin);
+void api__on_oidc_request(struct api_client *client, uint64_t id, const Gantry__CtlOidcRequest *query);
 /* Ends all requests to the provider. */
 void api__oidc_close(struct api *api);
 
@@ -217,7 +217,7 @@ void api__oidc_close(struct api *api);
 /* Returns false if the request is not about the firewall. */
 bool api__on_firewall(struct api_client *client, const Gantry__CtlMessage *m);
 /* Ends a question without an answer. NULL is allowed. */
-void api__firewall_drop(struct api_firewall *q);
+void api__firewall_cancel_query(struct api_firewall *q);
 
 /* ---- api_transfer.c */
 void api__transfers_start(struct api *api);
@@ -226,24 +226,24 @@ void api__transfers_close(struct api *api);
 /* Returns false if the request is not about a transfer. */
 bool api__on_transfer(struct api_client *client, const Gantry__CtlMessage *m);
 /* If this is the command of a transfer, lets the transfer have its result. */
-void api__transfer_follow(struct api_request *r, const Gantry__Command *command);
+void api__transfer_track_command(struct api_request *r, const Gantry__Command *command);
 /* Continues with the transfers whose tasks have ended. */
-void api__transfers_review(struct api *api);
+void api__transfers_poll(struct api *api);
 void api__transfers_client_gone(struct api_client *client);
 
 /* ---- api_audit.c */
 /* Returns who has sent the client's current request. Work that goes on later has to keep this. Owner: caller. */
-Gantry__Actor *api__actor(const struct api_client *client);
+Gantry__Actor *api__request_actor(const struct api_client *client);
 /* Sets the command's `by`, which it borrows, and its `object`, which the caller frees. */
-void api__sign(const struct api_request *r, Gantry__Command *command);
+void api__set_command_actor(const struct api_request *r, Gantry__Command *command);
 /* Records the client's current request. */
 void api__audit(struct api_client *client, Gantry__Status status, const char *why);
 /* Records a request that was received earlier. */
-void api__audit_later(struct api *api, const Gantry__Actor *by, const Gantry__CtlMessage *m, Gantry__Status status,
-		      const char *why);
+void api__audit_deferred(struct api *api, const Gantry__Actor *by, const Gantry__CtlMessage *m, Gantry__Status status,
+			 const char *why);
 /* Records the client's current request by these words, for a request that does not name its object. */
-void api__audit_as(struct api_client *client, const char *action, const char *object, Gantry__Status status,
-		   const char *why);
+void api__audit_action(struct api_client *client, const char *action, const char *object, Gantry__Status status,
+		       const char *why);
 /* Records the current request if it is worth an entry, after its rights were checked. refusal NULL: it is allowed. */
 void api__audit_checked(struct api_client *client, const struct err *refusal);
 /* Records a client's command if it has ended without reaching the replicated log. */
@@ -256,11 +256,11 @@ void api__audit_login(struct api *api, const Gantry__Actor *from, const char *us
 /* ---- the other files */
 /* Returns whether the client may send this request; if not, sends it the reason. Sets client->user, and replaces
  * names of domains by uuids. */
-bool api__may(struct api_client *client, Gantry__CtlMessage *m);
+bool api__authorize(struct api_client *client, Gantry__CtlMessage *m);
 /* Sets the limits of a new client, or client->refusal. */
-void api__admit(struct api_client *client);
+void api__admit_client(struct api_client *client);
 /* Stores the valid token with this hash as the client's. */
-void api__token_shown(struct api_client *client, const char *hash);
+void api__set_client_token(struct api_client *client, const char *hash);
 void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogin *login);
 /* Ends all logins that wait for PAM or for their refusal. */
 void api__logins_close(struct api *api);
@@ -273,35 +273,35 @@ void api__send_token(struct api_request *r, const Gantry__CommandResult *result)
 bool api__on_users(struct api_client *client, const Gantry__CtlMessage *m);
 /* Marks the secret parameters of fence devices in a command, whether or not the client has. command may be NULL. */
 void api__mark_fence_secrets(Gantry__Command *command);
-/* Returns -ENOSPC with a text if the pools have no room for these clones. */
-int api__clone_room(const struct api *api, const Gantry__CmdDomainClone *c, struct err *err);
+/* Returns -ENOSPC with a text if the pools have no capacity for these clones. */
+int api__check_clone_space(const struct api *api, const Gantry__CmdDomainClone *c, struct err *err);
 void api__on_status(struct api_client *client, uint64_t id);
-void api__on_model(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request);
+void api__on_model_request(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request);
 void api__on_watch_task(struct api_client *client, uint64_t id, uint64_t task_id);
 void api__on_watch_events(struct api_client *client, uint64_t id, const Gantry__CtlWatchEvents *request);
-void api__watches_review(struct api_client *client);
-void api__on_token(struct api_client *client, uint64_t id);
+void api__watches_update(struct api_client *client);
+void api__on_join_token(struct api_client *client, uint64_t id);
 void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin *join);
 /* Returns 0 if the host may join. -EACCES: its token is not valid; -EINVAL: its name or address is invalid; -EEXIST:
  * one of them is in use; -ENOTSUP: its release does not fit; -EPERM: this host is a worker; -EAGAIN: this host is in no
  * cluster yet. *ret_waited_for: the host was accepted before, and has not joined yet. */
-int api__join_refusal(struct api *api, const Gantry__CtlJoin *join, bool *ret_waited_for, struct err *err);
-void api__on_host_check(struct api_client *client, uint64_t id, const Gantry__CtlHostCheck *asked);
+int api__check_join(struct api *api, const Gantry__CtlJoin *join, bool *ret_waited_for, struct err *err);
+void api__on_host_check(struct api_client *client, uint64_t id, const Gantry__CtlHostCheck *requested);
 void api__host_check_client_gone(struct api_client *client);
 void api__on_member_files(struct api_client *client, uint64_t id);
 /* Returns true, after sending an error, if this host or the client is a worker and the request is not for workers. */
 bool api__refuse_worker(struct api_client *client, const Gantry__CtlMessage *m);
 /* Returns the host whose clusterd requests this connection, or NULL after sending an error. */
-const Gantry__Host *api__link_host(struct api_client *client, uint64_t id, const Gantry__CtlLink *link);
+const Gantry__Host *api__link_peer_host(struct api_client *client, uint64_t id, const Gantry__CtlLink *link);
 void api__on_ca_key(struct api_client *client, uint64_t id);
 /* Requests the CA's key from other members until this host has it. */
-void api__seek_ca_key(struct api *api);
-void api__on_membership_check(struct api_client *client, uint64_t id, const Gantry__CtlMembershipCheck *ask);
+void api__fetch_ca_key(struct api *api);
+void api__on_membership_check(struct api_client *client, uint64_t id, const Gantry__CtlMembershipCheck *query);
 void api__on_recover(struct api_client *client, uint64_t id, const Gantry__CtlRecover *request);
 void api__on_backup(struct api_client *client, uint64_t id, const Gantry__CtlBackup *request);
 void api__backup_drop(struct api_client *client);
 void api__on_what_if(struct api_client *client, uint64_t id, const Gantry__CtlWhatIf *request);
-void api__on_plan_ask(struct api_client *client, uint64_t id, const Gantry__CtlPlanAsk *request);
+void api__on_plan_request(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request);
 void api__on_usage(struct api_client *client, const Gantry__CtlMessage *m);
 void api__usage_client_gone(struct api_client *client);
 void api__on_fence_test(struct api_client *client, uint64_t id, const Gantry__CtlFenceTest *request);
@@ -310,8 +310,8 @@ void api__fence_tests_client_gone(struct api_client *client);
 void api__fence_tests_close(struct api *api);
 void api__on_notify_test(struct api_client *client, uint64_t id, const Gantry__CtlNotifyTest *request);
 /* The client is gone. NULL is allowed. */
-void api__notify_test_drop(struct api_notify_test *t);
-void api__on_migrate_check(struct api_client *client, uint64_t id, const Gantry__CtlMigrateCheck *asked);
+void api__notify_test_cancel(struct api_notify_test *t);
+void api__on_migrate_check(struct api_client *client, uint64_t id, const Gantry__CtlMigrateCheck *requested);
 void api__on_cpu_baseline(struct api_client *client, uint64_t id);
 void api__checks_client_gone(struct api_client *client);
 void api__checks_close(struct api *api);
@@ -324,26 +324,26 @@ void api__console_end(struct api_client *client, const char *why);
 const char *api__console_domain(const struct api_client *client);
 void api__on_image_read(struct api_client *client, uint64_t id, const Gantry__CtlImageRead *request);
 void api__on_pool_check(struct api_client *client, uint64_t id, const Gantry__PoolCheck *check);
-void api__on_repository_ask(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryAsk *ask);
+void api__on_repository_request(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryRequest *query);
 /* Call this when the client's connection has sent its queue: reads the answers again. */
 void api__repository_client_drained(struct api_client *client);
 /* The client is gone. NULL is allowed. */
-void api__repository_drop(struct api_repository *q);
+void api__repository_cancel_query(struct api_repository *q);
 void api__on_network_check(struct api_client *client, uint64_t id, const Gantry__NetworkCheck *check);
-void api__on_domain_act(struct api_client *client, uint64_t id, const Gantry__DomainAct *act);
-void api__on_domain_act_more(struct api_client *client);
+void api__on_guest_command(struct api_client *client, uint64_t id, const Gantry__DomainAct *act);
+void api__on_guest_command_data(struct api_client *client);
 /* Sends a request to the agent of a host, and passes answers and errors on to the client. *at points to the question
  * until it has ended. Takes ownership of request and about, which names the object in error messages. */
-void api__ask_agent(struct api_client *client, struct api_question **at, uint64_t id, const Gantry__Host *host,
-		    Gantry__AgentMessage *request, char *about);
+void api__query_agent(struct api_client *client, struct api_query **at, uint64_t id, const Gantry__Host *host,
+		      Gantry__AgentMessage *request, char *about);
 /* Sends another message to the same agent. Does nothing if the question has ended or is NULL. */
-void api__question_more(struct api_question *q, const Gantry__AgentMessage *m);
+void api__query_send_more(struct api_query *q, const Gantry__AgentMessage *m);
 /* Cancels a question whose answer is not needed any more. q may be NULL. */
-void api__question_drop(struct api_question *q);
+void api__query_cancel(struct api_query *q);
 /* Cancels a question and sends the client the reason. q may be NULL. */
-void api__question_end(struct api_question *q, const char *why);
+void api__query_fail(struct api_query *q, const char *why);
 /* Returns the guest command, or NULL if the question is something else or NULL. */
-const Gantry__DomainAct *api__question_act(const struct api_question *q);
+const Gantry__DomainAct *api__query_guest_command(const struct api_query *q);
 /* Connects to a host's agent: through its socket on this host, over TLS otherwise. -ENOENT: this host has no
  * certificate yet. Also fails like rpc_connect_unix() or rpc_connect_tls(). */
 int api__connect_agent(struct api *api, const Gantry__Host *host, const struct rpc_callbacks *callbacks, void *data,
@@ -355,21 +355,21 @@ void api__console_client_drained(struct api_client *client);
 /* Sends a message without the secrets in it (lib/pb/secrets.h). */
 void api__send(struct api_client *client, uint64_t id, Gantry__CtlMessage *message);
 /* Sends a message with its secrets. Use this only for secrets that the client has requested explicitly. */
-void api__send_whole(struct api_client *client, uint64_t id, Gantry__CtlMessage *message);
-void api__error(struct api_client *client, uint64_t id, Gantry__Status status, const char *fmt, ...)
+void api__send_with_secrets(struct api_client *client, uint64_t id, Gantry__CtlMessage *message);
+void api__send_error(struct api_client *client, uint64_t id, Gantry__Status status, const char *fmt, ...)
 	__attribute__((format(printf, 4, 5)));
 /* Frees the API if it is closing and all its parts have ended. Call this when a part has ended. */
-void api__maybe_closed(struct api *api);
+void api__finish_close_if_idle(struct api *api);
 uint64_t api__wall_ms(void);
 /* Call this when a client needs the reports of all hosts. Returns whether they are here. */
-bool api__want_soft(struct api *api);
+bool api__want_host_reports(struct api *api);
 
 /* ---- api_request.c */
 /* Creates a request for a proposal. Returns NULL if the client has too many, after sending it an error. */
 struct api_request *api__request_new(struct api_client *client, uint64_t id);
 /* The same for a request that was received earlier. Copies `by`. Returns NULL, after replying with STATUS_RETRY, if the
  * client has LIMIT_API_REQUESTS. */
-struct api_request *api__request_later(struct api_client *client, uint64_t id, const Gantry__Actor *by);
+struct api_request *api__request_new_deferred(struct api_client *client, uint64_t id, const Gantry__Actor *by);
 /* Ends a request that was answered without a proposal. */
 void api__request_free(struct api_request *r);
 /* Proposes the command, and sends the result to the client if it is still connected. */
@@ -377,7 +377,7 @@ void api__propose(struct api_request *r, Gantry__Command *command);
 /* Ends the request with this result, without proposing anything. */
 void api__refuse(struct api_request *r, Gantry__Status status, const char *text);
 /* Sends the result to the client, which has to be connected. */
-void api__answer_result(struct api_request *r, const Gantry__CommandResult *result);
+void api__send_result(struct api_request *r, const Gantry__CommandResult *result);
 /* A proposal_cb for an api_request: sends the result to the client if it is still connected. */
 void api__on_result(void *data, const Gantry__CommandResult *result);
 

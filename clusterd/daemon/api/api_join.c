@@ -3,7 +3,7 @@
  *   2. HOST_ADMIT is committed: the host is in the model as JOINING, without a vote. Every member rewrites
  *      corosync.conf and reloads it.
  *   3. The host receives certificate, CA, corosync.conf, authkey and node id, and starts corosync and clusterd.
- *   4. The leader sees that the host is a member with a complete log, and proposes HOST_ADD (node_lead.c). Now the
+ *   4. The leader sees that the host is a member with a complete log, and proposes HOST_ADD (node_leader.c). Now the
  *      host has a vote.
  * If the host replaces a dead one of the same name (`replace`), that one is removed between steps 1 and 2.
  * A worker gets its file (worker_file.h) in place of corosync's, and is online once it follows a member. */
@@ -49,7 +49,7 @@ static int read_ca(struct api *api, struct buf *cert, struct buf *key, struct er
 	return rc;
 }
 
-void api__on_token(struct api_client *client, uint64_t id)
+void api__on_join_token(struct api_client *client, uint64_t id)
 {
 	struct api *api = client->api;
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
@@ -67,7 +67,7 @@ void api__on_token(struct api_client *client, uint64_t id)
 	buf_free(&cert);
 	buf_free(&key);
 	if (rc < 0) {
-		api__error(client, id, err_status(&err, rc), "%s", err.text);
+		api__send_error(client, id, err_exit_status(&err, rc), "%s", err.text);
 		return;
 	}
 	snprintf(token, sizeof(token), "%s.%s", fingerprint, secret);
@@ -92,8 +92,8 @@ static Gantry__Host *waiting_host(const struct model *model, const Gantry__CtlJo
 }
 
 /* Returns 0 if the new host may replace the host that has its name, otherwise an error with the remedy. */
-static int check_taken(const struct model *model, const Gantry__CtlJoin *join, const Gantry__Host *host,
-		       struct err *err)
+static int check_name_taken(const struct model *model, const Gantry__CtlJoin *join, const Gantry__Host *host,
+			    struct err *err)
 {
 	struct buf lost = {0};
 	bool dead = host->state == GANTRY__HOST_STATE__HOST_STATE_DEAD;
@@ -107,7 +107,7 @@ static int check_taken(const struct model *model, const Gantry__CtlJoin *join, c
 			"first ('clusterctl host delete %s'); if this is its machine, installed anew, say there that "
 			"it is off ('clusterctl fence confirm %s --yes') and join with --replace",
 			host->name, host->name, host->name);
-	if (model_host_has_alone(model, host->name, &lost))
+	if (model_host_has_unique_data(model, host->name, &lost))
 		err_set_status(err, EEXIST, STATUS(EXISTS),
 			       "a host %s is in the cluster already, and dead: --replace takes its place; what it "
 			       "alone had is forgotten then: %s",
@@ -122,7 +122,7 @@ static int check_taken(const struct model *model, const Gantry__CtlJoin *join, c
 }
 
 /* A token is FINGERPRINT.SECRET. */
-static const char *secret_of(const Gantry__CtlJoin *join)
+static const char *token_secret(const Gantry__CtlJoin *join)
 {
 	const char *dot = strrchr(join->token, '.');
 
@@ -142,24 +142,25 @@ static int check_join(struct api *api, const Gantry__CtlJoin *join, struct err *
 		return err_set_status(err, EAGAIN, STATUS(UNAVAILABLE),
 				      "host %s is in no cluster yet: run 'clusterctl cluster init' there first",
 				      api->config.host);
-	if (join_tokens_check(&api->tokens, secret_of(join), join->name, time(NULL), err) < 0) {
+	if (join_tokens_check(&api->tokens, token_secret(join), join->name, time(NULL), err) < 0) {
 		err->status = STATUS(PERMISSION);
 		return -EACCES;
 	}
-	if (!pki_host_name_ok(join->name))
+	if (!pki_host_name_is_valid(join->name))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "'%s' is no name for a host: use letters, digits, '-', '.', '_'", join->name);
 	if (!join->address[0] || strspn(join->address, "0123456789abcdefABCDEF.:") != strlen(join->address))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "host %s: '%s' is not an IP address", join->name,
 				      join->address);
-	if (join->level < model_level(model))
+	if (join->level < model_feature_level(model))
 		return err_set_status(err, ENOTSUP, STATUS(CONSTRAINT),
 				      "host %s runs %s, and this cluster is at %s: install that release there first",
-				      join->name, level_release(join->level), level_release(model_level(model)));
+				      join->name, feature_level_first_release(join->level),
+				      feature_level_first_release(model_feature_level(model)));
 	if (waiting_host(model, join))
 		return 0;
 	same = model_host(model, join->name);
-	if (same && check_taken(model, join, same, err) < 0)
+	if (same && check_name_taken(model, join, same, err) < 0)
 		return -EEXIST;
 	for (size_t i = 0; i < model->state->n_hosts; i++)
 		if (model->state->hosts[i] != same && !strcmp(model->state->hosts[i]->address, join->address))
@@ -168,14 +169,14 @@ static int check_join(struct api *api, const Gantry__CtlJoin *join, struct err *
 	return 0;
 }
 
-int api__join_refusal(struct api *api, const Gantry__CtlJoin *join, bool *ret_waited_for, struct err *err)
+int api__check_join(struct api *api, const Gantry__CtlJoin *join, bool *ret_waited_for, struct err *err)
 {
 	*ret_waited_for = waiting_host(api->ops.model(api->data), join) != NULL;
 	return check_join(api, join, err);
 }
 
 /* Adds certificate, CA and authkey to the answer. corosync.conf is added when the host is in the model. */
-static int prepare_answer(struct api *api, const Gantry__CtlJoin *join, Gantry__CtlJoined *joined, struct err *err)
+static int prepare_reply(struct api *api, const Gantry__CtlJoin *join, Gantry__CtlJoined *joined, struct err *err)
 {
 	const Gantry__ClusterModel *s = api->ops.model(api->data)->state;
 	struct buf ca = {0}, key = {0}, cert = {0}, authkey = {0};
@@ -235,25 +236,25 @@ void api__on_member_files(struct api_client *client, uint64_t id)
 	struct err err = {0};
 
 	if (!host || !derived_is_member(host) || !api->ops.is_current(api->data)) {
-		api__error(client, id, STATUS(UNAVAILABLE), "host %s has no quorum, or the asking host is no member",
-			   api->config.host);
+		api__send_error(client, id, STATUS(UNAVAILABLE),
+				"host %s has no quorum, or the asking host is no member", api->config.host);
 		return;
 	}
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_JOINED;
 	message.joined = PB_NEW(Gantry__CtlJoined, gantry__ctl_joined__init);
 	if (add_members(api, host, message.joined, &err) < 0 ||
 	    read_file(api->config.corosync_authkey, AUTHKEY_MAX, &authkey, &err) < 0) {
-		api__error(client, id, STATUS(FAILED), "host %s: %s", api->config.host, err.text);
+		api__send_error(client, id, STATUS(FAILED), "host %s: %s", api->config.host, err.text);
 	} else {
 		log_notice("host %s is promoted, and has received corosync's key", host->name);
 		pb_set_bytes(&message.joined->authkey, authkey.data, authkey.len);
-		api__send_whole(client, id, &message);
+		api__send_with_secrets(client, id, &message);
 	}
 	buf_free(&authkey);
 	gantry__ctl_joined__free_unpacked(message.joined, NULL);
 }
 
-static void admitted(struct api_request *r, const Gantry__CommandResult *result)
+static void on_host_admitted(struct api_request *r, const Gantry__CommandResult *result)
 {
 	struct api *api = r->api;
 	const struct model *model = api->ops.model(api->data);
@@ -265,12 +266,13 @@ static void admitted(struct api_request *r, const Gantry__CommandResult *result)
 	api->join_running = false;
 	if (result->status != STATUS(OK)) {
 		if (r->client)
-			api__error(r->client, r->id, result->status, "%s", result->text);
+			api__send_error(r->client, r->id, result->status, "%s", result->text);
 		return;
 	}
 	if (!host) {
 		if (r->client)
-			api__error(r->client, r->id, STATUS(FAILED), "host %s was removed while it joined", r->name);
+			api__send_error(r->client, r->id, STATUS(FAILED), "host %s was removed while it joined",
+					r->name);
 		return;
 	}
 	rc = add_members(api, host, r->joined, &err);
@@ -278,7 +280,7 @@ static void admitted(struct api_request *r, const Gantry__CommandResult *result)
 		rc = join_tokens_use(&api->tokens, r->secret, r->name, &err);
 	if (rc < 0) {
 		if (r->client)
-			api__error(r->client, r->id, STATUS(FAILED), "%s", err.text);
+			api__send_error(r->client, r->id, STATUS(FAILED), "%s", err.text);
 		return;
 	}
 	log_notice("host %s (%s) was let in as node %u", host->name, host->address, host->node_id);
@@ -289,26 +291,26 @@ static void admitted(struct api_request *r, const Gantry__CommandResult *result)
 		api__send(r->client, r->id, &message);
 }
 
-static void admit(struct api_request *r)
+static void admit_host(struct api_request *r)
 {
 	struct api *api = r->api;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdHostAdmit admit = GANTRY__CMD_HOST_ADMIT__INIT;
+	Gantry__CmdHostAdmit admit_host = GANTRY__CMD_HOST_ADMIT__INIT;
 	Gantry__Host host = GANTRY__HOST__INIT;
 
-	host.node_id = model_free_node_id(api->ops.model(api->data));
+	host.node_id = model_next_node_id(api->ops.model(api->data));
 	host.name = r->name;
 	host.address = r->address;
 	host.worker = r->worker;
 	host.state = GANTRY__HOST_STATE__HOST_STATE_JOINING;
-	admit.host = &host;
+	admit_host.host = &host;
 	command.body_case = GANTRY__COMMAND__BODY_HOST_ADMIT;
-	command.host_admit = &admit;
+	command.host_admit = &admit_host;
 	api__propose(r, &command);
 }
 
 /* Repeats the answer for a host that was accepted before. */
-static void answer_again(struct api_request *r, const Gantry__CtlJoin *join)
+static void resend_join_reply(struct api_request *r, const Gantry__CtlJoin *join)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdEventNote note = GANTRY__CMD_EVENT_NOTE__INIT;
@@ -326,15 +328,16 @@ static void answer_again(struct api_request *r, const Gantry__CtlJoin *join)
 
 /* Continues when the dead host was removed. If the client has disconnected, the new host is not added; it can repeat
  * its request, as the name is free now. */
-static void replaced(struct api_request *old, const Gantry__CommandResult *result)
+static void on_old_host_removed(struct api_request *old, const Gantry__CommandResult *result)
 {
-	struct api_request *r =
-		result->status == STATUS(OK) && old->client ? api__request_later(old->client, old->id, old->by) : NULL;
+	struct api_request *r = result->status == STATUS(OK) && old->client
+					? api__request_new_deferred(old->client, old->id, old->by)
+					: NULL;
 
 	if (!r) {
 		old->api->join_running = false;
 		if (result->status != STATUS(OK) && old->client)
-			api__error(old->client, old->id, result->status, "%s", result->text);
+			api__send_error(old->client, old->id, result->status, "%s", result->text);
 		return;
 	}
 	r->joined = TAKE_PTR(old->joined);
@@ -342,11 +345,11 @@ static void replaced(struct api_request *old, const Gantry__CommandResult *resul
 	r->name = TAKE_PTR(old->name);
 	r->address = TAKE_PTR(old->address);
 	r->worker = old->worker;
-	r->then = admitted;
-	admit(r);
+	r->then = on_host_admitted;
+	admit_host(r);
 }
 
-static void replace(struct api_request *r, const Gantry__Host *dead)
+static void replace_dead_host(struct api_request *r, const Gantry__Host *dead)
 {
 	const struct model *model = r->api->ops.model(r->api->data);
 	Gantry__Command command = GANTRY__COMMAND__INIT;
@@ -356,14 +359,14 @@ static void replace(struct api_request *r, const Gantry__Host *dead)
 
 	remove.name = dead->name;
 	remove.node_id = dead->node_id;
-	remove.lost = model_host_has_alone(model, dead->name, &lost);
+	remove.lost = model_host_has_unique_data(model, dead->name, &lost);
 	buf_free(&lost);
 	command.body_case = GANTRY__COMMAND__BODY_HOST_REMOVE;
 	command.host_remove = &remove;
-	r->then = replaced;
+	r->then = on_old_host_removed;
 	/* The command takes away a vote as soon as it is in the log, even if the model then refuses it. */
-	if (model_check(model, &command, &err) < 0)
-		api__refuse(r, err_status(&err, -EINVAL), err.text);
+	if (model_dry_run(model, &command, &err) < 0)
+		api__refuse(r, err_exit_status(&err, -EINVAL), err.text);
 	else
 		api__propose(r, &command);
 }
@@ -379,7 +382,7 @@ void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin 
 
 	/* Only one host can join at a time, because two would get the same node id. */
 	if (api->join_running) {
-		api__error(client, id, STATUS(RETRY), "another host is being let in; try again");
+		api__send_error(client, id, STATUS(RETRY), "another host is being let in; try again");
 		return;
 	}
 	joined = PB_NEW(Gantry__CtlJoined, gantry__ctl_joined__init);
@@ -387,26 +390,26 @@ void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin 
 	if (rc == -EACCES)
 		api__audit(client, STATUS(PERMISSION), "the join token is not valid");
 	if (rc == 0)
-		rc = prepare_answer(api, join, joined, &err);
+		rc = prepare_reply(api, join, joined, &err);
 	r = rc == 0 ? api__request_new(client, id) : NULL;
 	if (!r) {
 		if (rc < 0)
-			api__error(client, id, err_status(&err, rc), "%s", err.text);
+			api__send_error(client, id, err_exit_status(&err, rc), "%s", err.text);
 		gantry__ctl_joined__free_unpacked(joined, NULL);
 		return;
 	}
 	r->joined = joined;
-	r->then = admitted;
-	r->secret = str_dup(secret_of(join));
+	r->then = on_host_admitted;
+	r->secret = str_dup(token_secret(join));
 	r->name = str_dup(join->name);
 	r->address = str_dup(join->address);
 	r->worker = join->worker;
 	api->join_running = true;
 	same = model_host(api->ops.model(api->data), join->name);
 	if (waiting_host(api->ops.model(api->data), join))
-		answer_again(r, join);
+		resend_join_reply(r, join);
 	else if (same)
-		replace(r, same);
+		replace_dead_host(r, same);
 	else
-		admit(r);
+		admit_host(r);
 }

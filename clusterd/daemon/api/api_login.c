@@ -31,7 +31,7 @@ struct api_login {
 	uv_timer_t refusal; /* until a refusal may be sent */
 	struct api_request *request;
 	char *user, *password, *hash;
-	Gantry__CtlLogin *asked; /* without the password */
+	Gantry__CtlLogin *requested; /* without the password */
 	char origin[LOGIN_ORIGIN_CHARS];
 	struct pam_check pam;
 	bool by_pam, checking, checked, ok;
@@ -50,7 +50,7 @@ static void propose_session(struct api_login *l)
 {
 	Gantry__FactorUse use = GANTRY__FACTOR_USE__INIT;
 	struct err err = {0};
-	int rc = api__check_factor(l->api, l->asked, &use, &err);
+	int rc = api__check_factor(l->api, l->requested, &use, &err);
 
 	if (rc == 0) {
 		login_limit_succeeded(l->api->login_limit, l->origin, l->user);
@@ -58,7 +58,7 @@ static void propose_session(struct api_login *l)
 		return;
 	}
 	if (rc == -ENOKEY) {
-		l->request->then = api__ask_for_factor;
+		l->request->then = api__request_second_factor;
 		l->request->name = str_dup(l->user);
 	} else {
 		log_warning("a login as '%.60s' with the right password was refused: %s", l->user, err.text);
@@ -77,13 +77,13 @@ static void on_refusal_closed(uv_handle_t *timer)
 	*at = l->next;
 	free(l->user);
 	free(l->hash);
-	gantry__ctl_login__free_unpacked(l->asked, NULL);
+	gantry__ctl_login__free_unpacked(l->requested, NULL);
 	free(l);
 	api->pending--;
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
-static void answer(struct api_login *l)
+static void send_login_result(struct api_login *l)
 {
 	if (l->ok && !l->api->closing)
 		propose_session(l);
@@ -92,11 +92,11 @@ static void answer(struct api_login *l)
 	uv_close((uv_handle_t *)&l->refusal, on_refusal_closed);
 }
 
-static void check_next(struct api *api);
+static void check_next_login(struct api *api);
 
 /* The client only learns that the login has failed, and the time of the answer does not reveal the reason. why: for
  * the log. */
-static void finish(struct api_login *l, const char *why)
+static void finish_login(struct api_login *l, const char *why)
 {
 	l->checked = true;
 	l->checking = false;
@@ -106,41 +106,41 @@ static void finish(struct api_login *l, const char *why)
 		log_warning("a login as '%.60s' was refused%s%s", l->user, *why ? ": " : "", why);
 	if (!l->ok)
 		api__audit_login(l->api, l->request->by, l->user, *why ? why : "the password is wrong");
-	check_next(l->api);
+	check_next_login(l->api);
 	if (l->ok || l->api->closing || !uv_is_active((uv_handle_t *)&l->refusal))
-		answer(l);
+		send_login_result(l);
 }
 
-static void on_refusal(uv_timer_t *timer)
+static void on_refusal_timer(uv_timer_t *timer)
 {
 	struct api_login *l = timer->data;
 
 	if (l->checked)
-		answer(l);
+		send_login_result(l);
 }
 
-static void on_checked(uv_work_t *work, int status)
+static void on_password_checked(uv_work_t *work, int status)
 {
-	finish(work->data, "");
+	finish_login(work->data, "");
 }
 
-static void on_pam(void *data, bool ok, const char *why)
+static void on_pam_result(void *data, bool ok, const char *why)
 {
 	struct api_login *l = data;
 
 	l->ok = ok;
-	finish(l, why);
+	finish_login(l, why);
 }
 
-static void begin_check(struct api_login *l)
+static void begin_password_check(struct api_login *l)
 {
 	struct err err = {0};
 
 	l->checking = true;
 	if (!l->by_pam)
-		uv_queue_work(l->api->loop, &l->work, check_password, on_checked);
-	else if (pam_check_start(l->api->loop, &l->pam, l->user, l->password, on_pam, l, &err) < 0)
-		finish(l, err.text);
+		uv_queue_work(l->api->loop, &l->work, check_password, on_password_checked);
+	else if (pam_check_start(l->api->loop, &l->pam, l->user, l->password, on_pam_result, l, &err) < 0)
+		finish_login(l, err.text);
 }
 
 static bool is_checking(const struct api *api, const char *origin)
@@ -152,7 +152,7 @@ static bool is_checking(const struct api *api, const char *origin)
 }
 
 /* Checks the oldest waiting login whose origin has no other check running. */
-static void check_next(struct api *api)
+static void check_next_login(struct api *api)
 {
 	struct api_login *next = NULL;
 	unsigned n = 0;
@@ -163,7 +163,7 @@ static void check_next(struct api *api)
 			next = l;
 	}
 	if (next && n < LIMIT_API_LOGINS && !api->closing)
-		begin_check(next);
+		begin_password_check(next);
 }
 
 void api__logins_close(struct api *api)
@@ -172,19 +172,20 @@ void api__logins_close(struct api *api)
 		if (l->checking && l->by_pam)
 			pam_check_cancel(&l->pam);
 		else if (!l->checking && !l->checked)
-			finish(l, "clusterd is shutting down");
+			finish_login(l, "clusterd is shutting down");
 		else if (l->checked && uv_is_active((uv_handle_t *)&l->refusal))
-			answer(l);
+			send_login_result(l);
 }
 
 /* Returns the origin of a login: the address that a trusted client reports, or otherwise the user of this host. */
-static void origin_of(const struct api_client *client, const char *address, char ret[LOGIN_ORIGIN_CHARS])
+static void login_origin(const struct api_client *client, const char *address, char ret[LOGIN_ORIGIN_CHARS])
 {
-	if ((client->stranger && client->uid != client->api->config.httpd_uid) || !ip_prefix_site(address, ret))
+	if ((client->unprivileged && client->uid != client->api->config.httpd_uid) ||
+	    !ip_prefix_of_client(address, ret))
 		snprintf(ret, LOGIN_ORIGIN_CHARS, "user %u of this host", (unsigned)client->uid);
 }
 
-static void refuse_many(struct api_client *client, uint64_t id)
+static void refuse_rate_limited(struct api_client *client, uint64_t id)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlError error = GANTRY__CTL_ERROR__INIT;
@@ -200,13 +201,13 @@ static void refuse_many(struct api_client *client, uint64_t id)
 void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogin *login)
 {
 	struct api *api = client->api;
-	const Gantry__User *user = access_user(api->ops.model(api->data), login->user);
+	const Gantry__User *user = access_find_user(api->ops.model(api->data), login->user);
 	char origin[LOGIN_ORIGIN_CHARS];
 	struct api_request *r;
 	struct api_login *l;
 	unsigned n = 0;
 
-	origin_of(client, login->address, origin);
+	login_origin(client, login->address, origin);
 	if (login->oidc) {
 		api__on_oidc_login(client, id, login->oidc, origin);
 		return;
@@ -214,11 +215,11 @@ void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogi
 	for (l = api->logins; l; l = l->next)
 		n++;
 	if (n >= LIMIT_API_LOGINS_WAITING) {
-		api__error(client, id, STATUS(RETRY), "too many logins are in progress: try again in a moment");
+		api__send_error(client, id, STATUS(RETRY), "too many logins are in progress: try again in a moment");
 		return;
 	}
 	if (!login_limit_begin(api->login_limit, origin, login->user, uv_now(api->loop))) {
-		refuse_many(client, id);
+		refuse_rate_limited(client, id);
 		return;
 	}
 	r = api__request_new(client, id);
@@ -231,8 +232,8 @@ void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogi
 	l->request = r;
 	l->user = str_dup(login->user);
 	l->password = str_dup(login->password);
-	l->asked = pb_clone(login);
-	explicit_bzero(l->asked->password, strlen(l->asked->password));
+	l->requested = pb_clone(login);
+	explicit_bzero(l->requested->password, strlen(l->requested->password));
 	l->hash = str_dup(user && !*user->oidc_subject ? user->password_hash : "");
 	l->by_pam = strcmp(l->hash, CREDENTIAL_BY_PAM) == 0;
 	memcpy(l->origin, origin, sizeof(l->origin));
@@ -240,6 +241,6 @@ void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogi
 	api->logins = l;
 	api->pending++;
 	uv_timer_init(api->loop, &l->refusal);
-	uv_timer_start(&l->refusal, on_refusal, REFUSAL_MS, 0);
-	check_next(api);
+	uv_timer_start(&l->refusal, on_refusal_timer, REFUSAL_MS, 0);
+	check_next_login(api);
 }

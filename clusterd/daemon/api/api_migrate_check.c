@@ -12,7 +12,7 @@
 #include "lib/pb/pb.h"
 
 #define CONNECT_MS 5000
-#define ANSWER_MS 20000 /* the guest is measured for 4 s */
+#define REPLY_MS 20000 /* the guest is measured for 4 s */
 #define MARK_BYTES 16
 #define FAILED GANTRY__CHECK_RESULT__CHECK_FAILED
 #define WARNING GANTRY__CHECK_RESULT__CHECK_WARNING
@@ -25,8 +25,8 @@ struct side {
 	Gantry__Host *host;
 	struct rpc_conn *conn; /* NULL: not connected */
 	bool open, done;
-	Gantry__MigrationChecked *answer; /* NULL: no answer; trouble has the reason */
-	char trouble[ERR_TEXT_MAX];
+	Gantry__MigrationChecked *reply; /* NULL: no answer; trouble has the reason */
+	char error[ERR_TEXT_MAX];
 };
 
 struct api_check {
@@ -38,7 +38,7 @@ struct api_check {
 	Gantry__MigrationCheck *request;
 	struct side sides[2]; /* source, destination */
 	struct migration_findings findings;
-	bool answered, closing;
+	bool replied, closing;
 	uv_timer_t timer;
 };
 
@@ -54,8 +54,8 @@ static Gantry__CheckFinding *finding_message(const struct migration_finding *f)
 	return m;
 }
 
-static void answer(struct api_client *client, uint64_t id, const Gantry__Domain *d, const char *destination,
-		   const struct migration_findings *findings, const Gantry__MigrationPrediction *prediction)
+static void send_findings(struct api_client *client, uint64_t id, const Gantry__Domain *d, const char *destination,
+			  const struct migration_findings *findings, const Gantry__MigrationPrediction *prediction)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlMigrateChecked *body = PB_NEW(Gantry__CtlMigrateChecked, gantry__ctl_migrate_checked__init);
@@ -75,39 +75,40 @@ static void answer(struct api_client *client, uint64_t id, const Gantry__Domain 
 	gantry__ctl_migrate_checked__free_unpacked(body, NULL);
 }
 
-static void judge_prediction(const Gantry__MigrationChecked *source, struct migration_findings *findings)
+static void check_prediction(const Gantry__MigrationChecked *source, struct migration_findings *findings)
 {
 	const Gantry__MigrationPrediction *p = source->prediction;
 
 	if (!p)
-		migration_check_add(findings, "prediction", WARNING, STATUS(OK), "no prediction is possible: %s",
-				    *source->no_prediction ? source->no_prediction : "its agent does not say why");
+		migration_check_add_finding(
+			findings, "prediction", WARNING, STATUS(OK), "no prediction is possible: %s",
+			*source->no_prediction ? source->no_prediction : "its agent does not say why");
 	else if (!p->completes)
-		migration_check_add(findings, "prediction", FAILED, STATUS(CONSTRAINT),
-				    "the migration would be aborted: %s", p->text);
+		migration_check_add_finding(findings, "prediction", FAILED, STATUS(CONSTRAINT),
+					    "the migration would be aborted: %s", p->text);
 	else
-		migration_check_add(findings, "prediction", OK, STATUS(OK), "%s",
-				    *p->text ? p->text : "the migration completes within the limits");
+		migration_check_add_finding(findings, "prediction", OK, STATUS(OK), "%s",
+					    *p->text ? p->text : "the migration completes within the limits");
 }
 
-static void check_answer(struct api_check *c)
+static void evaluate_agent_replies(struct api_check *c)
 {
 	const struct side *source = &c->sides[0], *destination = &c->sides[1];
 
-	c->answered = true;
+	c->replied = true;
 	for (int i = 0; i < 2; i++)
-		if (!c->sides[i].answer)
-			migration_check_add(&c->findings, "agents", FAILED, STATUS(RETRY),
-					    "the agent of %s does not answer: %s", c->sides[i].host->name,
-					    c->sides[i].trouble);
-	if (source->answer && destination->answer)
-		migration_check_agents(c->domain, source->host->name, source->answer, destination->host->name,
-				       destination->answer, 0, &c->findings);
-	if (source->answer && c->request->predict)
-		judge_prediction(source->answer, &c->findings);
+		if (!c->sides[i].reply)
+			migration_check_add_finding(&c->findings, "agents", FAILED, STATUS(RETRY),
+						    "the agent of %s does not answer: %s", c->sides[i].host->name,
+						    c->sides[i].error);
+	if (source->reply && destination->reply)
+		migration_check_agents(c->domain, source->host->name, source->reply, destination->host->name,
+				       destination->reply, 0, &c->findings);
+	if (source->reply && c->request->predict)
+		check_prediction(source->reply, &c->findings);
 	if (c->client)
-		answer(c->client, c->id, c->domain, destination->host->name, &c->findings,
-		       source->answer ? source->answer->prediction : NULL);
+		send_findings(c->client, c->id, c->domain, destination->host->name, &c->findings,
+			      source->reply ? source->reply->prediction : NULL);
 }
 
 /* ---- the end */
@@ -122,28 +123,28 @@ static void on_timer_closed(uv_handle_t *handle)
 	*at = c->next;
 	for (int i = 0; i < 2; i++) {
 		gantry__host__free_unpacked(c->sides[i].host, NULL);
-		gantry__migration_checked__free_unpacked(c->sides[i].answer, NULL);
+		gantry__migration_checked__free_unpacked(c->sides[i].reply, NULL);
 	}
 	gantry__migration_check__free_unpacked(c->request, NULL);
 	gantry__domain__free_unpacked(c->domain, NULL);
 	free(c);
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
-static void go_on(struct api_check *c)
+static void finish_if_done(struct api_check *c)
 {
-	if (c->sides[0].done && c->sides[1].done && !c->answered)
-		check_answer(c);
-	if (!c->answered || c->sides[0].conn || c->sides[1].conn || c->closing)
+	if (c->sides[0].done && c->sides[1].done && !c->replied)
+		evaluate_agent_replies(c);
+	if (!c->replied || c->sides[0].conn || c->sides[1].conn || c->closing)
 		return;
 	c->closing = true;
 	uv_close((uv_handle_t *)&c->timer, on_timer_closed);
 }
 
-static void side_end(struct side *s, const char *trouble)
+static void end_agent_query(struct side *s, const char *error)
 {
-	if (!s->done && trouble)
-		snprintf(s->trouble, sizeof(s->trouble), "%s", trouble);
+	if (!s->done && error)
+		snprintf(s->error, sizeof(s->error), "%s", error);
 	s->done = true;
 	if (s->conn)
 		rpc_conn_close(s->conn, NULL);
@@ -153,14 +154,14 @@ static void on_timeout(uv_timer_t *timer)
 {
 	struct api_check *c = timer->data;
 
-	side_end(&c->sides[0], "it did not answer in time");
-	side_end(&c->sides[1], "it did not answer in time");
-	go_on(c);
+	end_agent_query(&c->sides[0], "it did not answer in time");
+	end_agent_query(&c->sides[1], "it did not answer in time");
+	finish_if_done(c);
 }
 
 /* ---- the agents */
 
-static void ask(struct side *s)
+static void query_agent(struct side *s)
 {
 	Gantry__AgentMessage m = GANTRY__AGENT_MESSAGE__INIT;
 	struct api_check *c = s->check;
@@ -182,8 +183,8 @@ static void on_open(struct rpc_conn *conn, void *data)
 	s->open = true;
 	if (!other->open)
 		return;
-	ask(&s->check->sides[1]);
-	ask(&s->check->sides[0]);
+	query_agent(&s->check->sides[1]);
+	query_agent(&s->check->sides[0]);
 }
 
 static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -192,17 +193,18 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	Gantry__AgentMessage *m = gantry__agent_message__unpack(NULL, frame->len, frame->payload);
 
 	if (m && !s->done && m->body_case == GANTRY__AGENT_MESSAGE__BODY_MIGRATION_CHECKED) {
-		s->answer = m->migration_checked;
+		s->reply = m->migration_checked;
 		m->migration_checked = NULL;
 		m->body_case = GANTRY__AGENT_MESSAGE__BODY__NOT_SET;
-		side_end(s, NULL);
+		end_agent_query(s, NULL);
 	} else if (!m || m->body_case != GANTRY__AGENT_MESSAGE__BODY_HELLO) {
-		side_end(s, m && m->body_case == GANTRY__AGENT_MESSAGE__BODY_ERROR ? m->error->text
-										   : "it sent an unexpected answer");
+		end_agent_query(s, m && m->body_case == GANTRY__AGENT_MESSAGE__BODY_ERROR
+					   ? m->error->text
+					   : "it sent an unexpected answer");
 	}
 	if (m)
 		gantry__agent_message__free_unpacked(m, NULL);
-	go_on(s->check);
+	finish_if_done(s->check);
 }
 
 static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
@@ -211,11 +213,11 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 	struct side *other = &s->check->sides[s == &s->check->sides[0]];
 
 	s->conn = NULL;
-	side_end(s, rc < 0 ? err->text : "it closed the connection");
+	end_agent_query(s, rc < 0 ? err->text : "it closed the connection");
 	/* The other agent is not asked before both are connected. */
 	if (!s->open)
-		side_end(other, "it was not asked, as the other host does not answer");
-	go_on(s->check);
+		end_agent_query(other, "it was not asked, as the other host does not answer");
+	finish_if_done(s->check);
 }
 
 static int connect_agent(struct side *s, struct err *err)
@@ -233,24 +235,24 @@ static int connect_agent(struct side *s, struct err *err)
 }
 
 static Gantry__MigrationCheck *make_request(const struct model *m, const Gantry__Domain *d,
-					    const Gantry__CtlMigrateCheck *asked)
+					    const Gantry__CtlMigrateCheck *requested)
 {
 	Gantry__MigrationCheck *r = PB_NEW(Gantry__MigrationCheck, gantry__migration_check__init);
 	uint8_t mark[MARK_BYTES];
 
 	r->spec = pb_clone(d->spec);
-	r->options = asked->options ? pb_clone(asked->options)
-				    : PB_NEW(Gantry__MigrationOptions, gantry__migration_options__init);
-	r->predict = asked->predict;
-	r->bandwidth_bytes_per_s = migration_check_bandwidth(m, d->host, asked->destination);
-	r->limit_bytes_per_s = migration_check_limit(m, d->host, r->options);
+	r->options = requested->options ? pb_clone(requested->options)
+					: PB_NEW(Gantry__MigrationOptions, gantry__migration_options__init);
+	r->predict = requested->predict;
+	r->bandwidth_bytes_per_s = migration_last_bandwidth(m, d->host, requested->destination);
+	r->limit_bytes_per_s = migration_bandwidth_limit(m, d->host, r->options);
 	if (getrandom(mark, sizeof(mark), 0) == sizeof(mark))
 		pb_set_bytes(&r->segment, mark, sizeof(mark));
 	return r;
 }
 
-static void ask_agents(struct api_client *client, uint64_t id, const Gantry__Domain *d,
-		       const Gantry__CtlMigrateCheck *asked, const struct migration_findings *findings)
+static void query_agents(struct api_client *client, uint64_t id, const Gantry__Domain *d,
+			 const Gantry__CtlMigrateCheck *requested, const struct migration_findings *findings)
 {
 	struct api *api = client->api;
 	const struct model *m = api->ops.model(api->data);
@@ -263,35 +265,35 @@ static void ask_agents(struct api_client *client, uint64_t id, const Gantry__Dom
 				.domain = pb_clone(d),
 				.findings = *findings};
 	api->checks = c;
-	c->request = make_request(m, d, asked);
+	c->request = make_request(m, d, requested);
 	uv_timer_init(api->loop, &c->timer);
 	c->timer.data = c;
-	uv_timer_start(&c->timer, on_timeout, ANSWER_MS, 0);
+	uv_timer_start(&c->timer, on_timeout, REPLY_MS, 0);
 	for (int i = 0; i < 2; i++)
-		c->sides[i] =
-			(struct side){.check = c, .host = pb_clone(model_host(m, i ? asked->destination : d->host))};
+		c->sides[i] = (struct side){.check = c,
+					    .host = pb_clone(model_host(m, i ? requested->destination : d->host))};
 	for (int i = 0; i < 2; i++) {
 		struct err err = {0};
 
 		if (connect_agent(&c->sides[i], &err) < 0) {
-			side_end(&c->sides[i], err.text);
-			side_end(&c->sides[!i], "it was not asked, as the other host does not answer");
+			end_agent_query(&c->sides[i], err.text);
+			end_agent_query(&c->sides[!i], "it was not asked, as the other host does not answer");
 			break;
 		}
 	}
-	go_on(c);
+	finish_if_done(c);
 }
 
 /* ---- requests */
 
-static bool agent_is_there(const struct model *m, const char *host)
+static bool is_agent_available(const struct model *m, const char *host)
 {
 	const Gantry__Host *h = model_host(m, host);
 
 	return h && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && h->agent_connected;
 }
 
-static unsigned under_way(const struct api *api)
+static unsigned count_running_checks(const struct api *api)
 {
 	unsigned n = api->n_peer_checks;
 
@@ -306,14 +308,14 @@ static bool refuse_stale(struct api_client *client, uint64_t id)
 
 	if (api->ops.is_current(api->data))
 		return false;
-	api__error(client, id, STATUS(NO_QUORUM),
-		   "host %s has no quorum, so its state may be outdated: use another host (clusterctl --host)",
-		   api->config.host);
+	api__send_error(client, id, STATUS(NO_QUORUM),
+			"host %s has no quorum, so its state may be outdated: use another host (clusterctl --host)",
+			api->config.host);
 	return true;
 }
 
 /* Lets the planner choose the destination, as for the real migration. */
-static bool choose_destination(const struct model *m, const Gantry__Domain *d, Gantry__CtlMigrateCheck *asked,
+static bool choose_destination(const struct model *m, const Gantry__Domain *d, Gantry__CtlMigrateCheck *requested,
 			       struct migration_findings *findings)
 {
 	struct buf why = {0};
@@ -321,8 +323,8 @@ static bool choose_destination(const struct model *m, const Gantry__Domain *d, G
 	const Gantry__Host *h = planner_destination(p, d, &why);
 
 	if (h)
-		asked->destination = h->name;
-	migration_check_add(findings, "host", h ? OK : FAILED, STATUS(CONSTRAINT), "%s", buf_str(&why));
+		requested->destination = h->name;
+	migration_check_add_finding(findings, "host", h ? OK : FAILED, STATUS(CONSTRAINT), "%s", buf_str(&why));
 	buf_free(&why);
 	planner_free(p);
 	return h;
@@ -338,53 +340,54 @@ static void check_rules(const struct model *m, const Gantry__Domain *d, const ch
 	if (!h || !m->state->n_rules)
 		return;
 	p = planner_new(m);
-	if (!planner_rule_against(p, d, h, &why))
-		migration_check_add(findings, "rules", OK, STATUS(OK), "no rule keeps it from %s", h->name);
+	if (!planner_rule_forbids_host(p, d, h, &why))
+		migration_check_add_finding(findings, "rules", OK, STATUS(OK), "no rule keeps it from %s", h->name);
 	else if (forced)
-		migration_check_add(findings, "rules", WARNING, STATUS(OK), "%s", buf_str(&why));
+		migration_check_add_finding(findings, "rules", WARNING, STATUS(OK), "%s", buf_str(&why));
 	else
-		migration_check_add(findings, "rules", FAILED, STATUS(CONSTRAINT),
-				    "%s: choose another host, or --force", buf_str(&why));
+		migration_check_add_finding(findings, "rules", FAILED, STATUS(CONSTRAINT),
+					    "%s: choose another host, or --force", buf_str(&why));
 	planner_free(p);
 	buf_free(&why);
 }
 
-void api__on_migrate_check(struct api_client *client, uint64_t id, const Gantry__CtlMigrateCheck *asked)
+void api__on_migrate_check(struct api_client *client, uint64_t id, const Gantry__CtlMigrateCheck *requested)
 {
 	struct api *api = client->api;
 	const struct model *m = api->ops.model(api->data);
-	const Gantry__Domain *d = model_domain(m, asked->domain);
+	const Gantry__Domain *d = model_domain(m, requested->domain);
 	struct migration_findings findings = {0};
-	Gantry__CtlMigrateCheck chosen = *asked;
+	Gantry__CtlMigrateCheck chosen = *requested;
 	bool forced;
 
 	if (refuse_stale(client, id))
 		return;
 	if (!d) {
-		api__error(client, id, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", asked->domain);
+		api__send_error(client, id, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'",
+				requested->domain);
 		return;
 	}
-	if (under_way(api) >= LIMIT_API_CHECKS) {
-		api__error(client, id, STATUS(RETRY), "%d migrations are being checked already: try again",
-			   LIMIT_API_CHECKS);
+	if (count_running_checks(api) >= LIMIT_API_CHECKS) {
+		api__send_error(client, id, STATUS(RETRY), "%d migrations are being checked already: try again",
+				LIMIT_API_CHECKS);
 		return;
 	}
-	if (asked->options && *asked->options->cluster) {
-		api__on_peer_check(client, id, d, asked);
+	if (requested->options && *requested->options->cluster) {
+		api__on_peer_check(client, id, d, requested);
 		return;
 	}
-	if (!*asked->destination && !choose_destination(m, d, &chosen, &findings)) {
-		answer(client, id, d, "", &findings, NULL);
+	if (!*requested->destination && !choose_destination(m, d, &chosen, &findings)) {
+		send_findings(client, id, d, "", &findings, NULL);
 		return;
 	}
-	forced = asked->options && asked->options->to_cordoned;
+	forced = requested->options && requested->options->to_cordoned;
 	migration_check_model(m, d, chosen.destination, forced, &findings);
 	check_rules(m, d, chosen.destination, forced, &findings);
-	if (strcmp(d->host, chosen.destination) != 0 && agent_is_there(m, d->host) &&
-	    agent_is_there(m, chosen.destination))
-		ask_agents(client, id, d, &chosen, &findings);
+	if (strcmp(d->host, chosen.destination) != 0 && is_agent_available(m, d->host) &&
+	    is_agent_available(m, chosen.destination))
+		query_agents(client, id, d, &chosen, &findings);
 	else
-		answer(client, id, d, chosen.destination, &findings, NULL);
+		send_findings(client, id, d, chosen.destination, &findings, NULL);
 }
 
 void api__on_cpu_baseline(struct api_client *client, uint64_t id)

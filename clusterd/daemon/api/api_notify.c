@@ -17,34 +17,34 @@ struct api_notify_test {
 	char *server;
 };
 
-static void on_end(void *data, const struct subprocess_result *result)
+static void on_notifier_exit(void *data, const struct subprocess_result *result)
 {
 	struct api_notify_test *t = data;
 	struct api *api = t->api;
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlNotifyTested tested = GANTRY__CTL_NOTIFY_TESTED__INIT;
-	struct err said = {0};
-	int rc = notify_program_result(result, &said);
+	struct err failure = {0};
+	int rc = notify_program_result(result, &failure);
 
 	tested.host = (char *)api->config.host;
-	tested.answer = said.text;
+	tested.reply = failure.text;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_NOTIFY_TESTED;
 	message.notify_tested = &tested;
 	if (t->client) {
 		t->client->notify_test = NULL;
 		if (rc < 0)
-			api__error(t->client, t->id, STATUS(FAILED), "%s cannot send to %s: %s", tested.host, t->server,
-				   said.text);
+			api__send_error(t->client, t->id, STATUS(FAILED), "%s cannot send to %s: %s", tested.host,
+					t->server, failure.text);
 		else
 			api__send(t->client, t->id, &message);
 	}
 	free(t->server);
 	free(t);
 	api->pending--;
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
-void api__notify_test_drop(struct api_notify_test *t)
+void api__notify_test_cancel(struct api_notify_test *t)
 {
 	if (!t)
 		return;
@@ -52,8 +52,8 @@ void api__notify_test_drop(struct api_notify_test *t)
 	subprocess_cancel(t->process);
 }
 
-static int start(struct api_notify_test *t, const Gantry__ClusterModel *s, Gantry__NotifyTarget *target,
-		 struct err *err)
+static int start_notify_test(struct api_notify_test *t, const Gantry__ClusterModel *s, Gantry__NotifyTarget *target,
+			     struct err *err)
 {
 	Gantry__NotifyJob job = GANTRY__NOTIFY_JOB__INIT;
 	_cleanup_free_ char *key = str_printf("test.%" PRIu64 ".%s", api__wall_ms(), s->cluster_uuid);
@@ -65,7 +65,7 @@ static int start(struct api_notify_test *t, const Gantry__ClusterModel *s, Gantr
 	job.cluster = s->cluster_name;
 	job.key = key;
 	job.test = true;
-	rc = notify_program_start(t->api->loop, &job, on_end, t, &t->process, err);
+	rc = notify_program_start(t->api->loop, &job, on_notifier_exit, t, &t->process, err);
 	gantry__notice__free_unpacked(job.notice, NULL);
 	return rc;
 }
@@ -74,23 +74,23 @@ void api__on_notify_test(struct api_client *client, uint64_t id, const Gantry__C
 {
 	struct api *api = client->api;
 	const Gantry__ClusterModel *s = api->ops.model(api->data)->state;
-	Gantry__NotifyTarget *target = notify_target_named(s, request->name);
+	Gantry__NotifyTarget *target = notify_target_find(s, request->name);
 	struct api_notify_test *t;
 	struct err err = {0};
 
 	if (!target) {
-		api__error(client, id, STATUS(NO_SUCH), "no notification target '%.200s'; see 'clusterctl notify list'",
-			   request->name);
+		api__send_error(client, id, STATUS(NO_SUCH),
+				"no notification target '%.200s'; see 'clusterctl notify list'", request->name);
 		return;
 	}
 	if (client->notify_test) {
-		api__error(client, id, STATUS(BAD_DATA), "a connection tests one notification target at a time");
+		api__send_error(client, id, STATUS(BAD_DATA), "a connection tests one notification target at a time");
 		return;
 	}
 	t = mem_alloc(sizeof(*t));
 	*t = (struct api_notify_test){.api = api, .client = client, .id = id};
-	if (start(t, s, target, &err) < 0) {
-		api__error(client, id, STATUS(FAILED), "%s", err.text);
+	if (start_notify_test(t, s, target, &err) < 0) {
+		api__send_error(client, id, STATUS(FAILED), "%s", err.text);
 		free(t);
 		return;
 	}

@@ -29,14 +29,14 @@ struct api_oidc_run {
 static void send_error(struct api_request *r, const Gantry__CommandResult *result)
 {
 	if (r->client && result->status != STATUS(OK))
-		api__error(r->client, r->id, result->status, "%s", result->text);
+		api__send_error(r->client, r->id, result->status, "%s", result->text);
 }
 
 /* Sends the message if the client is still there, and ends the request. */
-static void answer(struct api_request *r, Gantry__CtlMessage *message)
+static void send_reply(struct api_request *r, Gantry__CtlMessage *message)
 {
 	if (r->client)
-		api__send_whole(r->client, r->id, message);
+		api__send_with_secrets(r->client, r->id, message);
 	api__refuse(r, STATUS(OK), "");
 }
 
@@ -57,25 +57,25 @@ static void send_provider(struct api_client *client, uint64_t id, uint32_t keys)
 	api__send(client, id, &message);
 }
 
-static void send_offer(struct api_request *r, const Gantry__OidcJob *job, const json_t *said)
+static void send_offer(struct api_request *r, const Gantry__OidcJob *job, const json_t *output)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlOidcOffer offer = GANTRY__CTL_OIDC_OFFER__INIT;
 
 	if (job->provider)
 		offer.label = job->provider->label;
-	if (said) {
-		offer.url = (char *)json_text(said, "url");
-		offer.state = (char *)json_text(said, "state");
+	if (output) {
+		offer.url = (char *)json_text(output, "url");
+		offer.state = (char *)json_text(output, "state");
 		offer.ticket = job->login->ticket;
 	}
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_OIDC_OFFER;
 	message.oidc_offer = &offer;
-	answer(r, &message);
+	send_reply(r, &message);
 }
 
 /* r->secret: the subject; r->name: the user's name. The model has the user now, unless there is no role. */
-static void on_user(struct api_request *r, const Gantry__CommandResult *result)
+static void on_user_committed(struct api_request *r, const Gantry__CommandResult *result)
 {
 	const Gantry__User *user = access_oidc_user(api__model(r->api), r->secret);
 	struct api_request *session;
@@ -90,39 +90,39 @@ static void on_user(struct api_request *r, const Gantry__CommandResult *result)
 
 		api__audit_login(r->api, r->by, NULL, why);
 		if (r->client)
-			api__error(r->client, r->id, STATUS(PERMISSION), "%s: ask an administrator", why);
-	} else if (r->client && (session = api__request_later(r->client, r->id, r->by))) {
+			api__send_error(r->client, r->id, STATUS(PERMISSION), "%s: ask an administrator", why);
+	} else if (r->client && (session = api__request_new_deferred(r->client, r->id, r->by))) {
 		api__begin_session(session, user->name, NULL);
 	}
 }
 
 /* Returns the user that this is, or is about to become; otherwise NULL. The provider's name for a person may be that of
  * somebody else here. */
-static const char *user_of(const struct model *m, const Gantry__CmdOidcUser *c)
+static const char *find_oidc_user(const struct model *m, const Gantry__CmdOidcUser *c)
 {
 	const Gantry__User *known = access_oidc_user(m, c->subject);
 
 	if (known)
 		return known->name;
-	return c->n_groups > 0 && !access_user(m, c->name) ? c->name : NULL;
+	return c->n_groups > 0 && !access_find_user(m, c->name) ? c->name : NULL;
 }
 
 /* Only groups with a role get into the log of commands. */
-static void propose_user(struct api_request *r, const Gantry__OidcJob *job, const json_t *said)
+static void propose_user(struct api_request *r, const Gantry__OidcJob *job, const json_t *output)
 {
 	Gantry__CmdOidcUser *user = PB_NEW(Gantry__CmdOidcUser, gantry__cmd_oidc_user__init);
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	const json_t *groups = json_object_get(said, "groups"), *one;
+	const json_t *groups = json_object_get(output, "groups"), *one;
 	size_t i;
 
 	pb_set_string(&user->issuer, job->provider->issuer);
-	pb_set_string(&user->subject, json_text(said, "subject"));
-	pb_set_string(&user->name, json_text(said, "name"));
+	pb_set_string(&user->subject, json_text(output, "subject"));
+	pb_set_string(&user->name, json_text(output, "name"));
 	json_array_foreach (groups, i, one) {
 		const char *group = json_string_value(one) ?: "";
 
 		if (access_group_has_role(api__model(r->api), group) &&
-		    !pb_string_among(user->groups, user->n_groups, group))
+		    !pb_strings_contain(user->groups, user->n_groups, group))
 			pb_string_append(&user->groups, &user->n_groups, group);
 	}
 	if (user->n_groups == 0) {
@@ -131,20 +131,20 @@ static void propose_user(struct api_request *r, const Gantry__OidcJob *job, cons
 		log_warning("no group of '%s' has a role; the OpenID provider has sent %.*s", user->name,
 			    GROUPS_LOGGED_CHARS, text ?: "none");
 	}
-	pb_set_string(&r->by->user, user_of(api__model(r->api), user));
+	pb_set_string(&r->by->user, find_oidc_user(api__model(r->api), user));
 	r->secret = str_dup(user->subject);
 	r->name = str_dup(user->name);
-	r->then = on_user;
+	r->then = on_user_committed;
 	command.body_case = GANTRY__COMMAND__BODY_OIDC_USER;
 	command.oidc_user = user;
 	api__propose(r, &command);
 	gantry__cmd_oidc_user__free_unpacked(user, NULL);
 }
 
-static void refuse(struct api_request *r, const Gantry__OidcJob *job, const json_t *said)
+static void refuse_request(struct api_request *r, const Gantry__OidcJob *job, const json_t *output)
 {
-	bool refused = json_integer_value(json_object_get(said, "status")) == STATUS(PERMISSION);
-	const char *text = json_text(said, "error");
+	bool refused = json_integer_value(json_object_get(output, "status")) == STATUS(PERMISSION);
+	const char *text = json_text(output, "error");
 	/* The provider's own words follow the colon, and may quote the code. Only the client gets them. */
 	const char *end = refused && job->login ? strstr(text, ": ") : NULL;
 	_cleanup_free_ char *why = str_printf("%.*s", (int)(end ? (size_t)(end - text) : strlen(text)), text);
@@ -155,25 +155,25 @@ static void refuse(struct api_request *r, const Gantry__OidcJob *job, const json
 	api__refuse(r, refused ? STATUS(PERMISSION) : STATUS(UNAVAILABLE), text);
 }
 
-static void use_answer(struct api_request *r, const Gantry__OidcJob *job, const json_t *said)
+static void handle_helper_output(struct api_request *r, const Gantry__OidcJob *job, const json_t *output)
 {
-	if (json_object_get(said, "error")) {
-		refuse(r, job, said);
+	if (json_object_get(output, "error")) {
+		refuse_request(r, job, output);
 	} else if (!job->login) {
 		if (r->client)
-			send_provider(r->client, r->id, (uint32_t)json_integer_value(json_object_get(said, "keys")));
+			send_provider(r->client, r->id, (uint32_t)json_integer_value(json_object_get(output, "keys")));
 		api__refuse(r, STATUS(OK), "");
 	} else if (*job->login->code) {
-		propose_user(r, job, said);
+		propose_user(r, job, output);
 	} else {
-		send_offer(r, job, said);
+		send_offer(r, job, output);
 	}
 }
 
 /* ---- processes */
 
 /* Forgets ended processes that began before this time. */
-static void forget(struct api *api, uint64_t before_ms)
+static void prune_finished_helpers(struct api *api, uint64_t before_ms)
 {
 	for (struct api_oidc_run **at = &api->oidc_runs, *run; (run = *at);) {
 		if (run->process || run->began_ms >= before_ms) {
@@ -186,42 +186,42 @@ static void forget(struct api *api, uint64_t before_ms)
 	}
 }
 
-static void on_end(void *data, const struct subprocess_result *result)
+static void on_helper_exit(void *data, const struct subprocess_result *result)
 {
 	struct api_oidc_run *run = data;
 	struct api *api = run->request->api;
 	struct err err = {0};
-	json_t *said = subprocess_check(result, "the request to the OpenID provider", &err) == 0
-			       ? json_loads(result->out, 0, NULL)
-			       : NULL;
+	json_t *output = subprocess_check_exit(result, "the request to the OpenID provider", &err) == 0
+				 ? json_loads(result->out, 0, NULL)
+				 : NULL;
 
-	if (said && !api->closing)
-		use_answer(run->request, run->job, said);
+	if (output && !api->closing)
+		handle_helper_output(run->request, run->job, output);
 	else
 		api__refuse(run->request, STATUS(UNAVAILABLE),
 			    *err.text ? err.text : "the login has failed: try again");
-	json_decref(said);
+	json_decref(output);
 	gantry__oidc_job__free_unpacked(run->job, NULL);
 	run->process = NULL;
 	if (api->closing)
-		forget(api, UINT64_MAX);
+		prune_finished_helpers(api, UINT64_MAX);
 	api->pending--;
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
 void api__oidc_close(struct api *api)
 {
-	forget(api, UINT64_MAX);
+	prune_finished_helpers(api, UINT64_MAX);
 	for (struct api_oidc_run *run = api->oidc_runs; run; run = run->next)
 		subprocess_cancel(run->process);
 }
 
-static bool has_room(struct api *api, const char *origin)
+static bool can_start_helper(struct api *api, const char *origin)
 {
 	unsigned starts = 0, runs = 0, own_starts = 0, own_runs = 0;
 	uint64_t now_ms = uv_now(api->loop);
 
-	forget(api, now_ms > LIMIT_OIDC_STARTS_MS ? now_ms - LIMIT_OIDC_STARTS_MS : 0);
+	prune_finished_helpers(api, now_ms > LIMIT_OIDC_STARTS_MS ? now_ms - LIMIT_OIDC_STARTS_MS : 0);
 	for (const struct api_oidc_run *run = api->oidc_runs; run; run = run->next) {
 		bool own = strcmp(run->origin, origin) == 0;
 
@@ -234,12 +234,12 @@ static bool has_room(struct api *api, const char *origin)
 	       own_runs < LIMIT_OIDC_ORIGIN_RUNS;
 }
 
-static void start(struct api_request *r, const Gantry__OidcJob *job, const char *origin)
+static void start_oidc_helper(struct api_request *r, const Gantry__OidcJob *job, const char *origin)
 {
 	/* This is the running program, even if a package has replaced the file. */
 	static const char *const argv[] = {"/proc/self/exe", OIDC_CLIENT_ARGUMENT, NULL};
 	struct subprocess_options options = {
-		.argv = argv, .output_bytes = LIMIT_OIDC_ANSWER_BYTES, .timeout_ms = LIMIT_OIDC_RUN_MS};
+		.argv = argv, .output_bytes = LIMIT_OIDC_REPLY_BYTES, .timeout_ms = LIMIT_OIDC_RUN_MS};
 	struct api *api = r->api;
 	struct api_oidc_run *run;
 	struct buf packed = {0};
@@ -250,7 +250,7 @@ static void start(struct api_request *r, const Gantry__OidcJob *job, const char 
 			    "the cluster has no OpenID provider; 'clusterctl oidc set' gives it one");
 		return;
 	}
-	if (!has_room(api, origin)) {
+	if (!can_start_helper(api, origin)) {
 		api__refuse(r, STATUS(RETRY), "too many logins at the OpenID provider: try again in a moment");
 		return;
 	}
@@ -258,7 +258,7 @@ static void start(struct api_request *r, const Gantry__OidcJob *job, const char 
 	options.stdin_text = (const char *)packed.data;
 	options.stdin_bytes = packed.len;
 	run = mem_alloc(sizeof(*run));
-	if (subprocess_run(api->loop, &options, on_end, run, &run->process, &err) == 0) {
+	if (subprocess_run(api->loop, &options, on_helper_exit, run, &run->process, &err) == 0) {
 		run->request = r;
 		run->job = pb_clone(job);
 		run->origin = str_dup(origin);
@@ -275,18 +275,18 @@ static void start(struct api_request *r, const Gantry__OidcJob *job, const char 
 
 /* ---- requests */
 
-void api__on_oidc_login(struct api_client *client, uint64_t id, const Gantry__OidcLogin *asked, const char *origin)
+void api__on_oidc_login(struct api_client *client, uint64_t id, const Gantry__OidcLogin *requested, const char *origin)
 {
 	struct api_request *r = api__request_new(client, id);
 	Gantry__OidcJob job = GANTRY__OIDC_JOB__INIT;
-	Gantry__OidcLogin login = *asked;
+	Gantry__OidcLogin login = *requested;
 	char ticket[CREDENTIAL_HEX + 1];
 	struct err err = {0};
 
 	if (!r)
 		return;
 	r->then = send_error;
-	job.provider = (Gantry__OidcProvider *)access_oidc(api__model(client->api));
+	job.provider = (Gantry__OidcProvider *)access_oidc_provider(api__model(client->api));
 	job.login = &login;
 	if (!*login.code)
 		login.ticket = ticket;
@@ -300,15 +300,15 @@ void api__on_oidc_login(struct api_client *client, uint64_t id, const Gantry__Oi
 		api__refuse(r, STATUS(BAD_DATA),
 			    "a login needs a 'redirect_uri' with https, and a 'code' its 'ticket'");
 	else
-		start(r, &job, origin);
+		start_oidc_helper(r, &job, origin);
 }
 
-void api__on_oidc_ask(struct api_client *client, uint64_t id, const Gantry__CtlOidcAsk *ask)
+void api__on_oidc_request(struct api_client *client, uint64_t id, const Gantry__CtlOidcRequest *request)
 {
 	Gantry__OidcJob job = GANTRY__OIDC_JOB__INIT;
 	struct api_request *r;
 
-	if (!ask->test) {
+	if (!request->test) {
 		send_provider(client, id, 0);
 		return;
 	}
@@ -316,6 +316,6 @@ void api__on_oidc_ask(struct api_client *client, uint64_t id, const Gantry__CtlO
 	if (!r)
 		return;
 	r->then = send_error;
-	job.provider = (Gantry__OidcProvider *)access_oidc(api__model(client->api));
-	start(r, &job, "administrators");
+	job.provider = (Gantry__OidcProvider *)access_oidc_provider(api__model(client->api));
+	start_oidc_helper(r, &job, "administrators");
 }

@@ -30,7 +30,7 @@ static int make_token(const struct api *api, char **ret_token, char ret_hash[CRE
 	return 0;
 }
 
-void api__on_peer_allow(struct api_client *client, uint64_t id, const Gantry__CtlPeerAllow *asked)
+void api__on_peer_allow(struct api_client *client, uint64_t id, const Gantry__CtlPeerAllow *requested)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdPeerAllow body = GANTRY__CMD_PEER_ALLOW__INIT;
@@ -44,14 +44,14 @@ void api__on_peer_allow(struct api_client *client, uint64_t id, const Gantry__Ct
 		api__refuse(r, STATUS(FAILED), err.text);
 		return;
 	}
-	body.name = r->name = str_dup(asked->name);
-	body.pools = asked->pools;
-	body.n_pools = asked->n_pools;
-	body.networks = asked->networks;
-	body.n_networks = asked->n_networks;
-	body.labels = asked->labels;
-	body.n_labels = asked->n_labels;
-	body.change = asked->change;
+	body.name = r->name = str_dup(requested->name);
+	body.pools = requested->pools;
+	body.n_pools = requested->n_pools;
+	body.networks = requested->networks;
+	body.n_networks = requested->n_networks;
+	body.labels = requested->labels;
+	body.n_labels = requested->n_labels;
+	body.change = requested->change;
 	body.secret_hash = hash;
 	command.body_case = GANTRY__COMMAND__BODY_PEER_ALLOW;
 	command.peer_allow = &body;
@@ -62,64 +62,67 @@ void api__on_peer_allow(struct api_client *client, uint64_t id, const Gantry__Ct
 /* ---- requests of a peer */
 
 /* Takes ownership of the answer. */
-static void say(struct api_client *client, uint64_t id, Gantry__PeerAnswer *answer)
+static void send_peer_reply(struct api_client *client, uint64_t id, Gantry__PeerReply *reply)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 
-	message.body_case = GANTRY__CTL_MESSAGE__BODY_PEER_SAID;
-	message.peer_said = answer;
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_PEER_REPLY;
+	message.peer_reply = reply;
 	api__send(client, id, &message);
-	gantry__peer_answer__free_unpacked(answer, NULL);
+	gantry__peer_reply__free_unpacked(reply, NULL);
 }
 
 /* Returns the answer to CHECK: WAITING with the host that would take the domain, and the labels that would stay behind
  * as the reason; or REFUSED. Owner: caller. */
-static Gantry__PeerAnswer *try_offer(const struct model *m, const Gantry__Peer *peer, const Gantry__PeerAsk *ask)
+static Gantry__PeerReply *dry_run_offer(const struct model *m, const Gantry__Peer *peer,
+					const Gantry__PeerRequest *request)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdPeerAsk body = GANTRY__CMD_PEER_ASK__INIT;
-	Gantry__PeerAsk offer = *ask;
-	Gantry__PeerAnswer *answer;
+	Gantry__CmdPeerRequest body = GANTRY__CMD_PEER_REQUEST__INIT;
+	Gantry__PeerRequest offer = *request;
+	Gantry__PeerReply *reply;
 	struct model after;
 	struct err err = {0};
 
 	offer.verb = PEER_VERB(OFFER);
 	body.secret_hash = peer->secret_hash;
-	body.ask = &offer;
-	command.body_case = GANTRY__COMMAND__BODY_PEER_ASK;
-	command.peer_ask = &body;
-	if (model_after(m, &command, &after, &err) < 0)
-		return peer_refusal(m, ask, err.text);
-	answer = peer_answer(&after, model_peer(&after, peer->name), ask->id);
-	answer->state = PEER_STATE(WAITING);
-	if (ask->offer) {
-		_cleanup_free_ char *left = peer_labels_left(peer, ask->offer);
+	body.request = &offer;
+	command.body_case = GANTRY__COMMAND__BODY_PEER_REQUEST;
+	command.peer_request = &body;
+	if (model_copy_after_command(m, &command, &after, &err) < 0)
+		return peer_refusal(m, request, err.text);
+	reply = peer_reply(&after, model_peer(&after, peer->name), request->id);
+	reply->state = PEER_STATE(WAITING);
+	if (request->offer) {
+		_cleanup_free_ char *left = peer_rejected_labels(peer, request->offer);
 
-		pb_set_string(&answer->reason, left);
+		pb_set_string(&reply->reason, left);
 	}
 	model_free(&after);
-	return answer;
+	return reply;
 }
 
 static void on_proposed(struct api_request *r, const Gantry__CommandResult *result)
 {
 	const struct model *m = api__model(r->api);
 	Gantry__Command *command = r->client ? gantry__command__unpack(NULL, r->command.len, r->command.data) : NULL;
-	const Gantry__Peer *peer = command ? model_peer_by_hash(m, command->peer_ask->secret_hash) : NULL;
+	const Gantry__Peer *peer = command ? model_peer_by_hash(m, command->peer_request->secret_hash) : NULL;
 
 	if (!command)
 		return;
 	if (peer && result->status == STATUS(OK))
-		say(r->client, r->id, peer_answer(m, peer, command->peer_ask->ask->id));
+		send_peer_reply(r->client, r->id, peer_reply(m, peer, command->peer_request->request->id));
 	else
-		say(r->client, r->id, peer_refusal(m, command->peer_ask->ask, peer ? result->text : INVALID_TOKEN));
+		send_peer_reply(r->client, r->id,
+				peer_refusal(m, command->peer_request->request, peer ? result->text : INVALID_TOKEN));
 	gantry__command__free_unpacked(command, NULL);
 }
 
-static void propose(struct api_client *client, uint64_t id, const Gantry__Peer *peer, Gantry__PeerAsk *ask)
+static void propose_peer_request(struct api_client *client, uint64_t id, const Gantry__Peer *peer,
+				 Gantry__PeerRequest *request)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdPeerAsk body = GANTRY__CMD_PEER_ASK__INIT;
+	Gantry__CmdPeerRequest body = GANTRY__CMD_PEER_REQUEST__INIT;
 	struct api_request *r = api__request_new(client, id);
 	/* No user has such a name. */
 	_cleanup_free_ char *who = str_printf("peer %s", peer->name);
@@ -128,9 +131,9 @@ static void propose(struct api_client *client, uint64_t id, const Gantry__Peer *
 		return;
 	pb_set_string(&r->by->user, who);
 	body.secret_hash = peer->secret_hash;
-	body.ask = ask;
-	command.body_case = GANTRY__COMMAND__BODY_PEER_ASK;
-	command.peer_ask = &body;
+	body.request = request;
+	command.body_case = GANTRY__COMMAND__BODY_PEER_REQUEST;
+	command.peer_request = &body;
 	if (api__tpm_keys_fill(client->api, &command) < 0) {
 		api__refuse(r, STATUS(FAILED), "no random numbers for the key of a TPM");
 		return;
@@ -149,18 +152,18 @@ void api__on_peer_call(struct api_client *client, uint64_t id, const Gantry__Ctl
 	credential_hash(call->secret, hash);
 	peer = model_peer_by_hash(m, hash);
 	if (!api->ops.is_current(api->data)) {
-		api__error(client, id, STATUS(NO_QUORUM), "this host has no quorum");
-	} else if (!call->ask) {
-		api__error(client, id, STATUS(BAD_DATA), "a call without a request");
+		api__send_error(client, id, STATUS(NO_QUORUM), "this host has no quorum");
+	} else if (!call->request) {
+		api__send_error(client, id, STATUS(BAD_DATA), "a call without a request");
 	} else if (!peer) {
 		api__audit(client, STATUS(PERMISSION), "the token of a peer is not valid");
-		say(client, id, peer_refusal(m, call->ask, INVALID_TOKEN));
-	} else if (call->ask->verb == PEER_VERB(CHECK)) {
-		say(client, id, try_offer(m, peer, call->ask));
-	} else if (peer_ask_is_news(m, peer, call->ask)) {
-		propose(client, id, peer, call->ask);
+		send_peer_reply(client, id, peer_refusal(m, call->request, INVALID_TOKEN));
+	} else if (call->request->verb == PEER_VERB(CHECK)) {
+		send_peer_reply(client, id, dry_run_offer(m, peer, call->request));
+	} else if (peer_request_changes_state(m, peer, call->request)) {
+		propose_peer_request(client, id, peer, call->request);
 	} else {
-		say(client, id, peer_answer(m, peer, call->ask->id));
+		send_peer_reply(client, id, peer_reply(m, peer, call->request->id));
 	}
 }
 
@@ -185,17 +188,17 @@ static Gantry__CheckFinding *add_finding(Gantry__CtlMigrateChecked *checked, con
 	return f;
 }
 
-static void add_labels_left(Gantry__CtlMigrateChecked *checked, const char *labels)
+static void add_rejected_labels(Gantry__CtlMigrateChecked *checked, const char *labels)
 {
-	char said[ERR_TEXT_MAX];
+	char peer_text[ERR_TEXT_MAX];
 	_cleanup_free_ char *text =
 		str_printf("these stay behind, unless 'clusterctl peer allow --label' there names them: %s",
-			   model__peer_text(labels, said));
+			   model__sanitize_peer_text(labels, peer_text));
 
 	add_finding(checked, "labels", true, text)->result = GANTRY__CHECK_RESULT__CHECK_WARNING;
 }
 
-static void check_end(struct check *c)
+static void finish_check(struct check *c)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	struct api *api = c->api;
@@ -209,64 +212,65 @@ static void check_end(struct check *c)
 	free(c);
 	api->n_peer_checks--;
 	api->pending--;
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
-static void on_checked(void *data, const Gantry__PeerAnswer *answer, size_t address)
+static void on_checked(void *data, const Gantry__PeerReply *reply, size_t address)
 {
 	struct check *c = data;
-	bool reached = answer->state != PEER_STATE(UNREACHABLE), fits = answer->state == PEER_STATE(WAITING);
-	char said[ERR_TEXT_MAX];
+	bool reached = reply->state != PEER_STATE(UNREACHABLE), fits = reply->state == PEER_STATE(WAITING);
+	char peer_text[ERR_TEXT_MAX];
 	_cleanup_free_ char *text = str_printf(
-		fits ? "%s has room for it, and its name, pools, networks, CPU, machine type and QEMU fit" : "%s",
-		model__peer_text(fits ? answer->host : answer->reason, said));
+		fits ? "%s has capacity for it, and its name, pools, networks, CPU, machine type and QEMU fit" : "%s",
+		model__sanitize_peer_text(fits ? reply->host : reply->reason, peer_text));
 
 	add_finding(c->checked, "peer", reached, reached ? "it answers, and has the expected certificate" : text);
 	if (reached)
 		add_finding(c->checked, "destination", fits, text);
-	if (fits && *answer->reason)
-		add_labels_left(c->checked, answer->reason);
+	if (fits && *reply->reason)
+		add_rejected_labels(c->checked, reply->reason);
 	if (fits) {
 		_cleanup_free_ char *peer = str_dup(c->checked->destination);
 
-		model__peer_place(&c->checked->destination, peer, said);
+		model__set_peer_location(&c->checked->destination, peer, peer_text);
 	}
-	check_end(c);
+	finish_check(c);
 }
 
 /* Returns the offer that the migration would make, or NULL with the refusal. Owner: caller. */
-static Gantry__PeerAsk *offer_of(const struct model *m, const Gantry__CtlMigrateCheck *asked, struct err *err)
+static Gantry__PeerRequest *build_migration_offer(const struct model *m, const Gantry__CtlMigrateCheck *requested,
+						  struct err *err)
 {
 	static uint8_t no_token[MIGRATION_TOKEN_BYTES_MIN];
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdMigrateStart start = GANTRY__CMD_MIGRATE_START__INIT;
-	Gantry__PeerAsk *ask;
+	Gantry__PeerRequest *request;
 	struct model after;
 
-	start.domain = asked->domain;
-	start.destination = asked->destination;
-	start.options = asked->options;
+	start.domain = requested->domain;
+	start.destination = requested->destination;
+	start.options = requested->options;
 	start.token = (ProtobufCBinaryData){sizeof(no_token), no_token};
 	command.body_case = GANTRY__COMMAND__BODY_MIGRATE_START;
 	command.migrate_start = &start;
-	if (model_after(m, &command, &after, err) < 0)
+	if (model_copy_after_command(m, &command, &after, err) < 0)
 		return NULL;
-	ask = peer_ask_due(&after, model_task(&after, m->state->next_task_id));
-	ask->verb = PEER_VERB(CHECK);
+	request = peer_next_request(&after, model_task(&after, m->state->next_task_id));
+	request->verb = PEER_VERB(CHECK);
 	/* The peer needs the key only if the domain really comes. */
-	for (size_t i = 0; i < ask->offer->spec->tpm_key.len; i++)
-		ask->offer->spec->tpm_key.data[i] = 0;
+	for (size_t i = 0; i < request->offer->spec->tpm_key.len; i++)
+		request->offer->spec->tpm_key.data[i] = 0;
 	model_free(&after);
-	return ask;
+	return request;
 }
 
 void api__on_peer_check(struct api_client *client, uint64_t id, const Gantry__Domain *d,
-			const Gantry__CtlMigrateCheck *asked)
+			const Gantry__CtlMigrateCheck *requested)
 {
 	struct api *api = client->api;
 	struct api_request *r = api__request_new(client, id);
 	struct err err = {0};
-	Gantry__PeerAsk *ask;
+	Gantry__PeerRequest *request;
 	struct check *c;
 
 	if (!r)
@@ -277,12 +281,13 @@ void api__on_peer_check(struct api_client *client, uint64_t id, const Gantry__Do
 	api->pending++;
 	pb_set_string(&c->checked->domain, d->spec->name);
 	pb_set_string(&c->checked->source, d->host);
-	pb_set_string(&c->checked->destination, asked->options->cluster);
-	ask = offer_of(api__model(api), asked, &err);
-	add_finding(c->checked, "source", ask, ask ? "it runs, and all of its disks can go along" : err.text);
-	if (ask)
-		peer_call_start(api->loop, model_peer(api__model(api), asked->options->cluster), 0, ask, on_checked, c);
+	pb_set_string(&c->checked->destination, requested->options->cluster);
+	request = build_migration_offer(api__model(api), requested, &err);
+	add_finding(c->checked, "source", request, request ? "it runs, and all of its disks can go along" : err.text);
+	if (request)
+		peer_call_start(api->loop, model_peer(api__model(api), requested->options->cluster), 0, request,
+				on_checked, c);
 	else
-		check_end(c);
-	gantry__peer_ask__free_unpacked(ask, NULL);
+		finish_check(c);
+	gantry__peer_request__free_unpacked(request, NULL);
 }

@@ -34,12 +34,12 @@ static bool would_be_refused(struct api_client *client, uint64_t id, Gantry__Com
 	model_init(&trial);
 	model_snapshot(model, &state);
 	pb_pack(command, &packed);
-	if (model_install(&trial, state.data, state.len, &err) == 0 &&
+	if (model_load_snapshot(&trial, state.data, state.len, &err) == 0 &&
 	    model_apply(&trial, model->state->applied_index + 1, model->state->applied_epoch, packed.data, packed.len,
 			&result, &err) == 0) {
 		refused = result->status != STATUS(OK);
 		if (refused)
-			api__error(client, id, result->status, "%s", result->text);
+			api__send_error(client, id, result->status, "%s", result->text);
 		gantry__command_result__free_unpacked(result, NULL);
 	}
 	model_free(&trial);
@@ -49,22 +49,23 @@ static bool would_be_refused(struct api_client *client, uint64_t id, Gantry__Com
 }
 
 /* Fills in what clients leave to clusterd. Returns false if this has failed, after sending the client an error. */
-static bool complete(struct api_client *client, uint64_t id, Gantry__Command *command)
+static bool complete_command(struct api_client *client, uint64_t id, Gantry__Command *command)
 {
 	struct api *api = client->api;
 	const struct model *model = api->ops.model(api->data);
 	struct err err = {0};
 
 	if (api__tpm_keys_fill(api, command) < 0) {
-		api__error(client, id, STATUS(FAILED), "no random numbers for the key of a TPM: %s", strerror(errno));
+		api__send_error(client, id, STATUS(FAILED), "no random numbers for the key of a TPM: %s",
+				strerror(errno));
 		return false;
 	}
 	switch (command->body_case) {
 	case GANTRY__COMMAND__BODY_MIGRATE_START:
 		if (fill_token(&command->migrate_start->token) == 0)
 			return true;
-		api__error(client, id, STATUS(FAILED), "no random numbers for the migration's token: %s",
-			   strerror(errno));
+		api__send_error(client, id, STATUS(FAILED), "no random numbers for the migration's token: %s",
+				strerror(errno));
 		return false;
 	case GANTRY__COMMAND__BODY_VOLUME_CREATE:
 		if (command->volume_create->volume && !command->volume_create->volume->host[0])
@@ -83,9 +84,9 @@ static bool complete(struct api_client *client, uint64_t id, Gantry__Command *co
 			pb_set_string(&command->volume_adopt->host, api->config.host);
 		return true;
 	case GANTRY__COMMAND__BODY_DOMAIN_CLONE:
-		if (api__clone_room(api, command->domain_clone, &err) == 0)
+		if (api__check_clone_space(api, command->domain_clone, &err) == 0)
 			return true;
-		api__error(client, id, (Gantry__Status)err.status, "%s", err.text);
+		api__send_error(client, id, (Gantry__Status)err.status, "%s", err.text);
 		return false;
 	case GANTRY__COMMAND__BODY_HOST_REMOVE: {
 		const Gantry__Host *host = model_host(model, command->host_remove->name);
@@ -130,38 +131,38 @@ struct api_request *api__prepare_proposal(struct api_client *client, uint64_t id
 					  Gantry__Command *command)
 {
 	const struct model *model = client->api->ops.model(client->api->data);
-	const char *only = command ? command_only_by(command, BY_USER) : NULL;
+	const char *only = command ? command_required_proposer(command, BY_USER) : NULL;
 	const ProtobufCFieldDescriptor *text;
 	struct api_request *r;
 
 	if (!command) {
-		api__error(client, id, STATUS(BAD_DATA), "a proposal without a command");
+		api__send_error(client, id, STATUS(BAD_DATA), "a proposal without a command");
 		return NULL;
 	}
 	if (only) {
-		api__error(client, id, STATUS(PERMISSION), "%s is not for clients: only %s proposes it",
-			   command_says(command), only);
+		api__send_error(client, id, STATUS(PERMISSION), "%s is not for clients: only %s proposes it",
+				command_description(command), only);
 		return NULL;
 	}
 	text = find_long_text(&command->base);
 	if (text) {
-		api__error(client, id, STATUS(BAD_DATA), "%s: '%s' has more than %d characters", command_says(command),
-			   text->name, LIMIT_PATH_CHARS);
+		api__send_error(client, id, STATUS(BAD_DATA), "%s: '%s' has more than %d characters",
+				command_description(command), text->name, LIMIT_PATH_CHARS);
 		return NULL;
 	}
 	/* A client repeats a cluster_init whose answer was lost. The cluster exists by then, and the model returns
 	 * the first answer again. */
 	if (command->body_case == GANTRY__COMMAND__BODY_CLUSTER_INIT && model->state->n_hosts &&
 	    !(command->client[0] && command->seq)) {
-		api__error(client, id, STATUS(PERMISSION),
-			   "this host is in a cluster already; see 'clusterctl cluster status'");
+		api__send_error(client, id, STATUS(PERMISSION),
+				"this host is in a cluster already; see 'clusterctl cluster status'");
 		return NULL;
 	}
 	/* Not bound to an epoch: a user's command is valid under any leader. */
 	command->epoch = 0;
-	if (!complete(client, id, command))
+	if (!complete_command(client, id, command))
 		return NULL;
-	r = by ? api__request_later(client, id, by) : api__request_new(client, id);
+	r = by ? api__request_new_deferred(client, id, by) : api__request_new(client, id);
 	if (!r)
 		return NULL;
 	if (client->user)

@@ -19,7 +19,7 @@ void api__on_status(struct api_client *client, uint64_t id)
 }
 
 /* Returns the current members. The model may still show hosts as online that were lost together with the quorum. */
-static size_t members_now(struct api *api, uint32_t *ret)
+static size_t current_members(struct api *api, uint32_t *ret)
 {
 	Gantry__CtlStatus *status = api->ops.status(api->data);
 	size_t n = 0;
@@ -33,7 +33,7 @@ static size_t members_now(struct api *api, uint32_t *ret)
 
 /* Shows domains as stopped that have ended on this host while it has no quorum, because the model cannot record
  * this. */
-static void show_ended(Gantry__ClusterModel *m, const Gantry__HostSoft *own, const char *host)
+static void show_self_fenced_domains(Gantry__ClusterModel *m, const Gantry__HostSoft *own, const char *host)
 {
 	for (size_t i = 0; i < m->n_domains; i++) {
 		Gantry__Domain *d = m->domains[i];
@@ -63,15 +63,16 @@ static bool check_request(struct api_client *client, uint64_t id, const Gantry__
 	struct api *api = client->api;
 
 	if (request->committed_only && !api->ops.is_current(api->data)) {
-		api__error(client, id, STATUS(NO_QUORUM),
-			   "host %s has no quorum, so its state may be outdated: use another host (clusterctl --host), "
-			   "or omit --committed",
-			   api->config.host);
+		api__send_error(
+			client, id, STATUS(NO_QUORUM),
+			"host %s has no quorum, so its state may be outdated: use another host (clusterctl --host), "
+			"or omit --committed",
+			api->config.host);
 		return false;
 	}
 	if (request->n_domains > LIMIT_API_NAMES) {
-		api__error(client, id, STATUS(BAD_DATA), "%zu domains are named, and %d may be: ask for all",
-			   request->n_domains, LIMIT_API_NAMES);
+		api__send_error(client, id, STATUS(BAD_DATA), "%zu domains are named, and %d may be: ask for all",
+				request->n_domains, LIMIT_API_NAMES);
 		return false;
 	}
 	return true;
@@ -83,7 +84,7 @@ static bool is_too_large(const Gantry__CtlModelRequest *request, const Gantry__C
 	return !request->n_kinds && protobuf_c_message_get_packed_size(&message->base) > LIMIT_FRAME_BYTES - 16;
 }
 
-void api__on_model(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request)
+void api__on_model_request(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request)
 {
 	struct api *api = client->api;
 	const struct soft_state *soft = api->ops.soft(api->data);
@@ -99,20 +100,20 @@ void api__on_model(struct api_client *client, uint64_t id, const Gantry__CtlMode
 		const Gantry__Host *h = model_host_by_node(api->ops.model(api->data), soft->hosts[i].soft->node_id);
 
 		if (h && strcmp(h->name, api->config.host) == 0)
-			show_ended(body->model, soft->hosts[i].soft, h->name);
+			show_self_fenced_domains(body->model, soft->hosts[i].soft, h->name);
 	}
 	if (request->access_lists && !request->after)
 		body->access_lists = access_view_lists(api->ops.model(api->data), api__wall_ms());
 	pb_set_string(&body->host, api->config.host);
-	body->n_members = members_now(api, members);
+	body->n_members = current_members(api, members);
 	body->members = mem_dup(members, body->n_members * sizeof(*members));
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_MODEL;
 	message.model = body;
 	if (is_too_large(request, &message))
-		api__error(client, id, STATUS(FAILED),
-			   "the cluster's state has become too large for this clusterctl: use that of release %s",
-			   GANTRY_VERSION);
+		api__send_error(client, id, STATUS(FAILED),
+				"the cluster's state has become too large for this clusterctl: use that of release %s",
+				GANTRY_VERSION);
 	else
-		api__send_whole(client, id, &message);
+		api__send_with_secrets(client, id, &message);
 	gantry__ctl_model__free_unpacked(body, NULL);
 }

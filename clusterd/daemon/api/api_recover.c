@@ -5,14 +5,14 @@
 #include "clusterd/daemon/api/api_internal.h"
 #include "lib/pb/pb.h"
 
-void api__on_membership_check(struct api_client *client, uint64_t id, const Gantry__CtlMembershipCheck *ask)
+void api__on_membership_check(struct api_client *client, uint64_t id, const Gantry__CtlMembershipCheck *request)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlMembership body = GANTRY__CTL_MEMBERSHIP__INIT;
 	struct buf why = {0};
 
-	body.out = client->api->ops.place_of(client->api->data, ask, &why);
-	body.worker = client->api->ops.demoted(client->api->data, ask);
+	body.out = client->api->ops.place_of(client->api->data, request, &why);
+	body.worker = client->api->ops.demoted(client->api->data, request);
 	for (const Gantry__Host *h; (h = client->api->ops.known_member(client->api->data, body.n_members));)
 		PB_APPEND(&body, members, (Gantry__Host *)h);
 	body.text = (char *)buf_str(&why);
@@ -30,8 +30,9 @@ void api__on_recover(struct api_client *client, uint64_t id, const Gantry__CtlRe
 
 	/* Only local clients may do this, so that the administrator has to log in on the host that continues. */
 	if (client->remote) {
-		api__error(client, id, STATUS(PERMISSION),
-			   "'cluster recover' must run on the remaining host itself: log in on %s", api->config.host);
+		api__send_error(client, id, STATUS(PERMISSION),
+				"'cluster recover' must run on the remaining host itself: log in on %s",
+				api->config.host);
 		return;
 	}
 	r = api__request_new(client, id);

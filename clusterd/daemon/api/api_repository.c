@@ -22,28 +22,28 @@ struct api_repository {
 	char *uuid, *repository;
 };
 
-static void pass_on(struct api_repository *q, const Gantry__BackupStep *step)
+static void relay_reply(struct api_repository *q, const Gantry__BackupStep *step)
 {
-	Gantry__CtlMessage answer = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlMessage reply = GANTRY__CTL_MESSAGE__INIT;
 
-	answer.body_case = GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP;
-	answer.backup_step = (Gantry__BackupStep *)step;
+	reply.body_case = GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP;
+	reply.backup_step = (Gantry__BackupStep *)step;
 	if (!q->whole && q->verb == VERB(SHOW) && step->backup)
-		api__tpm_key_note(q->api, step->backup);
+		api__tpm_key_remember(q->api, step->backup);
 	if (q->whole)
-		api__send_whole(q->client, q->id, &answer);
+		api__send_with_secrets(q->client, q->id, &reply);
 	else
-		api__send(q->client, q->id, &answer);
+		api__send(q->client, q->id, &reply);
 }
 
-static void on_step(void *data, const Gantry__BackupStep *step)
+static void on_job_output(void *data, const Gantry__BackupStep *step)
 {
 	struct api_repository *q = data;
 
 	if (!q->client)
 		return;
-	pass_on(q, step);
-	if (!q->client->closing && rpc_conn_queued(q->client->conn) > LIMIT_CONSOLE_QUEUE_BYTES)
+	relay_reply(q, step);
+	if (!q->client->closing && rpc_conn_queued_bytes(q->client->conn) > LIMIT_CONSOLE_QUEUE_BYTES)
 		backup_program_pause(q->program, true);
 }
 
@@ -59,7 +59,7 @@ static void on_counted(void *data, const Gantry__CommandResult *result)
 	(void)result;
 }
 
-static void deleted(const struct api_repository *q)
+static void propose_backup_deleted(const struct api_repository *q)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdBackupDeleted body = GANTRY__CMD_BACKUP_DELETED__INIT;
@@ -71,7 +71,7 @@ static void deleted(const struct api_repository *q)
 	q->api->ops.propose(q->api->data, &command, on_counted, NULL);
 }
 
-static void question_free(struct api_repository *q)
+static void query_free(struct api_repository *q)
 {
 	if (q->client)
 		q->client->repository = NULL;
@@ -80,79 +80,84 @@ static void question_free(struct api_repository *q)
 	free(q);
 }
 
-static void on_end(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void on_job_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct api_repository *q = data;
 	struct api *api = q->api;
 
 	if (rc == 0 && q->verb == VERB(DELETE) && !api->closing)
-		deleted(q);
+		propose_backup_deleted(q);
 	if (q->client && rc < 0)
-		api__error(q->client, q->id, STATUS(FAILED), "%s", err->text);
+		api__send_error(q->client, q->id, STATUS(FAILED), "%s", err->text);
 	else if (q->client)
-		pass_on(q, last);
-	question_free(q);
+		relay_reply(q, last);
+	query_free(q);
 	api->pending--;
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
-void api__repository_drop(struct api_repository *q)
+void api__repository_cancel_query(struct api_repository *q)
 {
 	if (!q)
 		return;
 	q->client = NULL;
-	backup_program_end(q->program);
+	backup_program_stop(q->program);
 }
 
 /* Finds the domain's uuid; "": the question is about all domains. False: answered. */
-static bool find_uuid(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryAsk *ask, const char **ret)
+static bool find_uuid(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryRequest *request,
+		      const char **ret)
 {
-	const Gantry__Domain *d = model_domain(client->api->ops.model(client->api->data), ask->domain);
+	const Gantry__Domain *d = model_domain(client->api->ops.model(client->api->data), request->domain);
 
-	*ret = *ask->domain ? d ? d->spec->uuid : NULL : ask->uuid;
+	*ret = *request->domain ? d ? d->spec->uuid : NULL : request->uuid;
 	if (!*ret)
-		api__error(client, id, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", ask->domain);
-	else if (**ret && !uuid_is(*ret))
-		api__error(client, id, STATUS(BAD_DATA), "'%.60s' is no uuid of a domain", *ret);
-	else if (!**ret && (ask->verb == VERB(SHOW) || ask->verb == VERB(DELETE) || ask->verb == VERB(FILES)))
-		api__error(client, id, STATUS(BAD_DATA), "the domain of the backup is missing");
+		api__send_error(client, id, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", request->domain);
+	else if (**ret && !uuid_is_valid(*ret))
+		api__send_error(client, id, STATUS(BAD_DATA), "'%.60s' is no uuid of a domain", *ret);
+	else if (!**ret &&
+		 (request->verb == VERB(SHOW) || request->verb == VERB(DELETE) || request->verb == VERB(FILES)))
+		api__send_error(client, id, STATUS(BAD_DATA), "the domain of the backup is missing");
 	else
 		return true;
 	return false;
 }
 
 /* Returns the repository, or NULL if the question was answered. */
-static Gantry__Repository *find_repository(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryAsk *ask)
+static Gantry__Repository *find_repository(struct api_client *client, uint64_t id,
+					   const Gantry__CtlRepositoryRequest *request)
 {
 	const struct model *m = client->api->ops.model(client->api->data);
-	Gantry__Repository *r = ask->verb == VERB(PROBE) ? ask->probe : model_repository(m, ask->repository);
+	Gantry__Repository *r =
+		request->verb == VERB(PROBE) ? request->probe : model_repository(m, request->repository);
 	struct err err = {0};
 
-	if (r && (ask->verb != VERB(PROBE) || repository_check(r, &err) == 0))
+	if (r && (request->verb != VERB(PROBE) || repository_check(r, &err) == 0))
 		return r;
 	if (err.text[0])
-		api__error(client, id, STATUS(BAD_DATA), "repository '%.60s': %s", r->name, err.text);
+		api__send_error(client, id, STATUS(BAD_DATA), "repository '%.60s': %s", r->name, err.text);
 	else
-		api__error(client, id, STATUS(NO_SUCH), "no repository '%.60s'; see 'clusterctl repo list'",
-			   ask->repository);
+		api__send_error(client, id, STATUS(NO_SUCH), "no repository '%.60s'; see 'clusterctl repo list'",
+				request->repository);
 	return NULL;
 }
 
 /* A live restore reads its backup until all is there. */
-static bool may_delete(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryAsk *ask, const char *uuid)
+static bool may_delete(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryRequest *request,
+		       const char *uuid)
 {
 	const struct model *m = client->api->ops.model(client->api->data);
 
-	if (ask->verb != VERB(DELETE) || !model_backup_is_read(m, ask->repository, uuid, ask->time_ms))
+	if (request->verb != VERB(DELETE) || !model_backup_is_in_use(m, request->repository, uuid, request->time_ms))
 		return true;
-	api__error(client, id, STATUS(RETRY),
-		   "a domain is still being restored from this backup: wait for that ('clusterctl task list')");
+	api__send_error(client, id, STATUS(RETRY),
+			"a domain is still being restored from this backup: wait for that ('clusterctl task list')");
 	return false;
 }
 
-void api__on_repository_ask(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryAsk *ask)
+void api__on_repository_request(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryRequest *request)
 {
-	static const struct backup_program_callbacks callbacks = {.on_step = on_step, .on_end = on_end};
+	static const struct backup_program_callbacks callbacks = {.on_step = on_job_output, .on_end = on_job_exit};
 	struct api *api = client->api;
 	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;
 	Gantry__Backup backup = GANTRY__BACKUP__INIT;
@@ -161,38 +166,39 @@ void api__on_repository_ask(struct api_client *client, uint64_t id, const Gantry
 	char run[LIMIT_NAME_CHARS];
 	struct err err = {0};
 
-	if (client->repository || ask->verb < VERB(PROBE) || ask->verb > VERB(RECOVER) || ask->verb == VERB(CREATE) ||
-	    ask->verb == VERB(SERVE) || ask->verb == VERB(SYNC)) {
-		api__error(client, id, STATUS(BAD_DATA), "a connection asks one thing at a time about repositories");
+	if (client->repository || request->verb < VERB(PROBE) || request->verb > VERB(RECOVER) ||
+	    request->verb == VERB(CREATE) || request->verb == VERB(SERVE) || request->verb == VERB(SYNC)) {
+		api__send_error(client, id, STATUS(BAD_DATA),
+				"a connection asks one thing at a time about repositories");
 		return;
 	}
-	job.repository = find_repository(client, id, ask);
-	if (!job.repository || !find_uuid(client, id, ask, &uuid))
+	job.repository = find_repository(client, id, request);
+	if (!job.repository || !find_uuid(client, id, request, &uuid))
 		return;
-	if (!may_delete(client, id, ask, uuid))
+	if (!may_delete(client, id, request, uuid))
 		return;
-	job.verb = ask->verb;
-	job.file_system = ask->file_system;
-	job.path = ask->path;
+	job.verb = request->verb;
+	job.file_system = request->file_system;
+	job.path = request->path;
 	job.no_kvm = api->config.no_kvm;
 	backup.domain_uuid = (char *)uuid;
-	backup.time_ms = ask->time_ms;
+	backup.time_ms = request->time_ms;
 	job.backup = *uuid ? &backup : NULL;
 	snprintf(run, sizeof(run), "%.36s question %.60s", api->ops.model(api->data)->state->cluster_uuid,
 		 api->config.host);
 	job.run = run;
-	job.since_ms = ask->time_ms;
+	job.since_ms = request->time_ms;
 	q = mem_alloc(sizeof(*q));
 	*q = (struct api_repository){.api = api,
 				     .client = client,
 				     .id = id,
-				     .verb = ask->verb,
-				     .whole = ask->verb == VERB(SHOW) && !client->user,
+				     .verb = request->verb,
+				     .whole = request->verb == VERB(SHOW) && !client->user,
 				     .uuid = str_dup(uuid),
 				     .repository = str_dup(job.repository->name)};
 	if (backup_program_start(api->loop, &job, &callbacks, q, &q->program, &err) < 0) {
-		api__error(client, id, STATUS(FAILED), "%s", err.text);
-		question_free(q);
+		api__send_error(client, id, STATUS(FAILED), "%s", err.text);
+		query_free(q);
 		return;
 	}
 	api->pending++;

@@ -8,13 +8,14 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
-struct api_request *api__request_later(struct api_client *client, uint64_t id, const Gantry__Actor *by)
+struct api_request *api__request_new_deferred(struct api_client *client, uint64_t id, const Gantry__Actor *by)
 {
 	struct api_request *r;
 
 	if (client->n_requests >= LIMIT_API_REQUESTS) {
-		api__error(client, id, STATUS(RETRY),
-			   "%d requests of this connection are under way: wait for their answers", LIMIT_API_REQUESTS);
+		api__send_error(client, id, STATUS(RETRY),
+				"%d requests of this connection are under way: wait for their answers",
+				LIMIT_API_REQUESTS);
 		return NULL;
 	}
 	r = mem_alloc(sizeof(*r));
@@ -31,8 +32,8 @@ struct api_request *api__request_later(struct api_client *client, uint64_t id, c
 
 struct api_request *api__request_new(struct api_client *client, uint64_t id)
 {
-	Gantry__Actor *by = api__actor(client);
-	struct api_request *r = api__request_later(client, id, by);
+	Gantry__Actor *by = api__request_actor(client);
+	struct api_request *r = api__request_new_deferred(client, id, by);
 
 	gantry__actor__free_unpacked(by, NULL);
 	return r;
@@ -61,16 +62,16 @@ void api__request_free(struct api_request *r)
 	free(r);
 }
 
-void api__answer_result(struct api_request *r, const Gantry__CommandResult *result)
+void api__send_result(struct api_request *r, const Gantry__CommandResult *result)
 {
 	const struct model *model = r->api->ops.model(r->api->data);
-	const Gantry__User *user = r->user ? access_user(model, r->user) : NULL;
+	const Gantry__User *user = r->user ? access_find_user(model, r->user) : NULL;
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlResult body = GANTRY__CTL_RESULT__INIT;
 	Gantry__CommandResult shown = *result;
 
 	if (user)
-		shown.text = access_text(model, user, result->text, &r->command);
+		shown.text = access_redact_text(model, user, result->text, &r->command);
 	body.result = &shown;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_RESULT;
 	message.result = &body;
@@ -92,7 +93,7 @@ void api__on_result(void *data, const Gantry__CommandResult *result)
 	if (r->then)
 		r->then(r, result);
 	else if (r->client)
-		api__answer_result(r, result);
+		api__send_result(r, result);
 	api__request_free(r);
 }
 
@@ -101,7 +102,7 @@ void api__propose(struct api_request *r, Gantry__Command *command)
 	/* Whatever a client has put into `by` and `object` is replaced. */
 	Gantry__Command own = *command;
 
-	api__sign(r, &own);
+	api__set_command_actor(r, &own);
 	pb_pack(&own, &r->command);
 	r->api->ops.propose(r->api->data, &own, api__on_result, r);
 	free(own.object);

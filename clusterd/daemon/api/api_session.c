@@ -13,7 +13,7 @@ void api__send_session(struct api_request *r, const Gantry__CommandResult *resul
 	if (!r->client)
 		return;
 	if (result->status != STATUS(OK)) {
-		api__error(r->client, r->id, result->status, "%s", result->text);
+		api__send_error(r->client, r->id, result->status, "%s", result->text);
 		return;
 	}
 	in.token = r->secret;
@@ -21,7 +21,7 @@ void api__send_session(struct api_request *r, const Gantry__CommandResult *resul
 	in.valid_ms = SESSION_MS;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_LOGGED_IN;
 	message.logged_in = &in;
-	api__send_whole(r->client, r->id, &message);
+	api__send_with_secrets(r->client, r->id, &message);
 }
 
 void api__begin_session(struct api_request *r, const char *user, Gantry__FactorUse *factor)

@@ -9,7 +9,7 @@
 #include "lib/pb/pb.h"
 
 /* Replaces what the client has sent: a clone must not get the key of its source. */
-static int fill_new(Gantry__DomainSpec *spec)
+static int set_new_tpm_key(Gantry__DomainSpec *spec)
 {
 	uint8_t key[FIRMWARE_TPM_KEY_BYTES];
 
@@ -22,7 +22,7 @@ static int fill_new(Gantry__DomainSpec *spec)
 }
 
 /* A domain keeps its key. It gets one with its first TPM. */
-static int fill_edited(const struct model *model, Gantry__CmdDomainEdit *c)
+static int set_tpm_key_on_edit(const struct model *model, Gantry__CmdDomainEdit *c)
 {
 	const Gantry__Domain *d = model_domain(model, c->domain);
 
@@ -30,13 +30,13 @@ static int fill_edited(const struct model *model, Gantry__CmdDomainEdit *c)
 		return 0;
 	pb_set_bytes(&c->seen->tpm_key, NULL, 0);
 	pb_set_bytes(&c->spec->tpm_key, NULL, 0);
-	return d->spec->tpm_key.len ? 0 : fill_new(c->spec);
+	return d->spec->tpm_key.len ? 0 : set_new_tpm_key(c->spec);
 }
 
 /* The store gets a key that the other cluster does not know. The model refuses an offer without the stream's key. */
-static int fill_arriving(const Gantry__PeerAsk *ask)
+static int set_tpm_key_on_arrival(const Gantry__PeerRequest *request)
 {
-	Gantry__DomainSpec *spec = ask && ask->offer ? ask->offer->spec : NULL;
+	Gantry__DomainSpec *spec = request && request->offer ? request->offer->spec : NULL;
 	uint8_t keys[2 * FIRMWARE_TPM_KEY_BYTES];
 
 	if (!spec || !firmware_tpm_has_keys(spec))
@@ -48,7 +48,7 @@ static int fill_arriving(const Gantry__PeerAsk *ask)
 	return 0;
 }
 
-void api__tpm_key_note(struct api *api, const Gantry__Backup *backup)
+void api__tpm_key_remember(struct api *api, const Gantry__Backup *backup)
 {
 	struct hidden_tpm_key *noted;
 
@@ -62,7 +62,7 @@ void api__tpm_key_note(struct api *api, const Gantry__Backup *backup)
 
 /* A client looks at a backup just before it restores it. The model checks its right to that backup, and refuses a TPM
  * without a key. */
-static void fill_restored(const struct api *api, Gantry__CmdBackupRestore *c)
+static void set_tpm_key_on_restore(const struct api *api, Gantry__CmdBackupRestore *c)
 {
 	const Gantry__BackupPart *part = c->n_volumes ? c->volumes[0]->backup : NULL;
 
@@ -80,20 +80,20 @@ int api__tpm_keys_fill(struct api *api, Gantry__Command *command)
 
 	switch (command->body_case) {
 	case GANTRY__COMMAND__BODY_DOMAIN_CREATE:
-		return fill_new(command->domain_create->spec);
+		return set_new_tpm_key(command->domain_create->spec);
 	case GANTRY__COMMAND__BODY_TEMPLATE_CREATE:
-		return fill_new(command->template_create->spec);
+		return set_new_tpm_key(command->template_create->spec);
 	case GANTRY__COMMAND__BODY_DOMAIN_EDIT:
-		return fill_edited(api->ops.model(api->data), command->domain_edit);
+		return set_tpm_key_on_edit(api->ops.model(api->data), command->domain_edit);
 	case GANTRY__COMMAND__BODY_DOMAIN_CLONE:
 		for (size_t i = 0; rc == 0 && i < command->domain_clone->n_clones; i++)
-			rc = fill_new(command->domain_clone->clones[i]);
+			rc = set_new_tpm_key(command->domain_clone->clones[i]);
 		return rc;
 	case GANTRY__COMMAND__BODY_BACKUP_RESTORE:
-		fill_restored(api, command->backup_restore);
+		set_tpm_key_on_restore(api, command->backup_restore);
 		return 0;
-	case GANTRY__COMMAND__BODY_PEER_ASK:
-		return fill_arriving(command->peer_ask->ask);
+	case GANTRY__COMMAND__BODY_PEER_REQUEST:
+		return set_tpm_key_on_arrival(command->peer_request->request);
 	default:
 		return 0;
 	}

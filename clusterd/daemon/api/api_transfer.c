@@ -34,7 +34,7 @@ struct transfer {
 	Gantry__Actor *by;		/* who has begun it */
 	struct spool_file *file;
 	char sha256[SPOOL_SHA256_CHARS + 1]; /* of a complete upload */
-	bool is_disc, was_read;
+	bool is_iso, was_read;
 	struct api_request *proposed; /* its command, until that has a result */
 	bool deleted;		      /* an export that nobody wants, but whose task still writes the file */
 	uint64_t used_ms;
@@ -59,7 +59,7 @@ struct api_transfers {
 
 /* ---- transfers */
 
-static struct transfer *find(const struct api *api, const char *id)
+static struct transfer *find_transfer(const struct api *api, const char *id)
 {
 	struct transfer *t = api->transfers->all;
 
@@ -68,17 +68,17 @@ static struct transfer *find(const struct api *api, const char *id)
 	return t;
 }
 
-static const char *user_of(const struct api_client *client)
+static const char *client_user(const struct api_client *client)
 {
 	return client->user ? client->user->name : "";
 }
 
-static bool is_own(const struct api_client *client, const struct transfer *t)
+static bool is_own_transfer(const struct api_client *client, const struct transfer *t)
 {
-	return strcmp(t->shown->user, user_of(client)) == 0;
+	return strcmp(t->shown->user, client_user(client)) == 0;
 }
 
-static void drop(struct api *api, struct transfer *t)
+static void free_transfer(struct api *api, struct transfer *t)
 {
 	struct transfer **at = &api->transfers->all;
 
@@ -111,13 +111,13 @@ static void on_timer(uv_timer_t *timer)
 		if (is_busy(t) || uv_now(api->loop) - t->used_ms < api->config.transfer_idle_ms)
 			continue;
 		log_info("the abandoned transfer of %s/%s is deleted", t->shown->pool, t->shown->name);
-		drop(api, t);
+		free_transfer(api, t);
 	}
 }
 
 /* ---- answers */
 
-static void show(struct api_client *client, uint64_t id, const struct transfer *t)
+static void send_transfer(struct api_client *client, uint64_t id, const struct transfer *t)
 {
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 
@@ -127,26 +127,29 @@ static void show(struct api_client *client, uint64_t id, const struct transfer *
 		api__send(client, id, &m);
 }
 
-static void refuse(struct api_client *client, uint64_t id, const struct transfer *t, const struct err *why)
+static void refuse_request(struct api_client *client, uint64_t id, const struct transfer *t, const struct err *why)
 {
 	if (client)
-		api__error(client, id, (Gantry__Status)why->status, "%s of '%s/%s' on %s: %s",
-			   t->upload ? "upload" : "export", t->shown->pool, t->shown->name, t->shown->host, why->text);
+		api__send_error(client, id, (Gantry__Status)why->status, "%s of '%s/%s' on %s: %s",
+				t->upload ? "upload" : "export", t->shown->pool, t->shown->name, t->shown->host,
+				why->text);
 }
 
 static void refuse_unknown(struct api_client *client, uint64_t id, const char *transfer)
 {
-	api__error(client, id, STATUS(NO_SUCH),
-		   "%s has no transfer '%.40s': it has ended, or belongs to another host; begin it again",
-		   client->api->config.host, transfer);
+	api__send_error(client, id, STATUS(NO_SUCH),
+			"%s has no transfer '%.40s': it has ended, or belongs to another host; begin it again",
+			client->api->config.host, transfer);
 }
 
 /* Records the current request in the audit log. refusal NULL: it is allowed. */
-static void audit(struct api_client *client, const char *action, const struct transfer *t, const struct err *refusal)
+static void audit_request(struct api_client *client, const char *action, const struct transfer *t,
+			  const struct err *refusal)
 {
 	_cleanup_free_ char *volume = str_printf("%s/%s", t->shown->pool, t->shown->name);
 
-	api__audit_as(client, action, volume, refusal ? STATUS(PERMISSION) : STATUS(OK), refusal ? refusal->text : "");
+	api__audit_action(client, action, volume, refusal ? STATUS(PERMISSION) : STATUS(OK),
+			  refusal ? refusal->text : "");
 }
 
 /* ---- steps */
@@ -154,7 +157,7 @@ static void audit(struct api_client *client, const char *action, const struct tr
 static void on_step(void *data, const struct spool_result *result)
 {
 	struct step *s = data, **at = &s->api->transfers->steps;
-	struct transfer *t = find(s->api, s->transfer);
+	struct transfer *t = find_transfer(s->api, s->transfer);
 
 	if (t)
 		s->then(s, t, result);
@@ -198,21 +201,21 @@ static void on_measured(const struct step *s, struct transfer *t, const struct s
 	if (result->rc == 0)
 		return;
 	log_error("export of %s/%s: %s", t->shown->pool, t->shown->name, result->err.text);
-	drop(s->api, t);
+	free_transfer(s->api, t);
 }
 
 /* An upload keeps its data, so that its user can try again, perhaps with another format. */
-static void give_up(struct api *api, struct transfer *t, const char *reason)
+static void fail_transfer(struct api *api, struct transfer *t, const char *reason)
 {
 	if (!t->upload) {
-		drop(api, t);
+		free_transfer(api, t);
 		return;
 	}
 	t->shown->state = STATE(UPLOADING);
 	pb_set_string(&t->shown->reason, reason);
 }
 
-static void review(struct api *api, struct transfer *t)
+static void poll_transfer_task(struct api *api, struct transfer *t)
 {
 	const Gantry__Task *task = model_task(api->ops.model(api->data), t->shown->task);
 	_cleanup_free_ char *failure = NULL;
@@ -225,21 +228,21 @@ static void review(struct api *api, struct transfer *t)
 	t->shown->task = 0;
 	t->used_ms = uv_now(api->loop);
 	if (failure) {
-		give_up(api, t, failure);
+		fail_transfer(api, t, failure);
 	} else if (t->upload || t->deleted) {
-		drop(api, t);
+		free_transfer(api, t);
 	} else {
 		t->shown->state = STATE(READY);
 		spool_measure(t->file, on_step, step_new(api, NULL, 0, t, on_measured));
 	}
 }
 
-void api__transfers_review(struct api *api)
+void api__transfers_poll(struct api *api)
 {
 	for (struct transfer *t = api->transfers->all, *next; t; t = next) {
 		next = t->next;
 		if (t->shown->task)
-			review(api, t);
+			poll_transfer_task(api, t);
 	}
 }
 
@@ -253,14 +256,14 @@ static void on_result(struct api_request *r, const Gantry__CommandResult *result
 	t->proposed = NULL;
 	t->shown->task = begun ? result->task_id : 0;
 	if (begun && !t->upload)
-		show(r->client, r->id, t);
+		send_transfer(r->client, r->id, t);
 	else if (r->client)
-		api__answer_result(r, result);
+		api__send_result(r, result);
 	if (!begun)
-		give_up(r->api, t, REFUSED);
+		fail_transfer(r->api, t, REFUSED);
 }
 
-void api__transfer_follow(struct api_request *r, const Gantry__Command *command)
+void api__transfer_track_command(struct api_request *r, const Gantry__Command *command)
 {
 	const Gantry__ImageFile *image = NULL;
 
@@ -277,7 +280,8 @@ void api__transfer_follow(struct api_request *r, const Gantry__Command *command)
 }
 
 /* The client gets the answer, and t may be gone afterwards. */
-static void propose(struct api_client *client, uint64_t id, struct transfer *t, const Gantry__Command *like)
+static void propose_transfer_command(struct api_client *client, uint64_t id, struct transfer *t,
+				     const Gantry__Command *like)
 {
 	_cleanup_free_ char *name = str_dup(t->shown->id);
 	Gantry__Command *command = pb_clone(like);
@@ -285,23 +289,23 @@ static void propose(struct api_client *client, uint64_t id, struct transfer *t, 
 	struct api_request *r = api__prepare_proposal(client, id, t->upload ? NULL : t->by, command);
 
 	if (r) {
-		api__transfer_follow(r, command);
+		api__transfer_track_command(r, command);
 		api__propose(r, command);
 	}
 	gantry__command__free_unpacked(command, NULL);
-	t = find(client->api, name);
+	t = find_transfer(client->api, name);
 	if (t && !is_busy(t))
-		give_up(client->api, t, REFUSED);
+		fail_transfer(client->api, t, REFUSED);
 }
 
 /* ---- the beginning */
 
-static int check_count(const struct api_client *client, struct err *err)
+static int check_transfer_limit(const struct api_client *client, struct err *err)
 {
 	size_t all = 0, own = 0;
 
 	for (const struct transfer *t = client->api->transfers->all; t; t = t->next, all++)
-		own += is_own(client, t);
+		own += is_own_transfer(client, t);
 	if (own < LIMIT_USER_TRANSFERS && all < LIMIT_TRANSFERS)
 		return check_steps(client->api, err);
 	return err_set_status(err, ENOSPC, STATUS(CONSTRAINT),
@@ -313,8 +317,8 @@ static int check_count(const struct api_client *client, struct err *err)
 static void on_created(const struct step *s, struct transfer *t, const struct spool_result *result);
 
 /* Returns NULL after it has sent the client an error. */
-static struct transfer *begin(struct api_client *client, uint64_t id, const char *pool, const char *name,
-			      uint64_t size_bytes)
+static struct transfer *begin_transfer(struct api_client *client, uint64_t id, const char *pool, const char *name,
+				       uint64_t size_bytes)
 {
 	struct api *api = client->api;
 	uint64_t check_ms = api->config.transfer_idle_ms / CHECKS_PER_IDLE;
@@ -322,22 +326,22 @@ static struct transfer *begin(struct api_client *client, uint64_t id, const char
 	struct err err = {0};
 	uint8_t random[16];
 	struct transfer *t;
-	int rc = check_count(client, &err);
+	int rc = check_transfer_limit(client, &err);
 
 	if (rc == 0 && getrandom(random, sizeof(random), 0) != sizeof(random))
 		rc = err_set_status(&err, EIO, STATUS(FAILED), "no random numbers for the ID of a transfer");
 	if (rc < 0) {
-		api__error(client, id, (Gantry__Status)err.status, "%s", err.text);
+		api__send_error(client, id, (Gantry__Status)err.status, "%s", err.text);
 		return NULL;
 	}
 	uuid_make(random, uuid);
 	t = mem_alloc(sizeof(*t));
-	t->by = api__actor(client);
+	t->by = api__request_actor(client);
 	t->image = PB_NEW(Gantry__ImageFile, gantry__image_file__init);
 	t->shown = PB_NEW(Gantry__Transfer, gantry__transfer__init);
 	pb_set_string(&t->shown->id, uuid);
 	pb_set_string(&t->shown->host, api->config.host);
-	pb_set_string(&t->shown->user, user_of(client));
+	pb_set_string(&t->shown->user, client_user(client));
 	pb_set_string(&t->shown->pool, pool);
 	pb_set_string(&t->shown->name, name);
 	t->shown->size_bytes = size_bytes;
@@ -361,22 +365,22 @@ static void propose_export(struct api_client *client, uint64_t id, struct transf
 	body.file = t->image;
 	command.body_case = GANTRY__COMMAND__BODY_VOLUME_EXPORT;
 	command.volume_export = &body;
-	propose(client, id, t, &command);
+	propose_transfer_command(client, id, t, &command);
 }
 
 static void on_created(const struct step *s, struct transfer *t, const struct spool_result *result)
 {
-	const Gantry__User *user = access_user(s->api->ops.model(s->api->data), t->shown->user);
+	const Gantry__User *user = access_find_user(s->api->ops.model(s->api->data), t->shown->user);
 
 	pb_set_string(&t->image->path, result->path);
 	if (result->rc < 0) {
-		refuse(s->client, s->id, t, &result->err);
-		drop(s->api, t);
+		refuse_request(s->client, s->id, t, &result->err);
+		free_transfer(s->api, t);
 	} else if (t->upload) {
-		show(s->client, s->id, t);
+		send_transfer(s->client, s->id, t);
 	} else if (!s->client || (*t->shown->user && !user)) {
-		refuse(s->client, s->id, t, &(struct err){STATUS(PERMISSION), "your user was deleted"});
-		drop(s->api, t);
+		refuse_request(s->client, s->id, t, &(struct err){STATUS(PERMISSION), "your user was deleted"});
+		free_transfer(s->api, t);
 	} else {
 		s->client->user = user; /* the model may have changed since the request */
 		propose_export(s->client, s->id, t);
@@ -386,25 +390,25 @@ static void on_created(const struct step *s, struct transfer *t, const struct sp
 /* ---- uploads */
 
 /* The file counts with its whole size. The agent checks again when it knows the size of the disk in it. */
-static int check_pool_room(const struct api *api, const Gantry__CtlUploadBegin *c, struct err *err)
+static int check_pool_space(const struct api *api, const Gantry__CtlUploadBegin *c, struct err *err)
 {
 	const Gantry__Pool *p = model_pool(api__model(api), c->pool);
 	const Gantry__Host *h = model_host(api->ops.model(api->data), api->config.host);
 	const Gantry__HostSoft *soft = h ? soft_state_host(api->ops.soft(api->data), h->node_id) : NULL;
 	const Gantry__PoolReport *report = soft ? derived_pool_report(soft, p) : NULL;
-	uint64_t need = c->size_bytes, room;
+	uint64_t need = c->size_bytes, available;
 
 	if (!report || !report->ok)
 		return 0;
-	room = report->free_bytes;
+	available = report->free_bytes;
 	for (const struct transfer *t = api->transfers->all; t; t = t->next)
 		if (t->upload && strcmp(t->shown->pool, p->name) == 0)
-			room -= t->shown->size_bytes < room ? t->shown->size_bytes : room;
-	return need <= room ? 0
-			    : err_set_status(err, ENOSPC, STATUS(CONSTRAINT),
-					     "the file has %" PRIu64 " MiB, pool '%s' has room for %" PRIu64
-					     " MiB: make room there, or choose another pool",
-					     need >> 20, p->name, room >> 20);
+			available -= t->shown->size_bytes < available ? t->shown->size_bytes : available;
+	return need <= available ? 0
+				 : err_set_status(err, ENOSPC, STATUS(CONSTRAINT),
+						  "the file has %" PRIu64 " MiB, pool '%s' has capacity for %" PRIu64
+						  " MiB: free some space there, or choose another pool",
+						  need >> 20, p->name, available >> 20);
 }
 
 static void on_upload(struct api_client *client, uint64_t id, const Gantry__CtlUploadBegin *c)
@@ -412,26 +416,26 @@ static void on_upload(struct api_client *client, uint64_t id, const Gantry__CtlU
 	struct transfer *t = client->api->transfers->all;
 	struct err err = {0};
 
-	while (t && !(t->upload && is_own(client, t) && strcmp(t->shown->pool, c->pool) == 0 &&
+	while (t && !(t->upload && is_own_transfer(client, t) && strcmp(t->shown->pool, c->pool) == 0 &&
 		      strcmp(t->shown->name, c->name) == 0))
 		t = t->next;
 	/* The user has repaired a file that could not be imported. */
 	if (t && *t->sha256 && *t->shown->reason && t->shown->state == STATE(UPLOADING) &&
 	    !upload_is_same_file(t->upload, c)) {
-		drop(client->api, t);
+		free_transfer(client->api, t);
 		t = NULL;
 	}
 	if (t && upload_is_same_file(t->upload, c)) {
 		t->used_ms = uv_now(client->api->loop);
-		show(client, id, t);
+		send_transfer(client, id, t);
 	} else if (t) {
 		err_set_status(&err, EEXIST, STATUS(EXISTS),
 			       "you have begun it with another file or checksum: delete the transfer %s first",
 			       t->shown->id);
-		refuse(client, id, t, &err);
-	} else if (upload_check(api__model(client->api), c, &err) < 0 || check_pool_room(client->api, c, &err) < 0) {
-		api__error(client, id, (Gantry__Status)err.status, "%s", err.text);
-	} else if ((t = begin(client, id, c->pool, c->name, c->size_bytes))) {
+		refuse_request(client, id, t, &err);
+	} else if (upload_check(api__model(client->api), c, &err) < 0 || check_pool_space(client->api, c, &err) < 0) {
+		api__send_error(client, id, (Gantry__Status)err.status, "%s", err.text);
+	} else if ((t = begin_transfer(client, id, c->pool, c->name, c->size_bytes))) {
 		t->upload = pb_clone(c);
 	}
 }
@@ -442,12 +446,12 @@ static void on_written(const struct step *s, struct transfer *t, const struct sp
 	pb_set_string(&t->shown->reason, result->err.text);
 	if (*result->sha256) {
 		strcpy(t->sha256, result->sha256);
-		t->is_disc = result->is_disc;
+		t->is_iso = result->is_iso;
 	}
 	if (result->rc < 0)
-		refuse(s->client, s->id, t, &result->err);
+		refuse_request(s->client, s->id, t, &result->err);
 	else
-		show(s->client, s->id, t);
+		send_transfer(s->client, s->id, t);
 }
 
 /* -EBADMSG: the data are of no use. */
@@ -457,17 +461,17 @@ static int check_finish(const struct transfer *t, const char *format, struct err
 		return err_set_status(err, EAGAIN, STATUS(CONSTRAINT),
 				      "it has %" PRIu64 " of %" PRIu64 " bytes: send the rest first",
 				      t->shown->done_bytes, t->shown->size_bytes);
-	if (*format && !image_file_format_ok(format))
+	if (*format && !image_file_format_is_valid(format))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "invalid format '%.40s': use " IMAGE_FILE_FORMATS,
 				      format);
 	if (*t->upload->sha256 && strcasecmp(t->upload->sha256, t->sha256) != 0)
 		return err_set_status(err, EBADMSG, STATUS(BAD_DATA),
 				      "the file's SHA-256 is %s instead of %s: check the file and upload it again",
 				      t->sha256, t->upload->sha256);
-	if (image_is_disc_name(t->shown->name) && !t->is_disc)
+	if (image_is_iso_name(t->shown->name) && !t->is_iso)
 		return err_set_status(err, EBADMSG, STATUS(BAD_DATA),
 				      "the file is not an ISO image (ISO 9660, UDF): upload a disk image under a name "
-				      "without " IMAGE_DISC_SUFFIX);
+				      "without " IMAGE_ISO_SUFFIX);
 	return 0;
 }
 
@@ -476,15 +480,15 @@ static void propose_import(struct api_client *client, uint64_t id, struct transf
 	Gantry__CmdVolumeCreate body = GANTRY__CMD_VOLUME_CREATE__INIT;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__Volume volume = GANTRY__VOLUME__INIT;
-	bool disc = image_is_disc_name(t->shown->name);
+	bool is_iso = image_is_iso_name(t->shown->name);
 
-	pb_set_string(&t->image->format, disc ? "raw" : format);
+	pb_set_string(&t->image->format, is_iso ? "raw" : format);
 	volume.pool = t->shown->pool;
 	volume.name = t->shown->name;
 	volume.host = t->shown->host;
 	volume.file = t->image;
-	volume.format = disc ? GANTRY__DISK_FORMAT__DISK_FORMAT_RAW : GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
-	if (disc) {
+	volume.format = is_iso ? GANTRY__DISK_FORMAT__DISK_FORMAT_RAW : GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
+	if (is_iso) {
 		volume.sha256 = t->sha256;
 		volume.sha256_bytes = t->shown->size_bytes;
 	}
@@ -493,10 +497,10 @@ static void propose_import(struct api_client *client, uint64_t id, struct transf
 	command.volume_create = &body;
 	t->shown->state = STATE(IMPORTING);
 	pb_set_string(&t->shown->reason, NULL);
-	propose(client, id, t, &command);
+	propose_transfer_command(client, id, t, &command);
 }
 
-static void finish(struct api_client *client, uint64_t id, struct transfer *t, const char *format)
+static void finish_upload(struct api_client *client, uint64_t id, struct transfer *t, const char *format)
 {
 	struct err err = {0};
 	int rc = check_finish(t, format, &err);
@@ -504,15 +508,15 @@ static void finish(struct api_client *client, uint64_t id, struct transfer *t, c
 	if (rc == 0)
 		propose_import(client, id, t, format);
 	else
-		refuse(client, id, t, &err);
+		refuse_request(client, id, t, &err);
 	if (rc == -EBADMSG)
-		drop(client->api, t);
+		free_transfer(client->api, t);
 }
 
 /* ---- exports */
 
 /* Returns the most that a file of this disk can have. qcow2's tables take 10 bytes for each cluster of 64 KiB. */
-static uint64_t export_bytes(const Gantry__Volume *v)
+static uint64_t max_export_bytes(const Gantry__Volume *v)
 {
 	uint64_t bytes = v->size_bytes < INT64_MAX ? v->size_bytes : INT64_MAX;
 
@@ -522,21 +526,21 @@ static uint64_t export_bytes(const Gantry__Volume *v)
 static void on_export(struct api_client *client, uint64_t id, const Gantry__CtlExportBegin *c)
 {
 	const Gantry__Volume *v = model_volume(client->api->ops.model(client->api->data), c->pool, c->name);
-	bool disc = image_is_disc_name(c->name);
-	const char *format = *c->format ? c->format : disc ? "raw" : "qcow2";
+	bool is_iso = image_is_iso_name(c->name);
+	const char *format = *c->format ? c->format : is_iso ? "raw" : "qcow2";
 	bool raw = strcmp(format, "raw") == 0;
 	struct transfer *t;
 
 	if (!v) {
-		api__error(client, id, STATUS(NO_SUCH), "no volume '%.60s/%.200s'; see 'clusterctl vol list'", c->pool,
-			   c->name);
+		api__send_error(client, id, STATUS(NO_SUCH), "no volume '%.60s/%.200s'; see 'clusterctl vol list'",
+				c->pool, c->name);
 	} else if (!raw && strcmp(format, "qcow2") != 0) {
-		api__error(client, id, STATUS(BAD_DATA), "invalid format '%.40s': use qcow2 or raw", format);
+		api__send_error(client, id, STATUS(BAD_DATA), "invalid format '%.40s': use qcow2 or raw", format);
 	} else if (raw && c->compress) {
-		api__error(client, id, STATUS(BAD_DATA), "only qcow2 can be compressed");
-	} else if ((t = begin(client, id, c->pool, c->name, export_bytes(v)))) {
+		api__send_error(client, id, STATUS(BAD_DATA), "only qcow2 can be compressed");
+	} else if ((t = begin_transfer(client, id, c->pool, c->name, max_export_bytes(v)))) {
 		t->shown->state = STATE(EXPORTING);
-		t->shown->file = disc && raw ? str_dup(v->name) : str_printf("%s.%s", v->name, format);
+		t->shown->file = is_iso && raw ? str_dup(v->name) : str_printf("%s.%s", v->name, format);
 		pb_set_string(&t->image->format, format);
 		t->image->compress = c->compress;
 	}
@@ -552,19 +556,19 @@ static void on_read(const struct step *s, struct transfer *t, const struct spool
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_TRANSFER_PART;
 	m.transfer_part = &part;
 	if (result->rc < 0)
-		refuse(s->client, s->id, t, &result->err);
+		refuse_request(s->client, s->id, t, &result->err);
 	else if (s->client)
 		api__send(s->client, s->id, &m);
 }
 
 /* ---- requests about a transfer */
 
-/* Those who administer the cluster can see and delete all transfers, as these take room on a host. */
-static bool sees(const struct api_client *client, const struct transfer *t)
+/* Those who administer the cluster can see and delete all transfers, as these take capacity on a host. */
+static bool can_see_transfer(const struct api_client *client, const struct transfer *t)
 {
 	const struct model *m = client->api->ops.model(client->api->data);
 
-	return !t->deleted && (is_own(client, t) || !client->user ||
+	return !t->deleted && (is_own_transfer(client, t) || !client->user ||
 			       access_check(m, client->user, RIGHT_CLUSTER, &(struct access_object){0}, NULL) == 0);
 }
 
@@ -574,7 +578,7 @@ static int check_rights(const struct api_client *client, const struct transfer *
 	Gantry__CtlExportBegin export = GANTRY__CTL_EXPORT_BEGIN__INIT;
 	Gantry__CtlMessage first = GANTRY__CTL_MESSAGE__INIT;
 
-	if (!is_own(client, t))
+	if (!is_own_transfer(client, t))
 		return err_set_status(err, EACCES, STATUS(PERMISSION), "it is another user's: begin one of your own");
 	export.pool = t->shown->pool;
 	first.body_case = t->upload ? GANTRY__CTL_MESSAGE__BODY_UPLOAD_BEGIN : GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN;
@@ -582,29 +586,29 @@ static int check_rights(const struct api_client *client, const struct transfer *
 		first.upload_begin = t->upload;
 	else
 		first.export_begin = &export;
-	return client->user
-		       ? access_check_question(client->api->ops.model(client->api->data), client->user, &first, err)
-		       : 0;
+	return client->user ? access_check_query(client->api->ops.model(client->api->data), client->user, &first, err)
+			    : 0;
 }
 
 static int check_state(const struct transfer *t, Gantry__TransferState needed, struct err *err)
 {
-	static const char *const words[] = {[STATE(UPLOADING)] = "it cannot be downloaded",
-					    [STATE(IMPORTING)] = "it is being imported: wait for its task",
-					    [STATE(EXPORTING)] = "it is being written: wait for its task",
-					    [STATE(READY)] = "it can only be downloaded"};
+	static const char *const reasons[] = {[STATE(UPLOADING)] = "it cannot be downloaded",
+					      [STATE(IMPORTING)] = "it is being imported: wait for its task",
+					      [STATE(EXPORTING)] = "it is being written: wait for its task",
+					      [STATE(READY)] = "it can only be downloaded"};
 
-	return t->shown->state == needed ? 0
-					 : err_set_status(err, EBUSY, STATUS(CONSTRAINT), "%s", words[t->shown->state]);
+	return t->shown->state == needed
+		       ? 0
+		       : err_set_status(err, EBUSY, STATUS(CONSTRAINT), "%s", reasons[t->shown->state]);
 }
 
-static int check_use(struct api_client *client, const struct transfer *t, const Gantry__CtlTransferAsk *c,
+static int check_use(struct api_client *client, const struct transfer *t, const Gantry__CtlTransferRequest *c,
 		     struct err *err)
 {
 	int rc = check_rights(client, t, err);
 
 	if (rc < 0)
-		audit(client, t->upload ? "volume_upload" : "volume_download", t, err);
+		audit_request(client, t->upload ? "volume_upload" : "volume_download", t, err);
 	else
 		rc = check_state(t, c->verb == VERB(READ) ? STATE(READY) : STATE(UPLOADING), err);
 	if (rc == 0 && c->data.len > LIMIT_TRANSFER_PART_BYTES)
@@ -613,22 +617,23 @@ static int check_use(struct api_client *client, const struct transfer *t, const 
 	return rc == 0 ? check_steps(client->api, err) : rc;
 }
 
-static void use(struct api_client *client, uint64_t id, struct transfer *t, const Gantry__CtlTransferAsk *c)
+static void handle_transfer_io(struct api_client *client, uint64_t id, struct transfer *t,
+			       const Gantry__CtlTransferRequest *c)
 {
 	struct api *api = client->api;
 	struct err err = {0};
 
 	if (check_use(client, t, c, &err) < 0) {
-		refuse(client, id, t, &err);
+		refuse_request(client, id, t, &err);
 		return;
 	}
 	t->used_ms = uv_now(api->loop);
 	/* One entry for each download, not for each of its parts. */
 	if (c->verb == VERB(READ) && (c->offset == 0 || !t->was_read))
-		audit(client, "volume_download", t, NULL);
+		audit_request(client, "volume_download", t, NULL);
 	t->was_read |= c->verb == VERB(READ);
 	if (c->verb == VERB(FINISH))
-		finish(client, id, t, c->format);
+		finish_upload(client, id, t, c->format);
 	else if (c->verb == VERB(READ))
 		spool_read(t->file, c->offset, on_step, step_new(api, client, id, t, on_read));
 	else
@@ -641,24 +646,24 @@ static void delete_transfer(struct api_client *client, uint64_t id, struct trans
 	struct err err = {0};
 
 	if (t->upload && check_state(t, STATE(UPLOADING), &err) < 0) {
-		refuse(client, id, t, &err);
+		refuse_request(client, id, t, &err);
 		return;
 	}
-	audit(client, "transfer_delete", t, NULL);
-	show(client, id, t);
+	audit_request(client, "transfer_delete", t, NULL);
+	send_transfer(client, id, t);
 	t->deleted = true;
 	if (!is_busy(t))
-		drop(client->api, t);
+		free_transfer(client->api, t);
 }
 
-static void list(struct api_client *client, uint64_t id)
+static void list_transfers(struct api_client *client, uint64_t id)
 {
 	Gantry__CtlTransfers body = GANTRY__CTL_TRANSFERS__INIT;
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__Transfer *shown[LIMIT_TRANSFERS];
 
 	for (const struct transfer *t = client->api->transfers->all; t; t = t->next)
-		if (sees(client, t))
+		if (can_see_transfer(client, t))
 			shown[body.n_transfers++] = t->shown;
 	body.transfers = shown;
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_TRANSFERS;
@@ -666,22 +671,23 @@ static void list(struct api_client *client, uint64_t id)
 	api__send(client, id, &m);
 }
 
-static void on_ask(struct api_client *client, uint64_t id, const Gantry__CtlTransferAsk *c)
+static void on_request(struct api_client *client, uint64_t id, const Gantry__CtlTransferRequest *c)
 {
-	struct transfer *t = find(client->api, c->id);
+	struct transfer *t = find_transfer(client->api, c->id);
 
 	if (c->verb == VERB(LIST))
-		list(client, id);
-	else if (!t || !sees(client, t))
+		list_transfers(client, id);
+	else if (!t || !can_see_transfer(client, t))
 		refuse_unknown(client, id, c->id);
 	else if (c->verb == VERB(SHOW))
-		show(client, id, t);
+		send_transfer(client, id, t);
 	else if (c->verb == VERB(DELETE))
 		delete_transfer(client, id, t);
 	else if (c->verb == VERB(WRITE) || c->verb == VERB(FINISH) || c->verb == VERB(READ))
-		use(client, id, t, c);
+		handle_transfer_io(client, id, t, c);
 	else
-		api__error(client, id, STATUS(USAGE), "clusterd %s cannot do this with a transfer", GANTRY_VERSION);
+		api__send_error(client, id, STATUS(USAGE), "clusterd %s cannot do this with a transfer",
+				GANTRY_VERSION);
 }
 
 bool api__on_transfer(struct api_client *client, const Gantry__CtlMessage *m)
@@ -690,8 +696,8 @@ bool api__on_transfer(struct api_client *client, const Gantry__CtlMessage *m)
 		on_upload(client, m->id, m->upload_begin);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN)
 		on_export(client, m->id, m->export_begin);
-	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFER_ASK)
-		on_ask(client, m->id, m->transfer_ask);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFER_REQUEST)
+		on_request(client, m->id, m->transfer_request);
 	else
 		return false;
 	return true;
@@ -720,7 +726,7 @@ static void on_spool_closed(void *data)
 	struct api *api = data;
 
 	api->pending--;
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
 static void on_timer_closed(uv_handle_t *handle)
@@ -733,6 +739,6 @@ static void on_timer_closed(uv_handle_t *handle)
 void api__transfers_close(struct api *api)
 {
 	while (api->transfers->all)
-		drop(api, api->transfers->all);
+		free_transfer(api, api->transfers->all);
 	uv_close((uv_handle_t *)&api->transfers->timer, on_timer_closed);
 }

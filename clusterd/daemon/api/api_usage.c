@@ -14,7 +14,7 @@ struct api_usage {
 	uint64_t object;	   /* 0: totals */
 	uint64_t last_s;
 	Gantry__CtlUsagePull *pull; /* NULL: a user asks */
-	Gantry__CtlMessage *answer;
+	Gantry__CtlMessage *reply;
 };
 
 void api__usage_client_gone(struct api_client *client)
@@ -24,34 +24,34 @@ void api__usage_client_gone(struct api_client *client)
 			q->client = NULL;
 }
 
-static struct api_usage *question_new(struct api_client *client, uint64_t id)
+static struct api_usage *query_new(struct api_client *client, uint64_t id)
 {
 	struct api_usage *q = mem_alloc(sizeof(*q));
 
 	q->api = client->api;
 	q->client = client;
-	q->answer = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
-	q->answer->id = id;
+	q->reply = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
+	q->reply->id = id;
 	return q;
 }
 
-static void question_free(struct api_usage *q)
+static void query_free(struct api_usage *q)
 {
 	if (q->pull)
 		gantry__ctl_usage_pull__free_unpacked(q->pull, NULL);
-	gantry__ctl_message__free_unpacked(q->answer, NULL);
+	gantry__ctl_message__free_unpacked(q->reply, NULL);
 	free(q);
 }
 
-static int read_answer(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
+static int run_usage_query(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
 {
 	struct api_usage *q = data;
 
 	if (q->pull)
-		return usage_db_differences(db, q->pull, q->answer->usage_pulled, err);
+		return usage_db_differences(db, q->pull, q->reply->usage_pulled, err);
 	if (q->object)
-		return usage_db_history(db, q->object, q->last_s, now_s, q->answer->usage, err);
-	return usage_db_totals(db, q->last_s, now_s, q->answer->usage, err);
+		return usage_db_history(db, q->object, q->last_s, now_s, q->reply->usage, err);
+	return usage_db_totals(db, q->last_s, now_s, q->reply->usage, err);
 }
 
 static void on_read(void *data, int rc, const struct err *err)
@@ -63,24 +63,25 @@ static void on_read(void *data, int rc, const struct err *err)
 		at = &(*at)->next;
 	*at = q->next;
 	if (q->client && rc < 0)
-		api__error(q->client, q->answer->id, STATUS(FAILED),
-			   "%s cannot read its usage history; ask again, or ask another host. %s", api->config.host,
-			   err->text);
+		api__send_error(q->client, q->reply->id, STATUS(FAILED),
+				"%s cannot read its usage history; ask again, or ask another host. %s",
+				api->config.host, err->text);
 	else if (q->client)
-		api__send_whole(q->client, q->answer->id, q->answer);
-	question_free(q);
+		api__send_with_secrets(q->client, q->reply->id, q->reply);
+	query_free(q);
 	api->pending--;
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
-static void start(struct api_usage *q)
+static void start_usage_query(struct api_usage *q)
 {
 	struct api *api = q->api;
 
-	if (!usage_store_run(api->config.usage, &(struct usage_job){USAGE_JOB_READ, read_answer, on_read, q})) {
-		api__error(q->client, q->answer->id, STATUS(RETRY),
-			   "%s is busy with other questions about its usage history: try again", api->config.host);
-		question_free(q);
+	if (!usage_store_queue_job(api->config.usage,
+				   &(struct usage_job){USAGE_JOB_READ, run_usage_query, on_read, q})) {
+		api__send_error(q->client, q->reply->id, STATUS(RETRY),
+				"%s is busy with other questions about its usage history: try again", api->config.host);
+		query_free(q);
 		return;
 	}
 	q->next = api->usage;
@@ -88,86 +89,89 @@ static void start(struct api_usage *q)
 	api->pending++;
 }
 
-static Gantry__UsageSample *add_total(Gantry__CtlUsage *answer, uint64_t object)
+static Gantry__UsageSample *add_total(Gantry__CtlUsage *reply, uint64_t object)
 {
 	Gantry__UsageSample *sample = usage_sample_new(object, 0, &(struct usage){0});
 
-	PB_APPEND(answer, samples, sample);
+	PB_APPEND(reply, samples, sample);
 	return sample;
 }
 
 /* Adds an empty sample for each host and domain that the user may see. */
-static void list_objects(const struct model *m, const Gantry__User *user, Gantry__CtlUsage *answer)
+static void list_objects(const struct model *m, const Gantry__User *user, Gantry__CtlUsage *reply)
 {
 	for (size_t i = 0; access_sees_all(m, user) && i < m->state->n_hosts; i++) {
 		const char *name = m->state->hosts[i]->name;
 
-		pb_set_string(&add_total(answer, usage_object_of_host(m->state->cluster_uuid, name))->host, name);
+		pb_set_string(&add_total(reply, usage_object_of_host(m->state->cluster_uuid, name))->host, name);
 	}
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
 		if (access_sees(m, user, d))
-			pb_set_string(&add_total(answer, usage_object_of_domain(d->spec->uuid, d->created_ms))->domain,
+			pb_set_string(&add_total(reply, usage_object_of_domain(d->spec->uuid, d->created_ms))->domain,
 				      d->spec->name);
 	}
 }
 
 /* Returns whether the question can be answered. If not, sends the client an error. */
-static bool check_ask(struct api_client *client, uint64_t id, const struct model *m, const Gantry__CtlUsageAsk *ask)
+static bool check_request(struct api_client *client, uint64_t id, const struct model *m,
+			  const Gantry__CtlUsageRequest *request)
 {
-	if (*ask->domain && *ask->host)
-		api__error(client, id, STATUS(USAGE), "name a domain or a host, not both");
-	else if (ask->last_s > USAGE_KEPT_S)
-		api__error(client, id, STATUS(USAGE), "the usage history reaches back %d days: ask for less",
-			   USAGE_KEPT_S / 86400);
-	else if (*ask->domain && !model_domain(m, ask->domain))
-		api__error(client, id, STATUS(NO_SUCH), "no domain '%.60s'; see 'clusterctl list'", ask->domain);
-	else if (*ask->host && !model_host(m, ask->host))
-		api__error(client, id, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'", ask->host);
+	if (*request->domain && *request->host)
+		api__send_error(client, id, STATUS(USAGE), "name a domain or a host, not both");
+	else if (request->last_s > USAGE_KEPT_S)
+		api__send_error(client, id, STATUS(USAGE), "the usage history reaches back %d days: ask for less",
+				USAGE_KEPT_S / 86400);
+	else if (*request->domain && !model_domain(m, request->domain))
+		api__send_error(client, id, STATUS(NO_SUCH), "no domain '%.60s'; see 'clusterctl list'",
+				request->domain);
+	else if (*request->host && !model_host(m, request->host))
+		api__send_error(client, id, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'",
+				request->host);
 	else
 		return true;
 	return false;
 }
 
-static void on_ask(struct api_client *client, uint64_t id, const Gantry__CtlUsageAsk *ask)
+static void on_request(struct api_client *client, uint64_t id, const Gantry__CtlUsageRequest *request)
 {
 	const struct model *m = client->api->ops.model(client->api->data);
-	const Gantry__Domain *d = model_domain(m, ask->domain);
+	const Gantry__Domain *d = model_domain(m, request->domain);
 	struct api_usage *q;
 
-	if (!check_ask(client, id, m, ask) || api__forward(client, "the usage history"))
+	if (!check_request(client, id, m, request) || api__forward(client, "the usage history"))
 		return;
 	_cleanup_free_ char *note = client->api->ops.usage_note(client->api->data);
 
-	q = question_new(client, id);
-	q->last_s = ask->last_s ? ask->last_s : USAGE_DEFAULT_S;
-	q->answer->body_case = GANTRY__CTL_MESSAGE__BODY_USAGE;
-	q->answer->usage = PB_NEW(Gantry__CtlUsage, gantry__ctl_usage__init);
-	pb_set_string(&q->answer->usage->note, note);
+	q = query_new(client, id);
+	q->last_s = request->last_s ? request->last_s : USAGE_DEFAULT_S;
+	q->reply->body_case = GANTRY__CTL_MESSAGE__BODY_USAGE;
+	q->reply->usage = PB_NEW(Gantry__CtlUsage, gantry__ctl_usage__init);
+	pb_set_string(&q->reply->usage->note, note);
 	if (d)
 		q->object = usage_object_of_domain(d->spec->uuid, d->created_ms);
-	else if (*ask->host)
-		q->object = usage_object_of_host(m->state->cluster_uuid, ask->host);
+	else if (*request->host)
+		q->object = usage_object_of_host(m->state->cluster_uuid, request->host);
 	else
-		list_objects(m, client->user, q->answer->usage);
-	start(q);
+		list_objects(m, client->user, q->reply->usage);
+	start_usage_query(q);
 }
 
 static void on_pull(struct api_client *client, uint64_t id, const Gantry__CtlUsagePull *pull)
 {
-	struct api_usage *q = question_new(client, id);
+	struct api_usage *q = query_new(client, id);
 
 	q->pull = pb_clone(pull);
-	q->answer->body_case = GANTRY__CTL_MESSAGE__BODY_USAGE_PULLED;
-	q->answer->usage_pulled = PB_NEW(Gantry__CtlUsagePulled, gantry__ctl_usage_pulled__init);
-	start(q);
+	q->reply->body_case = GANTRY__CTL_MESSAGE__BODY_USAGE_PULLED;
+	q->reply->usage_pulled = PB_NEW(Gantry__CtlUsagePulled, gantry__ctl_usage_pulled__init);
+	start_usage_query(q);
 }
 
 void api__on_usage(struct api_client *client, const Gantry__CtlMessage *m)
 {
-	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_USAGE_ASK)
-		on_ask(client, m->id, m->usage_ask);
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_USAGE_REQUEST)
+		on_request(client, m->id, m->usage_request);
 	else
 		on_pull(client, m->id, m->usage_pull);
 }

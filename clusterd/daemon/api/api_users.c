@@ -25,7 +25,7 @@ struct api_hashing {
 	struct api_hashing *next;
 	uv_work_t work;
 	struct api_request *request;
-	Gantry__CtlMessage *asked;
+	Gantry__CtlMessage *requested;
 	char *known; /* the hash that the current password must match; NULL: none is needed */
 	char *hash;  /* of the new password */
 	int rc;
@@ -40,13 +40,13 @@ static void on_who_am_i(struct api_client *client, uint64_t id)
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 
 	message.body_case = BODY(ME);
-	message.me = access_view_me(model, client->user, api__wall_ms());
-	pb_set_string(&message.me->token, access_token(model, client->token)->name);
+	message.me = access_view_own_rights(model, client->user, api__wall_ms());
+	pb_set_string(&message.me->token, access_find_token(model, client->token)->name);
 	api__send(client, id, &message);
 	gantry__ctl_me__free_unpacked(message.me, NULL);
 }
 
-static void on_setup_ask(struct api_client *client, uint64_t id)
+static void on_setup_request(struct api_client *client, uint64_t id)
 {
 	const Gantry__Access *access = client->api->ops.model(client->api->data)->state->access;
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
@@ -81,14 +81,14 @@ void api__send_token(struct api_request *r, const Gantry__CommandResult *result)
 	if (!r->client)
 		return;
 	if (result->status != STATUS(OK)) {
-		api__error(r->client, r->id, result->status, "%s", result->text);
+		api__send_error(r->client, r->id, result->status, "%s", result->text);
 		return;
 	}
 	made.name = r->name;
 	made.token = r->secret;
 	message.body_case = BODY(TOKEN_MADE);
 	message.token_made = &made;
-	api__send_whole(r->client, r->id, &message);
+	api__send_with_secrets(r->client, r->id, &message);
 }
 
 static void add_token(struct api_request *r, const char *name, const char *user, uint32_t days)
@@ -116,10 +116,10 @@ static void add_token(struct api_request *r, const char *name, const char *user,
 	api__propose(r, &command);
 }
 
-static void add_own_token(struct api_request *r, const Gantry__CtlOwnToken *asked)
+static void add_own_token(struct api_request *r, const Gantry__CtlOwnToken *requested)
 {
 	const Gantry__Access *access = r->api->ops.model(r->api->data)->state->access;
-	_cleanup_free_ char *name = str_printf("%s.%s", r->user, asked->name);
+	_cleanup_free_ char *name = str_printf("%s.%s", r->user, requested->name);
 	uint64_t now_ms = api__wall_ms();
 	struct err err = {0};
 	size_t n = 0;
@@ -130,7 +130,7 @@ static void add_own_token(struct api_request *r, const Gantry__CtlOwnToken *aske
 		n += !t->session && t->expires_ms > now_ms && strcmp(t->user, r->user) == 0;
 	}
 	if (n < LIMIT_OWN_TOKENS) {
-		add_token(r, name, r->user, asked->days);
+		add_token(r, name, r->user, requested->days);
 		return;
 	}
 	err_set(&err, ENOSPC, "you have %d tokens already, which is the limit: revoke one", LIMIT_OWN_TOKENS);
@@ -138,7 +138,7 @@ static void add_own_token(struct api_request *r, const Gantry__CtlOwnToken *aske
 }
 
 /* Proposes the command for a request that has passed all checks. hash: of its new password; NULL: it has none. */
-static void propose(struct api_request *r, const Gantry__CtlMessage *m, const char *hash)
+static void propose_user_command(struct api_request *r, const Gantry__CtlMessage *m, const char *hash)
 {
 	if (m->body_case == BODY(USER_ADD))
 		set_user(r, m->user_add->name, hash ? hash : m->user_add->pam ? CREDENTIAL_BY_PAM : "", true);
@@ -172,7 +172,7 @@ static char *new_password(const Gantry__CtlMessage *m)
 	return m->body_case == BODY(OWN_PASSWORD) ? m->own_password->new_password : NULL;
 }
 
-static void wipe(char *password)
+static void wipe_passwords(char *password)
 {
 	if (password)
 		explicit_bzero(password, strlen(password));
@@ -182,14 +182,14 @@ static void hash_in_thread(uv_work_t *work)
 {
 	struct api_hashing *h = work->data;
 
-	if (h->known && !password_matches(current_password(h->asked), h->known))
+	if (h->known && !password_matches(current_password(h->requested), h->known))
 		h->rc = err_set_status(&h->err, EACCES, STATUS(PERMISSION), "your current password is wrong");
-	else if (new_password(h->asked))
-		h->rc = password_hash(new_password(h->asked), &h->hash, &h->err);
+	else if (new_password(h->requested))
+		h->rc = password_hash(new_password(h->requested), &h->hash, &h->err);
 }
 
 /* The token or the right may have ended while the request waited. */
-static int check_again(const struct api *api, const Gantry__CtlMessage *m, struct err *err)
+static int recheck_access(const struct api *api, const Gantry__CtlMessage *m, struct err *err)
 {
 	const struct model *model = api->ops.model(api->data);
 	char hash[CREDENTIAL_HEX + 1];
@@ -200,13 +200,13 @@ static int check_again(const struct api *api, const Gantry__CtlMessage *m, struc
 	if (!*m->credential)
 		return 0; /* root */
 	credential_hash(m->credential, hash);
-	user = access_by_token(model, hash, api__wall_ms());
+	user = access_user_by_token(model, hash, api__wall_ms());
 	if (!user)
 		return err_set_status(err, EPERM, STATUS(PERMISSION), "your login or token has ended meanwhile");
-	return access_check_question(model, user, m, err);
+	return access_check_query(model, user, m, err);
 }
 
-static void finish(struct api_hashing *h)
+static void finish_request(struct api_hashing *h)
 {
 	struct api_request *r = h->request;
 	char origin[LOGIN_ORIGIN_CHARS];
@@ -218,13 +218,13 @@ static void finish(struct api_hashing *h)
 		login_limit_succeeded(r->api->login_limit, origin, r->user);
 	}
 	if (h->rc == 0)
-		h->rc = check_again(r->api, h->asked, &h->err);
-	if (h->rc < 0 && err_status(&h->err, h->rc) == STATUS(PERMISSION))
-		api__audit_later(r->api, r->by, h->asked, STATUS(PERMISSION), h->err.text);
+		h->rc = recheck_access(r->api, h->requested, &h->err);
+	if (h->rc < 0 && err_exit_status(&h->err, h->rc) == STATUS(PERMISSION))
+		api__audit_deferred(r->api, r->by, h->requested, STATUS(PERMISSION), h->err.text);
 	if (h->rc < 0)
-		api__refuse(r, err_status(&h->err, h->rc), h->err.text);
+		api__refuse(r, err_exit_status(&h->err, h->rc), h->err.text);
 	else
-		propose(r, h->asked, h->hash);
+		propose_user_command(r, h->requested, h->hash);
 }
 
 static void on_hashed(uv_work_t *work, int status)
@@ -235,24 +235,24 @@ static void on_hashed(uv_work_t *work, int status)
 	api->hashing = h->next;
 	if (api->hashing)
 		uv_queue_work(api->loop, &api->hashing->work, hash_in_thread, on_hashed);
-	finish(h);
-	wipe(current_password(h->asked));
-	wipe(new_password(h->asked));
-	gantry__ctl_message__free_unpacked(h->asked, NULL);
+	finish_request(h);
+	wipe_passwords(current_password(h->requested));
+	wipe_passwords(new_password(h->requested));
+	gantry__ctl_message__free_unpacked(h->requested, NULL);
 	free(h->known);
 	free(h->hash);
 	free(h);
 	api->pending--;
-	api__maybe_closed(api);
+	api__finish_close_if_idle(api);
 }
 
-static void hash_later(struct api_request *r, const Gantry__CtlMessage *m)
+static void queue_password_hash(struct api_request *r, const Gantry__CtlMessage *m)
 {
 	struct api_hashing *h = mem_alloc(sizeof(*h)), **end = &r->api->hashing;
 
 	h->work.data = h;
 	h->request = r;
-	h->asked = pb_clone(m);
+	h->requested = pb_clone(m);
 	h->known = current_password(m) ? str_dup(r->client->user->password_hash) : NULL;
 	while (*end)
 		end = &(*end)->next;
@@ -311,7 +311,7 @@ static int check_fields(const Gantry__CtlMessage *m, struct err *err)
 }
 
 /* Counts the request as a wrong guess until the password has been checked. */
-static int check_own(struct api_client *client, struct err *err)
+static int check_own_account_request(struct api_client *client, struct err *err)
 {
 	const Gantry__User *user = client->user;
 	char origin[LOGIN_ORIGIN_CHARS];
@@ -330,7 +330,7 @@ static int check_own(struct api_client *client, struct err *err)
 	return 0;
 }
 
-static int check_waiting(const struct api_client *client, struct err *err)
+static int check_queue_limit(const struct api_client *client, struct err *err)
 {
 	size_t n = 0;
 
@@ -351,13 +351,13 @@ static void on_change(struct api_client *client, const Gantry__CtlMessage *m)
 	int rc = check_fields(m, &err);
 
 	if (rc == 0 && hashes)
-		rc = check_waiting(client, &err);
+		rc = check_queue_limit(client, &err);
 	if (rc == 0 && current_password(m))
-		rc = check_own(client, &err);
+		rc = check_own_account_request(client, &err);
 	if (rc < 0) {
 		if (err.status == STATUS(PERMISSION))
 			api__audit(client, STATUS(PERMISSION), err.text);
-		api__error(client, m->id, (Gantry__Status)err.status, "%s", err.text);
+		api__send_error(client, m->id, (Gantry__Status)err.status, "%s", err.text);
 		return;
 	}
 	r = api__request_new(client, m->id);
@@ -365,23 +365,23 @@ static void on_change(struct api_client *client, const Gantry__CtlMessage *m)
 		return;
 	r->user = client->user ? str_dup(client->user->name) : NULL;
 	if (hashes)
-		hash_later(r, m);
+		queue_password_hash(r, m);
 	else
-		propose(r, m, NULL);
+		propose_user_command(r, m, NULL);
 }
 
 bool api__on_users(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	if (!client->user && (m->body_case == BODY(WHO_AM_I) || current_password(m))) {
-		api__error(client, m->id, STATUS(USAGE), "root is not a user of the cluster: send a user's token");
+		api__send_error(client, m->id, STATUS(USAGE), "root is not a user of the cluster: send a user's token");
 		return true;
 	}
 	switch (m->body_case) {
 	case BODY(WHO_AM_I):
 		on_who_am_i(client, m->id);
 		return true;
-	case BODY(SETUP_ASK):
-		on_setup_ask(client, m->id);
+	case BODY(SETUP_REQUEST):
+		on_setup_request(client, m->id);
 		return true;
 	case BODY(USER_ADD):
 	case BODY(PASSWORD_SET):

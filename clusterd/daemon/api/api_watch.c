@@ -28,8 +28,8 @@ static struct api_watch *watch_new(struct api_client *client, uint64_t id)
 	struct api_watch *w;
 
 	if (client->n_watches >= LIMIT_API_WATCHES) {
-		api__error(client, id, STATUS(RETRY), "this connection has %d watches already, which is the limit",
-			   LIMIT_API_WATCHES);
+		api__send_error(client, id, STATUS(RETRY), "this connection has %d watches already, which is the limit",
+				LIMIT_API_WATCHES);
 		return NULL;
 	}
 	client->watches = mem_realloc(client->watches, (client->n_watches + 1) * sizeof(*w));
@@ -39,7 +39,7 @@ static struct api_watch *watch_new(struct api_client *client, uint64_t id)
 }
 
 /* Returns the first part of the task that is in progress, or the task itself. */
-static const Gantry__Task *part_of(const struct model *model, const Gantry__Task *task)
+static const Gantry__Task *running_subtask(const struct model *model, const Gantry__Task *task)
 {
 	for (size_t i = 0; i < model->state->n_tasks; i++)
 		if (model->state->tasks[i]->part_of == task->id &&
@@ -49,10 +49,10 @@ static const Gantry__Task *part_of(const struct model *model, const Gantry__Task
 }
 
 /* Returns the progress that the source reports, or otherwise the destination. */
-static Gantry__MigrationProgress *progress_of(struct api *api, const Gantry__Task *whole)
+static Gantry__MigrationProgress *task_progress(struct api *api, const Gantry__Task *whole)
 {
 	const struct model *model = api->ops.model(api->data);
-	const Gantry__Task *task = part_of(model, whole);
+	const Gantry__Task *task = running_subtask(model, whole);
 	/* A live restore continues wherever its domain runs. */
 	const Gantry__Domain *restored = task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP_RESTORE
 						 ? model_domain(model, task->clones[0]->uuid)
@@ -60,7 +60,7 @@ static Gantry__MigrationProgress *progress_of(struct api *api, const Gantry__Tas
 	const char *const hosts[] = {task->source, task->destination, restored ? restored->host : ""};
 	Gantry__MigrationProgress *progress = NULL;
 
-	api__want_soft(api);
+	api__want_host_reports(api);
 	/* The leader syncs repositories. */
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_REPOSITORY_SYNC)
 		return soft_state_progress(api->ops.soft(api->data), model->state->leader, task->id);
@@ -74,7 +74,7 @@ static Gantry__MigrationProgress *progress_of(struct api *api, const Gantry__Tas
 }
 
 /* Sends the task if it has changed. Returns true if the watch has ended, because the task has. */
-static bool review_task(struct api_client *client, struct api_watch *w)
+static bool send_task_update(struct api_client *client, struct api_watch *w)
 {
 	struct api *api = client->api;
 	const struct model *model = api->ops.model(api->data);
@@ -84,12 +84,12 @@ static bool review_task(struct api_client *client, struct api_watch *w)
 	uint64_t task_hash, soft_hash;
 
 	if (!task) {
-		api__error(client, w->id, STATUS(NO_SUCH), "no task %" PRIu64 " (any more); see 'clusterctl task list'",
-			   w->task_id);
+		api__send_error(client, w->id, STATUS(NO_SUCH),
+				"no task %" PRIu64 " (any more); see 'clusterctl task list'", w->task_id);
 		return true;
 	}
 	body.task = task;
-	body.progress = progress_of(api, task);
+	body.progress = task_progress(api, task);
 	body.ended = task->state != GANTRY__TASK_STATE__TASK_STATE_RUNNING;
 	body.domain = task->domain_uuid[0] ? model_domain(model, task->domain_uuid) : NULL;
 	task_hash = hash_message(task) ^ (body.domain ? hash_message(body.domain) : 0);
@@ -100,9 +100,9 @@ static bool review_task(struct api_client *client, struct api_watch *w)
 	w->soft_hash = soft_hash;
 	body.task = pb_clone(task);
 	body.domain = body.domain ? pb_clone(body.domain) : NULL;
-	reason_show(body.task);
+	reason_fill_text(body.task);
 	if (body.domain)
-		reason_show(body.domain);
+		reason_fill_text(body.domain);
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_TASK;
 	message.task = &body;
 	api__send(client, w->id, &message);
@@ -112,7 +112,8 @@ static bool review_task(struct api_client *client, struct api_watch *w)
 }
 
 /* Returns those of the events that the user may see. The caller frees the list. */
-static Gantry__Event **seen_events(const struct model *m, const Gantry__User *user, Gantry__Event **events, size_t *n)
+static Gantry__Event **visible_events(const struct model *m, const Gantry__User *user, Gantry__Event **events,
+				      size_t *n)
 {
 	Gantry__Event **seen = mem_alloc((*n + 1) * sizeof(*seen));
 	size_t kept = 0;
@@ -143,7 +144,7 @@ static void send_events(struct api_client *client, const Gantry__User *user, uin
 	if (body.n_events)
 		*after_id = s->events[s->n_events - 1]->id;
 	if (user)
-		body.events = seen = seen_events(model, user, body.events, &body.n_events);
+		body.events = seen = visible_events(model, user, body.events, &body.n_events);
 	if (!body.n_events && !even_none)
 		return;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_EVENTS;
@@ -167,7 +168,7 @@ void api__watches_free(struct api_client *client)
 void api__watches_end(struct api_client *client, const char *why)
 {
 	while (client->n_watches) {
-		api__error(client, client->watches[0].id, STATUS(PERMISSION), "%s", why);
+		api__send_error(client, client->watches[0].id, STATUS(PERMISSION), "%s", why);
 		watch_end(client, 0);
 	}
 }
@@ -182,21 +183,21 @@ static int check_watch(const struct model *m, const struct api_watch *w, const G
 	return w->events ? 0 : access_check(m, user, RIGHT_VIEW, &(struct access_object){.task_id = w->task_id}, err);
 }
 
-void api__watches_review(struct api_client *client)
+void api__watches_update(struct api_client *client)
 {
 	const struct model *model = client->api->ops.model(client->api->data);
 
 	for (size_t i = 0; i < client->n_watches && !client->closing;) {
 		struct api_watch *w = &client->watches[i];
-		const Gantry__User *user = w->user ? access_user(model, w->user) : NULL;
+		const Gantry__User *user = w->user ? access_find_user(model, w->user) : NULL;
 		struct err err = {0};
 		bool gone = check_watch(model, w, user, &err) < 0;
 
 		if (gone)
-			api__error(client, w->id, (Gantry__Status)err.status, "%s", err.text);
+			api__send_error(client, w->id, (Gantry__Status)err.status, "%s", err.text);
 		else if (w->events)
 			send_events(client, user, w->id, &w->after_id, false);
-		if (!gone && (w->events || !review_task(client, w)))
+		if (!gone && (w->events || !send_task_update(client, w)))
 			i++;
 		else
 			watch_end(client, i);
@@ -210,7 +211,7 @@ void api__on_watch_task(struct api_client *client, uint64_t id, uint64_t task_id
 	if (!w)
 		return;
 	w->task_id = task_id;
-	if (review_task(client, w))
+	if (send_task_update(client, w))
 		watch_end(client, client->n_watches - 1);
 }
 

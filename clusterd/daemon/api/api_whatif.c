@@ -9,10 +9,11 @@ static bool refuse_stale(struct api_client *client, uint64_t id)
 
 	if (api->ops.is_current(api->data))
 		return false;
-	api__error(client, id, STATUS(NO_QUORUM),
-		   "host %s has no quorum, so it cannot predict what the cluster would do: use a host that has one "
-		   "(clusterctl --host)",
-		   api->config.host);
+	api__send_error(
+		client, id, STATUS(NO_QUORUM),
+		"host %s has no quorum, so it cannot predict what the cluster would do: use a host that has one "
+		"(clusterctl --host)",
+		api->config.host);
 	return true;
 }
 
@@ -28,7 +29,7 @@ void api__on_what_if(struct api_client *client, uint64_t id, const Gantry__CtlWh
 		return;
 	rc = api->ops.what_if(api->data, request->failed, request->n_failed, &plan, &err);
 	if (rc < 0) {
-		api__error(client, id, err_status(&err, rc), "%s", err.text);
+		api__send_error(client, id, err_exit_status(&err, rc), "%s", err.text);
 		return;
 	}
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_PLAN;
@@ -37,7 +38,7 @@ void api__on_what_if(struct api_client *client, uint64_t id, const Gantry__CtlWh
 	gantry__ctl_plan__free_unpacked(plan, NULL);
 }
 
-void api__on_plan_ask(struct api_client *client, uint64_t id, const Gantry__CtlPlanAsk *request)
+void api__on_plan_request(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request)
 {
 	struct api *api = client->api;
 	const struct soft_state *soft = api->ops.soft(api->data);
@@ -56,7 +57,7 @@ void api__on_plan_ask(struct api_client *client, uint64_t id, const Gantry__CtlP
 	}
 	rc = explain(api->ops.model(api->data), &by, request, &planned, &err);
 	if (rc < 0) {
-		api__error(client, id, err_status(&err, rc), "%s", err.text);
+		api__send_error(client, id, err_exit_status(&err, rc), "%s", err.text);
 		return;
 	}
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_PLANNED;

@@ -28,7 +28,7 @@ static const char *needs_member(const Gantry__CtlMessage *m)
 	}
 }
 
-static void send_to_members(struct api_client *client, uint64_t id, const char *what)
+static void redirect_to_members(struct api_client *client, uint64_t id, const char *what)
 {
 	const Gantry__ClusterModel *s = api__model(client->api)->state;
 	struct buf names = {0};
@@ -36,12 +36,12 @@ static void send_to_members(struct api_client *client, uint64_t id, const char *
 	for (size_t i = 0; i < s->n_hosts; i++)
 		if (derived_is_member(s->hosts[i]))
 			buf_printf(&names, "%s%s", names.len ? ", " : ": ", s->hosts[i]->name);
-	api__error(client, id, STATUS(CONSTRAINT), "host %s is a worker: run %s on a member%s",
-		   client->api->config.host, what, buf_str(&names));
+	api__send_error(client, id, STATUS(CONSTRAINT), "host %s is a worker: run %s on a member%s",
+			client->api->config.host, what, buf_str(&names));
 	buf_free(&names);
 }
 
-static bool asks_for_keys(const Gantry__CtlMessage *m)
+static bool is_key_request(const Gantry__CtlMessage *m)
 {
 	return m->body_case == GANTRY__CTL_MESSAGE__BODY_CA_KEY || m->body_case == GANTRY__CTL_MESSAGE__BODY_BACKUP ||
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES;
@@ -49,37 +49,39 @@ static bool asks_for_keys(const Gantry__CtlMessage *m)
 
 bool api__refuse_worker(struct api_client *client, const Gantry__CtlMessage *m)
 {
-	const Gantry__Host *peer = asks_for_keys(m) ? peer_host(client) : NULL;
+	const Gantry__Host *peer = is_key_request(m) ? peer_host(client) : NULL;
 
 	if (client->api->config.worker && needs_member(m))
-		send_to_members(client, m->id, needs_member(m));
-	else if (client->remote && asks_for_keys(m) && !peer)
-		api__error(client, m->id, STATUS(UNAVAILABLE), "host %s does not have the cluster's state yet",
-			   client->api->config.host);
+		redirect_to_members(client, m->id, needs_member(m));
+	else if (client->remote && is_key_request(m) && !peer)
+		api__send_error(client, m->id, STATUS(UNAVAILABLE), "host %s does not have the cluster's state yet",
+				client->api->config.host);
 	else if (peer && peer->worker)
-		api__error(client, m->id, STATUS(PERMISSION),
-			   "host %s is a worker, and gets none of the cluster's keys: run this on a member",
-			   peer->name);
+		api__send_error(client, m->id, STATUS(PERMISSION),
+				"host %s is a worker, and gets none of the cluster's keys: run this on a member",
+				peer->name);
 	else
 		return false;
 	return true;
 }
 
-const Gantry__Host *api__link_host(struct api_client *client, uint64_t id, const Gantry__CtlLink *link)
+const Gantry__Host *api__link_peer_host(struct api_client *client, uint64_t id, const Gantry__CtlLink *link)
 {
 	const Gantry__Host *host = peer_host(client);
 
 	if (client->api->config.worker)
-		api__error(client, id, STATUS(RETRY), "host %s is a worker", client->api->config.host);
+		api__send_error(client, id, STATUS(RETRY), "host %s is a worker", client->api->config.host);
 	else if (!host) /* This host has just joined and does not have the log yet. */
-		api__error(client, id, STATUS(RETRY),
-			   "this host has not received the cluster's state yet, and does not know the other host: try "
-			   "again");
+		api__send_error(
+			client, id, STATUS(RETRY),
+			"this host has not received the cluster's state yet, and does not know the other host: try "
+			"again");
 	/* A certificate has only the name, which a machine keeps when it is replaced. */
 	else if (link->worker && link->worker != host->node_id)
-		api__error(client, id, STATUS(PERMISSION), "another machine has replaced host %s", host->name);
+		api__send_error(client, id, STATUS(PERMISSION), "another machine has replaced host %s", host->name);
 	else if (!link->worker && host->worker)
-		api__error(client, id, STATUS(RETRY), "host %s is a worker, and takes no part in the log", host->name);
+		api__send_error(client, id, STATUS(RETRY), "host %s is a worker, and takes no part in the log",
+				host->name);
 	else
 		return host;
 	return NULL;

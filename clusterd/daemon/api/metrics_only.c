@@ -32,7 +32,7 @@ static const struct {
 	{&gantry__pool_report__descriptor, {"name", "ok", "checked", "capacity_bytes", "free_bytes"}},
 };
 
-static bool is_shown(const ProtobufCMessageDescriptor *kind, const char *field)
+static bool is_metrics_field(const ProtobufCMessageDescriptor *kind, const char *field)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(shown); i++)
 		for (size_t k = 0; shown[i].kind == kind && k < ARRAY_SIZE(shown[i].fields); k++)
@@ -41,9 +41,9 @@ static bool is_shown(const ProtobufCMessageDescriptor *kind, const char *field)
 	return false;
 }
 
-static void reduce(ProtobufCMessage *m);
+static void strip_message(ProtobufCMessage *m);
 
-static void reduce_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
+static void strip_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	char *at = (char *)m + f->offset;
 	bool many = f->label == PROTOBUF_C_LABEL_REPEATED;
@@ -52,10 +52,10 @@ static void reduce_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 
 	for (size_t i = 0; f->type == PROTOBUF_C_TYPE_MESSAGE && i < n; i++)
 		if (items[i])
-			reduce(items[i]);
+			strip_message(items[i]);
 }
 
-static void reduce(ProtobufCMessage *m)
+static void strip_message(ProtobufCMessage *m)
 {
 	ProtobufCMessage *rest = mem_alloc(m->descriptor->sizeof_message);
 
@@ -63,17 +63,17 @@ static void reduce(ProtobufCMessage *m)
 	for (unsigned i = 0; i < m->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
 
-		if (is_shown(m->descriptor, f->name))
-			reduce_field(m, f);
+		if (is_metrics_field(m->descriptor, f->name))
+			strip_field(m, f);
 		else
 			pb_field_swap(m, rest, f);
 	}
 	protobuf_c_message_free_unpacked(rest, NULL);
 }
 
-void metrics_only(Gantry__CtlModel *m)
+void metrics_strip_unused(Gantry__CtlModel *m)
 {
-	reduce(&m->base);
+	strip_message(&m->base);
 }
 
 bool metrics_has_kind(Gantry__ModelKind kind)

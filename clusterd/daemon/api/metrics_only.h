@@ -5,7 +5,7 @@
 
 #include "proto/ctl.pb-c.h"
 
-/* Removes everything that metrics_text() does not show (lib/view/metrics_text.h). */
-void metrics_only(Gantry__CtlModel *m);
+/* Removes everything that metrics_render_prometheus() does not show (lib/view/metrics_text.h). */
+void metrics_strip_unused(Gantry__CtlModel *m);
 /* Returns whether metrics use items of this kind. */
 bool metrics_has_kind(Gantry__ModelKind kind);

@@ -68,7 +68,7 @@ static bool is_id(uint32_t id, const char *text)
 
 /* Returns whether a name in the list is the domain's name, uuid or ID. clusterctl decides between several domains,
  * because the ID of one may be the name of another. */
-static bool is_called(const Gantry__Domain *d, char *const *names, size_t n)
+static bool matches_domain_name(const Gantry__Domain *d, char *const *names, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		if (!strcmp(d->spec->name, names[i]) || !strcmp(d->spec->uuid, names[i]) || is_id(d->id, names[i]))
@@ -76,23 +76,23 @@ static bool is_called(const Gantry__Domain *d, char *const *names, size_t n)
 	return false;
 }
 
-static void find_named(struct page *p)
+static void find_named_domains(struct page *p)
 {
 	const Gantry__ClusterModel *s = p->m->state;
 	const char *only = p->request->n_domains == 1 ? p->request->domains[0] : NULL;
 	/* A word that is neither an ID nor a uuid names at most one domain, which the model finds by its index. */
-	bool plain = only && !isdigit((unsigned char)*only) && !uuid_is(only);
+	bool plain = only && !isdigit((unsigned char)*only) && !uuid_is_valid(only);
 	size_t n = plain || !p->request->n_domains ? 0 : s->n_domains;
 
 	p->named = mem_alloc((n + 1) * sizeof(*p->named));
 	if (plain && (p->named[0] = model_domain(p->m, only)))
 		p->n_named = 1;
 	for (size_t i = 0; i < n; i++)
-		if (is_called(s->domains[i], p->request->domains, p->request->n_domains))
+		if (matches_domain_name(s->domains[i], p->request->domains, p->request->n_domains))
 			p->named[p->n_named++] = s->domains[i];
 }
 
-static bool concerns_named(const struct page *p, Gantry__ModelKind kind, const void *item)
+static bool concerns_named_domain(const struct page *p, Gantry__ModelKind kind, const void *item)
 {
 	const char *uuid = NULL;
 
@@ -113,13 +113,13 @@ static bool concerns_named(const struct page *p, Gantry__ModelKind kind, const v
 /* ---- where a page begins and ends */
 
 /* Returns the task number in a snapshot's tag. Snapshots are sorted by it, as they were created in this order. */
-static uint64_t number_in(const char *tag)
+static uint64_t snapshot_task_id(const char *tag)
 {
 	return strtoull(tag + strcspn(tag, "0123456789"), NULL, 10);
 }
 
 /* The result points into the item. */
-static Gantry__ModelPlace place_of(Gantry__ModelKind kind, const void *item)
+static Gantry__ModelPlace item_cursor(Gantry__ModelKind kind, const void *item)
 {
 	Gantry__ModelPlace at = GANTRY__MODEL_PLACE__INIT;
 
@@ -133,7 +133,7 @@ static Gantry__ModelPlace place_of(Gantry__ModelKind kind, const void *item)
 	} else if (kind == KIND(IMAGE)) {
 		at.name = ((const Gantry__SavedImage *)item)->place;
 	} else if (kind == KIND(SNAPSHOT)) {
-		at.id = number_in(((const Gantry__Snapshot *)item)->tag);
+		at.id = snapshot_task_id(((const Gantry__Snapshot *)item)->tag);
 	} else if (kind == KIND(VOLUME)) {
 		at.pool = ((const Gantry__Volume *)item)->pool;
 		at.name = ((const Gantry__Volume *)item)->name;
@@ -145,7 +145,7 @@ static Gantry__ModelPlace place_of(Gantry__ModelKind kind, const void *item)
 	return at;
 }
 
-static bool is_behind(const Gantry__ModelPlace *a, const Gantry__ModelPlace *b)
+static bool is_after_cursor(const Gantry__ModelPlace *a, const Gantry__ModelPlace *b)
 {
 	int pool = strcmp(a->pool, b->pool);
 
@@ -180,7 +180,7 @@ static void *copy_brief_domain(const struct page *p, const Gantry__Domain *d)
 }
 
 /* Copies the main fields of an item that is too large for a page, so that users can still see and delete it. */
-static void *copy_small(Gantry__ModelKind kind, const void *item)
+static void *copy_truncated_item(Gantry__ModelKind kind, const void *item)
 {
 	if (kind == KIND(DOMAIN)) {
 		Gantry__Domain copy = *(const Gantry__Domain *)item;
@@ -228,11 +228,11 @@ static void *copy_item(const struct page *p, Gantry__ModelKind kind, const void 
 		snapshot.spec = NULL;
 		copy = pb_clone(&snapshot);
 	} else if (protobuf_c_message_get_packed_size(item) > LIMIT_API_ITEM_BYTES) {
-		copy = copy_small(kind, item);
+		copy = copy_truncated_item(kind, item);
 	} else {
 		copy = pb_clone(item);
 	}
-	secrets_hide(copy);
+	secrets_redact(copy);
 	return copy;
 }
 
@@ -251,9 +251,9 @@ static Gantry__DomainReport *copy_report(const struct page *p, const Gantry__Dom
 }
 
 /* Returns the host's HostSoft in the page, which is created without contents if it is missing. */
-static Gantry__HostSoft *soft_in_page(struct page *p, uint32_t node_id)
+static Gantry__HostSoft *ensure_host_report(struct page *p, uint32_t node_id)
 {
-	size_t at = derived_soft_position(p->out, node_id);
+	size_t at = derived_host_report_index(p->out, node_id);
 
 	if (at == p->out->n_soft || p->out->soft[at]->node_id != node_id) {
 		PB_INSERT(p->out, soft, at, PB_NEW(Gantry__HostSoft, gantry__host_soft__init));
@@ -273,7 +273,7 @@ static void add_reports(struct page *p, const Gantry__Domain *d)
 
 		if (strcmp(host_soft->domains[i]->uuid, d->spec->uuid) != 0)
 			continue;
-		to = soft_in_page(p, p->sees_all ? host->node_id : 0);
+		to = ensure_host_report(p, p->sees_all ? host->node_id : 0);
 		p->bytes += protobuf_c_message_get_packed_size(&host_soft->domains[i]->base);
 		PB_APPEND(to, domains, copy_report(p, host_soft->domains[i]));
 	}
@@ -285,12 +285,12 @@ static void add_item(struct page *p, const struct list *list, const void *item)
 	ProtobufCMessage *copy = copy_item(p, list->kind, item);
 	size_t *n = (size_t *)(model + list->n);
 
-	reason_show(copy);
+	reason_fill_text(copy);
 	p->bytes += protobuf_c_message_get_packed_size(copy);
 	pb_array_insert(model + list->items, n, *n, copy);
 	if (list->kind == KIND(DOMAIN) && p->request->n_kinds && !p->request->brief)
 		add_reports(p, item);
-	p->last = place_of(list->kind, item);
+	p->last = item_cursor(list->kind, item);
 }
 
 /* Returns false if the page is full and more items follow. */
@@ -305,10 +305,11 @@ static bool add_list(struct page *p, const struct list *list)
 		n = p->n_named;
 	}
 	for (size_t i = 0; i < n; i++) {
-		Gantry__ModelPlace at = place_of(list->kind, items[i]);
+		Gantry__ModelPlace at = item_cursor(list->kind, items[i]);
 
-		if ((p->request->after && !is_behind(&at, p->request->after)) ||
-		    !concerns_named(p, list->kind, items[i]) || (!p->sees_all && !access_sees(p->m, p->user, items[i])))
+		if ((p->request->after && !is_after_cursor(&at, p->request->after)) ||
+		    !concerns_named_domain(p, list->kind, items[i]) ||
+		    (!p->sees_all && !access_sees(p->m, p->user, items[i])))
 			continue;
 		if (p->request->n_kinds && p->bytes >= LIMIT_API_PAGE_BYTES)
 			return false;
@@ -319,18 +320,18 @@ static bool add_list(struct page *p, const struct list *list)
 
 /* Adds what hosts report about themselves, pools and migrations. This comes before the model's lists, at places of the
  * kind SETTINGS. Returns false if the page is full. */
-static bool add_soft(struct page *p)
+static bool add_host_reports(struct page *p)
 {
 	/* Users who may not see the hosts get the reports on their domains in one HostSoft without a node id. */
 	if (!p->sees_all)
-		soft_in_page(p, 0);
+		ensure_host_report(p, 0);
 	for (size_t i = 0; p->sees_all && i < p->soft->n; i++) {
 		Gantry__HostSoft host_soft = *p->soft->hosts[i].soft;
 		Gantry__ModelPlace at = GANTRY__MODEL_PLACE__INIT;
 
 		at.kind = KIND(SETTINGS);
 		at.id = host_soft.node_id;
-		if (p->request->after && !is_behind(&at, p->request->after))
+		if (p->request->after && !is_after_cursor(&at, p->request->after))
 			continue;
 		if (p->request->n_kinds && p->bytes >= LIMIT_API_PAGE_BYTES)
 			return false;
@@ -339,7 +340,7 @@ static bool add_soft(struct page *p)
 		if (!is_wanted(p, KIND(HOST))) {
 			host_soft.memory_free_bytes = 0;
 			host_soft.version = (char *)protobuf_c_empty_string;
-			host_soft.n_troubles = 0;
+			host_soft.n_problems = 0;
 		}
 		if (!is_wanted(p, KIND(POOL)))
 			host_soft.n_pools = 0;
@@ -374,7 +375,7 @@ static Gantry__ClusterModel *copy_settings(const struct page *p)
 	settings.n_requests = 0;
 	settings.notify = NULL;
 	copy = pb_clone(&settings);
-	secrets_hide(copy);
+	secrets_redact(copy);
 	for (size_t i = 0; i < copy->n_peers; i++)
 		while (copy->peers[i]->n_outcomes)
 			PB_REMOVE(copy->peers[i], outcomes, copy->peers[i]->n_outcomes - 1);
@@ -400,14 +401,14 @@ Gantry__CtlModel *model_page(const struct model *m, const struct soft_state *sof
 	p.out = PB_NEW(Gantry__CtlModel, gantry__ctl_model__init);
 	p.out->model = copy_settings(&p);
 	p.with_secrets = *request->secrets_of ? model_domain(m, request->secrets_of) : NULL;
-	find_named(&p);
-	fits = add_soft(&p);
+	find_named_domains(&p);
+	fits = add_host_reports(&p);
 	for (size_t i = 0; fits && i < ARRAY_SIZE(lists); i++)
 		fits = !is_wanted(&p, lists[i].kind) || add_list(&p, &lists[i]);
 	if (!fits)
 		p.out->last = pb_clone(&p.last);
 	if (request->metrics)
-		metrics_only(p.out);
+		metrics_strip_unused(p.out);
 	free(p.named);
 	return p.out;
 }

@@ -45,7 +45,7 @@ struct job {
 
 struct spool {
 	uv_loop_t *loop;
-	const char *folder;
+	const char *directory;
 	uv_work_t work;
 	struct job *jobs; /* the first one runs */
 	void (*on_closed)(void *data);
@@ -57,13 +57,13 @@ struct spool {
 
 /* ---- in the thread pool */
 
-static int failed(struct job *j, const char *what)
+static int fail_job(struct job *j, const char *what)
 {
-	return err_set_status(&j->result.err, errno, STATUS(FAILED), "cannot %s in %s: %s", what, j->spool->folder,
+	return err_set_status(&j->result.err, errno, STATUS(FAILED), "cannot %s in %s: %s", what, j->spool->directory,
 			      strerror(errno));
 }
 
-static bool is_known(const struct spool *s, const char *name)
+static bool is_known_file(const struct spool *s, const char *name)
 {
 	const struct spool_file *f = s->files;
 
@@ -73,39 +73,39 @@ static bool is_known(const struct spool *s, const char *name)
 }
 
 /* Deletes files that nobody knows: those of an earlier process, and of an export that began after it was given up. */
-static int prune(struct job *j)
+static int prune_orphan_files(struct job *j)
 {
 	struct spool *s = j->spool;
 
-	if (!s->dir && (mkdir(s->folder, 0700) == 0 || errno == EEXIST))
-		s->dir = opendir(s->folder);
+	if (!s->dir && (mkdir(s->directory, 0700) == 0 || errno == EEXIST))
+		s->dir = opendir(s->directory);
 	if (!s->dir)
-		return failed(j, "keep files");
+		return fail_job(j, "keep files");
 	rewinddir(s->dir);
 	for (const struct dirent *e; (e = readdir(s->dir));)
-		if (uuid_is(e->d_name) && !is_known(s, e->d_name))
+		if (uuid_is_valid(e->d_name) && !is_known_file(s, e->d_name))
 			unlinkat(dirfd(s->dir), e->d_name, 0);
 	return 0;
 }
 
-static int check_room(struct job *j, uint64_t need, uint64_t reserved)
+static int check_free_space(struct job *j, uint64_t need, uint64_t reserved)
 {
-	uint64_t room, kept = LIMIT_SCRATCH_FREE_BYTES + reserved;
+	uint64_t available, kept = LIMIT_SCRATCH_FREE_BYTES + reserved;
 	struct statvfs fs;
 
 	if (fstatvfs(dirfd(j->spool->dir), &fs) < 0)
-		return failed(j, "find the free space");
-	room = (uint64_t)fs.f_bavail * fs.f_frsize;
-	room = room > kept ? room - kept : 0;
-	if (need <= room)
+		return fail_job(j, "find the free space");
+	available = (uint64_t)fs.f_bavail * fs.f_frsize;
+	available = available > kept ? available - kept : 0;
+	if (need <= available)
 		return 0;
 	return err_set_status(&j->result.err, ENOSPC, STATUS(CONSTRAINT),
-			      "it needs %" PRIu64 " MiB in %s, which has room for %" PRIu64
-			      " MiB: delete other transfers, make room there, or use another host",
-			      need >> 20, j->spool->folder, room >> 20);
+			      "it needs %" PRIu64 " MiB in %s, which has capacity for %" PRIu64
+			      " MiB: delete other transfers, free some space there, or use another host",
+			      need >> 20, j->spool->directory, available >> 20);
 }
 
-/* Returns the room that the files will still take. */
+/* Returns the capacity that the files will still take. */
 static uint64_t reserved_bytes(const struct spool *s)
 {
 	uint64_t bytes = 0;
@@ -115,14 +115,14 @@ static uint64_t reserved_bytes(const struct spool *s)
 	return bytes;
 }
 
-static int create(struct job *j)
+static int create_file(struct job *j)
 {
 	struct spool *s = j->spool;
 	struct spool_file *f = j->file;
-	int rc = prune(j);
+	int rc = prune_orphan_files(j);
 
 	if (rc == 0)
-		rc = check_room(j, f->most_bytes, reserved_bytes(s));
+		rc = check_free_space(j, f->most_bytes, reserved_bytes(s));
 	if (rc < 0)
 		return rc;
 	f->sum = EVP_MD_CTX_new();
@@ -130,26 +130,26 @@ static int create(struct job *j)
 		abort(); /* no memory, or OpenSSL without SHA-256 */
 	f->fd = openat(dirfd(s->dir), f->name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (f->fd < 0)
-		return failed(j, "create a file");
+		return fail_job(j, "create a file");
 	f->next = s->files;
 	s->files = f;
-	/* Another process may get this one's ID and descriptor, but its folder has no file of this name. */
+	/* Another process may get this one's ID and descriptor, but its directory has no file of this name. */
 	snprintf(j->result.path, sizeof(j->result.path), "/proc/%d/fd/%d/%s", (int)getpid(), dirfd(s->dir), f->name);
 	return 0;
 }
 
-static void describe(struct job *j)
+static void finish_checksum(struct job *j)
 {
 	uint8_t digest[SPOOL_SHA256_CHARS / 2];
-	char mark[IMAGE_DISC_MARK_BYTES];
+	char mark[IMAGE_ISO_MAGIC_BYTES];
 
 	EVP_DigestFinal_ex(j->file->sum, digest, NULL);
 	credential_hex(digest, sizeof(digest), j->result.sha256);
-	j->result.is_disc =
-		pread(j->file->fd, mark, sizeof(mark), IMAGE_DISC_MARK_AT) == sizeof(mark) && image_is_disc_mark(mark);
+	j->result.is_iso = pread(j->file->fd, mark, sizeof(mark), IMAGE_ISO_MAGIC_OFFSET) == sizeof(mark) &&
+			   image_is_iso_magic(mark);
 }
 
-static int append(struct job *j)
+static int append_data(struct job *j)
 {
 	struct spool_file *f = j->file;
 	const struct buf *part = &j->result.data;
@@ -168,15 +168,15 @@ static int append(struct job *j)
 				      f->most_bytes);
 	if (j->offset + part->len <= f->bytes)
 		return 0;
-	/* Other programs may have taken the room since it was reserved. */
-	rc = check_room(j, f->most_bytes - f->bytes, 0);
+	/* Other programs may have taken the capacity since it was reserved. */
+	rc = check_free_space(j, f->most_bytes - f->bytes, 0);
 	if (rc < 0)
 		return rc;
 	for (size_t at; (at = f->bytes - j->offset) < part->len;) {
 		ssize_t n = pwrite(f->fd, part->data + at, part->len - at, (off_t)f->bytes);
 
 		if (n < 0)
-			return failed(j, "write");
+			return fail_job(j, "write");
 		EVP_DigestUpdate(f->sum, part->data + at, (size_t)n);
 		f->bytes += (uint64_t)n;
 	}
@@ -184,13 +184,13 @@ static int append(struct job *j)
 	if (from > DIRTY_BYTES &&
 	    sync_file_range(f->fd, 0, (off_t)(from - DIRTY_BYTES), SYNC_FILE_RANGE_WAIT_BEFORE) < 0) {
 		/* The disk has lost a part of the file, which therefore must never become complete. */
-		rc = failed(j, "write");
+		rc = fail_job(j, "write");
 		close(f->fd);
 		f->fd = -1;
 		return rc;
 	}
 	if (f->bytes == f->most_bytes)
-		describe(j);
+		finish_checksum(j);
 	return 0;
 }
 
@@ -201,17 +201,17 @@ static int read_part(struct job *j)
 	ssize_t n = len ? pread(j->file->fd, buf_reserve(part, len), len, (off_t)j->offset) : 0;
 
 	if (n < 0)
-		return failed(j, "read");
+		return fail_job(j, "read");
 	part->len = (size_t)n;
 	return 0;
 }
 
-static int measure(struct job *j)
+static int measure_file(struct job *j)
 {
 	struct stat st;
 
 	if (fstat(j->file->fd, &st) < 0)
-		return failed(j, "read");
+		return fail_job(j, "read");
 	j->file->bytes = (uint64_t)st.st_size;
 	j->file->most_bytes = 0;
 	return 0;
@@ -235,7 +235,7 @@ static int remove_file(struct job *j)
 	return 0;
 }
 
-static void work(uv_work_t *w)
+static void run_job(uv_work_t *w)
 {
 	struct job *j = w->data;
 
@@ -248,11 +248,11 @@ static void work(uv_work_t *w)
 
 static void after_work(uv_work_t *w, int status);
 
-static void go_on(struct spool *s)
+static void start_next_job(struct spool *s)
 {
 	if (s->jobs) {
 		s->work.data = s->jobs;
-		uv_queue_work(s->loop, &s->work, work, after_work);
+		uv_queue_work(s->loop, &s->work, run_job, after_work);
 	} else if (s->on_closed) {
 		if (s->dir)
 			closedir(s->dir);
@@ -272,10 +272,10 @@ static void after_work(uv_work_t *w, int status)
 	s->jobs = j->next;
 	buf_free(&j->result.data);
 	free(j);
-	go_on(s);
+	start_next_job(s);
 }
 
-static void add(struct spool *s, const struct job *like)
+static void queue_job(struct spool *s, const struct job *like)
 {
 	struct job **at = &s->jobs;
 
@@ -284,16 +284,16 @@ static void add(struct spool *s, const struct job *like)
 	*at = mem_dup(like, sizeof(*like));
 	(*at)->spool = s;
 	if (at == &s->jobs)
-		go_on(s);
+		start_next_job(s);
 }
 
-struct spool *spool_new(uv_loop_t *loop, const char *folder)
+struct spool *spool_new(uv_loop_t *loop, const char *directory)
 {
 	struct spool *s = mem_alloc(sizeof(*s));
 
 	s->loop = loop;
-	s->folder = folder;
-	add(s, &(struct job){.run = prune});
+	s->directory = directory;
+	queue_job(s, &(struct job){.run = prune_orphan_files});
 	return s;
 }
 
@@ -302,7 +302,7 @@ void spool_close(struct spool *s, void (*on_closed)(void *data), void *data)
 	s->on_closed = on_closed;
 	s->closed_data = data;
 	if (!s->jobs)
-		go_on(s);
+		start_next_job(s);
 }
 
 struct spool_file *spool_create(struct spool *s, const char *name, uint64_t most_bytes, spool_cb cb, void *data)
@@ -311,30 +311,30 @@ struct spool_file *spool_create(struct spool *s, const char *name, uint64_t most
 
 	*f = (struct spool_file){.spool = s, .fd = -1, .most_bytes = most_bytes};
 	snprintf(f->name, sizeof(f->name), "%s", name);
-	add(s, &(struct job){.run = create, .file = f, .cb = cb, .data = data});
+	queue_job(s, &(struct job){.run = create_file, .file = f, .cb = cb, .data = data});
 	return f;
 }
 
 void spool_write(struct spool_file *f, uint64_t offset, const void *bytes, size_t len, spool_cb cb, void *data)
 {
-	struct job j = {.run = append, .file = f, .offset = offset, .cb = cb, .data = data};
+	struct job j = {.run = append_data, .file = f, .offset = offset, .cb = cb, .data = data};
 
 	if (len > 0)
 		buf_append(&j.result.data, bytes, len);
-	add(f->spool, &j);
+	queue_job(f->spool, &j);
 }
 
 void spool_read(struct spool_file *f, uint64_t offset, spool_cb cb, void *data)
 {
-	add(f->spool, &(struct job){.run = read_part, .file = f, .offset = offset, .cb = cb, .data = data});
+	queue_job(f->spool, &(struct job){.run = read_part, .file = f, .offset = offset, .cb = cb, .data = data});
 }
 
 void spool_measure(struct spool_file *f, spool_cb cb, void *data)
 {
-	add(f->spool, &(struct job){.run = measure, .file = f, .cb = cb, .data = data});
+	queue_job(f->spool, &(struct job){.run = measure_file, .file = f, .cb = cb, .data = data});
 }
 
 void spool_remove(struct spool_file *f)
 {
-	add(f->spool, &(struct job){.run = remove_file, .file = f});
+	queue_job(f->spool, &(struct job){.run = remove_file, .file = f});
 }

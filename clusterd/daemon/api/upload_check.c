@@ -16,7 +16,7 @@ int upload_check(const struct model *m, const Gantry__CtlUploadBegin *c, struct 
 	if (!model_pool(m, c->pool))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no pool '%.60s'; see 'clusterctl pool list'",
 				      c->pool);
-	if (!volume_name_ok(c->name))
+	if (!volume_name_is_valid(c->name))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "invalid volume name '%.60s': use " VOLUME_NAME_RULE ", at most %d characters",
 				      c->name, LIMIT_NAME_CHARS);

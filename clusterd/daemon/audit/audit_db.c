@@ -30,7 +30,7 @@ static const char schema[] =
 
 /* ---- statements */
 
-static void check(struct audit_db *db, int sql_rc)
+static void check_sqlite_result(struct audit_db *db, int sql_rc)
 {
 	if (sql_rc != SQLITE_OK && sql_rc != SQLITE_ROW && sql_rc != SQLITE_DONE && !db->rc)
 		db->rc = err_set(&db->err, sql_rc == SQLITE_FULL ? ENOSPC : EIO, "%s: %s", db->path,
@@ -48,14 +48,14 @@ static int audit_db_result(struct audit_db *db, struct err *err)
 	return rc;
 }
 
-static sqlite3_stmt *statement(struct audit_db *db, const char *sql)
+static sqlite3_stmt *cached_statement(struct audit_db *db, const char *sql)
 {
 	sqlite3_stmt *s = NULL;
 
 	for (size_t i = 0; i < db->n_statements; i++)
 		if (db->statements[i].sql == sql)
 			return db->statements[i].s;
-	check(db, sqlite3_prepare_v3(db->sql, sql, -1, SQLITE_PREPARE_PERSISTENT, &s, NULL));
+	check_sqlite_result(db, sqlite3_prepare_v3(db->sql, sql, -1, SQLITE_PREPARE_PERSISTENT, &s, NULL));
 	if (!s)
 		return NULL;
 	db->statements = mem_realloc(db->statements, (db->n_statements + 1) * sizeof(*db->statements));
@@ -65,7 +65,7 @@ static sqlite3_stmt *statement(struct audit_db *db, const char *sql)
 
 sqlite3_stmt *audit_db__prepare(struct audit_db *db, const char *sql, const uint64_t *numbers, size_t n)
 {
-	sqlite3_stmt *s = db->rc ? NULL : statement(db, sql);
+	sqlite3_stmt *s = db->rc ? NULL : cached_statement(db, sql);
 
 	for (size_t i = 0; s && i < n; i++)
 		sqlite3_bind_int64(s, (int)i + 1, (sqlite3_int64)numbers[i]);
@@ -77,7 +77,7 @@ static bool audit_db_row(struct audit_db *db, sqlite3_stmt *s)
 {
 	int rc = s && !db->rc ? sqlite3_step(s) : SQLITE_DONE;
 
-	check(db, rc);
+	check_sqlite_result(db, rc);
 	return rc == SQLITE_ROW;
 }
 
@@ -90,7 +90,7 @@ uint64_t audit_db__run(struct audit_db *db, sqlite3_stmt *s)
 }
 
 /* Executes a statement whose last parameter gets the bytes. */
-static void run_with(struct audit_db *db, sqlite3_stmt *s, const void *bytes, size_t len)
+static void run_with_blob(struct audit_db *db, sqlite3_stmt *s, const void *bytes, size_t len)
 {
 	if (s)
 		sqlite3_bind_blob(s, sqlite3_bind_parameter_count(s), bytes, (int)len, SQLITE_STATIC);
@@ -102,11 +102,11 @@ static void run_with_message(struct audit_db *db, sqlite3_stmt *s, const void *m
 	struct buf packed = {0};
 
 	pb_pack(message, &packed);
-	run_with(db, s, packed.data, packed.len);
+	run_with_blob(db, s, packed.data, packed.len);
 	buf_free(&packed);
 }
 
-static void hash_of(const void *bytes, size_t len, char ret[HASH_CHARS])
+static void sha256_hex(const void *bytes, size_t len, char ret[HASH_CHARS])
 {
 	uint8_t digest[SHA256_DIGEST_LENGTH];
 
@@ -118,7 +118,7 @@ static void hash_of_entry(const Gantry__AuditEntry *e, char ret[HASH_CHARS])
 	struct buf packed = {0};
 
 	pb_pack(e, &packed);
-	hash_of(packed.data, packed.len, ret);
+	sha256_hex(packed.data, packed.len, ret);
 	buf_free(&packed);
 }
 
@@ -135,7 +135,7 @@ static Gantry__AuditEntry *audit_db_entry(sqlite3_stmt *s, int column, char ret_
 	const void *bytes = sqlite3_column_blob(s, column);
 
 	if (ret_hash)
-		hash_of(bytes ? bytes : "", (size_t)sqlite3_column_bytes(s, column), ret_hash);
+		sha256_hex(bytes ? bytes : "", (size_t)sqlite3_column_bytes(s, column), ret_hash);
 	return unpack_column(&gantry__audit_entry__descriptor, s, column);
 }
 
@@ -148,20 +148,20 @@ __attribute__((format(printf, 3, 4))) static void audit_db_note(char ***list, si
 	va_start(args, fmt);
 	vsnprintf(text, sizeof(text), fmt, args);
 	va_end(args);
-	if (*n < LIMIT_AUDIT_LOG_FAULTS && !pb_string_among(*list, *n, text))
+	if (*n < LIMIT_AUDIT_LOG_FAULTS && !pb_strings_contain(*list, *n, text))
 		pb_string_append(list, n, text);
 }
 
 /* ---- transactions */
 
-static void begin(struct audit_db *db)
+static void begin_transaction(struct audit_db *db)
 {
 	db->fresh = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
-	check(db, sqlite3_exec(db->sql, "BEGIN IMMEDIATE", NULL, NULL, NULL));
+	check_sqlite_result(db, sqlite3_exec(db->sql, "BEGIN IMMEDIATE", NULL, NULL, NULL));
 }
 
-/* A host whose replicated log finds the disk full leaves the cluster, so this file must not take the last room. */
-static void check_room(struct audit_db *db)
+/* A host whose replicated log finds the disk full leaves the cluster, so this file must not take the last capacity. */
+static void check_free_space(struct audit_db *db)
 {
 	struct statvfs fs;
 
@@ -180,11 +180,11 @@ static void write_head(struct audit_db *db)
 	gantry__audit_head__free_unpacked(TAKE_PTR(db->head), NULL);
 }
 
-static int commit(struct audit_db *db, struct err *err)
+static int commit_transaction(struct audit_db *db, struct err *err)
 {
 	write_head(db);
 	if (!db->rc)
-		check(db, sqlite3_exec(db->sql, "COMMIT", NULL, NULL, NULL));
+		check_sqlite_result(db, sqlite3_exec(db->sql, "COMMIT", NULL, NULL, NULL));
 	if (db->rc)
 		sqlite3_exec(db->sql, "ROLLBACK", NULL, NULL, NULL);
 	for (size_t i = 0; !db->rc && db->appended && i < db->fresh->n_entries; i++) {
@@ -208,11 +208,11 @@ int audit_db_open(const char *path, const char *host, audit_db_appended_cb appen
 	if (fd >= 0)
 		close(fd);
 	*db = (struct audit_db){.path = str_dup(path), .host = str_dup(host), .appended = appended, .data = data};
-	check(db, sqlite3_open_v2(path, &db->sql, SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, NULL));
+	check_sqlite_result(db, sqlite3_open_v2(path, &db->sql, SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, NULL));
 	if (!db->rc)
-		check(db, sqlite3_exec(db->sql, schema, NULL, NULL, NULL));
+		check_sqlite_result(db, sqlite3_exec(db->sql, schema, NULL, NULL, NULL));
 	if (!db->rc)
-		check(db, sqlite3_exec(db->sql, most, NULL, NULL, NULL));
+		check_sqlite_result(db, sqlite3_exec(db->sql, most, NULL, NULL, NULL));
 	rc = audit_db_result(db, err);
 	if (rc < 0)
 		audit_db_close(db);
@@ -237,7 +237,7 @@ void audit_db_close(struct audit_db *db)
 /* ---- chains */
 
 /* Returns the head that the statement selects; one with number 0 if there is none. Owner: caller. */
-static Gantry__AuditHead *head_from(struct audit_db *db, sqlite3_stmt *s)
+static Gantry__AuditHead *read_chain_head(struct audit_db *db, sqlite3_stmt *s)
 {
 	Gantry__AuditHead *head = audit_db_row(db, s) ? unpack_column(&gantry__audit_head__descriptor, s, 0) : NULL;
 
@@ -245,19 +245,19 @@ static Gantry__AuditHead *head_from(struct audit_db *db, sqlite3_stmt *s)
 	return head ? head : PB_NEW(Gantry__AuditHead, gantry__audit_head__init);
 }
 
-static Gantry__AuditHead *head_of(struct audit_db *db, uint64_t chain)
+static Gantry__AuditHead *find_chain_head(struct audit_db *db, uint64_t chain)
 {
 	if (db->head && db->head->chain == chain)
 		return pb_clone(db->head);
-	return head_from(db, PREPARE(db, "SELECT head FROM heads WHERE chain = ?", chain));
+	return read_chain_head(db, PREPARE(db, "SELECT head FROM heads WHERE chain = ?", chain));
 }
 
-static Gantry__AuditHead *own_head(struct audit_db *db)
+static Gantry__AuditHead *own_chain_head(struct audit_db *db)
 {
 	if (db->head && db->head_is_own)
 		return pb_clone(db->head);
 	write_head(db);
-	return head_from(db, PREPARE(db, "SELECT head FROM heads WHERE own = ?", 1));
+	return read_chain_head(db, PREPARE(db, "SELECT head FROM heads WHERE own = ?", 1));
 }
 
 static void read_heads(struct audit_db *db, Gantry__AuditHead ***ret, size_t *ret_n)
@@ -281,21 +281,21 @@ int audit_db_heads(struct audit_db *db, Gantry__AuditFetch *ret, uint64_t *ret_w
 }
 
 /* Stores a packed entry as the head of its chain. */
-static void store(struct audit_db *db, const Gantry__AuditEntry *e, const void *bytes, size_t len, bool own)
+static void store_entry(struct audit_db *db, const Gantry__AuditEntry *e, const void *bytes, size_t len, bool own)
 {
 	Gantry__AuditHead head = GANTRY__AUDIT_HEAD__INIT;
 	char hash[HASH_CHARS];
 
-	hash_of(bytes, len, hash);
+	sha256_hex(bytes, len, hash);
 	head.chain = e->chain;
 	head.writer = e->writer;
 	head.number = e->number;
 	head.hash = hash;
 	head.time_ms = e->time_ms;
-	run_with(db,
-		 PREPARE(db, "INSERT OR REPLACE INTO entries VALUES(?, ?, ?, ?, ?)", e->chain, e->number, e->time_ms,
-			 e->log_index),
-		 bytes, len);
+	run_with_blob(db,
+		      PREPARE(db, "INSERT OR REPLACE INTO entries VALUES(?, ?, ?, ?, ?)", e->chain, e->number,
+			      e->time_ms, e->log_index),
+		      bytes, len);
 	if (db->head && db->head->chain != e->chain)
 		write_head(db);
 	gantry__audit_head__free_unpacked(db->head, NULL);
@@ -312,9 +312,9 @@ static void end_own_chain(struct audit_db *db)
 	audit_db__run(db, PREPARE(db, "UPDATE heads SET own = ?", 0));
 }
 
-static void append(struct audit_db *db, const Gantry__AuditEntry *entry)
+static void append_entry(struct audit_db *db, const Gantry__AuditEntry *entry)
 {
-	Gantry__AuditHead *head = own_head(db);
+	Gantry__AuditHead *head = own_chain_head(db);
 	Gantry__AuditEntry *e = pb_clone(entry);
 	struct buf packed = {0};
 
@@ -331,7 +331,7 @@ static void append(struct audit_db *db, const Gantry__AuditEntry *entry)
 	}
 	pb_set_string(&e->writer, db->host);
 	pb_pack(e, &packed);
-	store(db, e, packed.data, packed.len, true);
+	store_entry(db, e, packed.data, packed.len, true);
 	PB_APPEND(db->fresh, entries, e);
 	buf_free(&packed);
 	gantry__audit_head__free_unpacked(head, NULL);
@@ -346,8 +346,8 @@ static bool has_command(struct audit_db *db, const Gantry__AuditEntry *e)
 
 int audit_db_add(struct audit_db *db, Gantry__AuditEntry *const *entries, size_t n, struct err *err)
 {
-	begin(db);
-	check_room(db);
+	begin_transaction(db);
+	check_free_space(db);
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__AuditEntry *e = entries[i];
 
@@ -359,33 +359,33 @@ int audit_db_add(struct audit_db *db, Gantry__AuditEntry *const *entries, size_t
 				PREPARE(db, "INSERT OR IGNORE INTO waiting VALUES(?, ?, ?)", e->time_ms, e->log_index),
 				e);
 		else
-			append(db, e);
+			append_entry(db, e);
 	}
-	return commit(db, err);
+	return commit_transaction(db, err);
 }
 
-int audit_db_adopt(struct audit_db *db, uint64_t overdue, char *const *answered, size_t n, struct err *err)
+int audit_db_append_waiting(struct audit_db *db, uint64_t overdue, char *const *replied, size_t n, struct err *err)
 {
 	Gantry__AuditPage *waiting = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
 	sqlite3_stmt *s;
 
-	begin(db);
+	begin_transaction(db);
 	s = PREPARE(db, "SELECT entry FROM waiting ORDER BY log_index LIMIT ?", LIMIT_AUDIT_LOG_QUEUE);
 	while (audit_db_row(db, s)) {
 		Gantry__AuditEntry *e = audit_db_entry(s, 0, NULL);
 
-		if (e && e->by && (e->log_index <= overdue || !pb_string_among(answered, n, e->by->host)))
+		if (e && e->by && (e->log_index <= overdue || !pb_strings_contain(replied, n, e->by->host)))
 			PB_APPEND(waiting, entries, e);
 		else
 			gantry__audit_entry__free_unpacked(e, NULL);
 	}
 	sqlite3_reset(s);
 	if (waiting->n_entries)
-		check_room(db);
+		check_free_space(db);
 	for (size_t i = 0; i < waiting->n_entries; i++)
-		append(db, waiting->entries[i]);
+		append_entry(db, waiting->entries[i]);
 	gantry__audit_page__free_unpacked(waiting, NULL);
-	return commit(db, err);
+	return commit_transaction(db, err);
 }
 
 /* The newest expired entry of a chain stays. Its age shows that the ones before it were not removed too early. */
@@ -394,7 +394,7 @@ int audit_db_expire(struct audit_db *db, uint64_t now_ms, struct err *err)
 	Gantry__AuditFetch *all = PB_NEW(Gantry__AuditFetch, gantry__audit_fetch__init);
 	uint64_t keep_ms = LIMIT_AUDIT_LOG_DAYS * DAY_MS;
 
-	begin(db);
+	begin_transaction(db);
 	read_heads(db, &all->heads, &all->n_heads);
 	for (size_t i = 0; now_ms > keep_ms && i < all->n_heads; i++) {
 		const Gantry__AuditHead *h = all->heads[i];
@@ -406,13 +406,13 @@ int audit_db_expire(struct audit_db *db, uint64_t now_ms, struct err *err)
 					  young ? young - 1 : h->number));
 	}
 	gantry__audit_fetch__free_unpacked(all, NULL);
-	return commit(db, err);
+	return commit_transaction(db, err);
 }
 
 /* ---- copies between hosts */
 
 /* Returns whether this file has another entry at the place of that head. */
-static bool differs(struct audit_db *db, const Gantry__AuditHead *head)
+static bool has_chain_diverged(struct audit_db *db, const Gantry__AuditHead *head)
 {
 	sqlite3_stmt *s =
 		PREPARE(db, "SELECT entry FROM entries WHERE chain = ? AND number = ?", head->chain, head->number);
@@ -425,16 +425,16 @@ static bool differs(struct audit_db *db, const Gantry__AuditHead *head)
 	return found && strcmp(hash, head->hash) != 0;
 }
 
-static void give_entry(Gantry__AuditFetched *ret, struct buf *packed)
+static void export_entry(Gantry__AuditFetched *ret, struct buf *packed)
 {
-	ret->entries = mem_realloc(ret->entries, mem_room(ret->n_entries + 1) * sizeof(*ret->entries));
+	ret->entries = mem_realloc(ret->entries, mem_grow_array(ret->n_entries + 1) * sizeof(*ret->entries));
 	ret->entries[ret->n_entries++] = (ProtobufCBinaryData){.data = packed->data, .len = packed->len};
 	*packed = (struct buf){0};
 }
 
 /* Gives an entry only after the next one, or the head, has confirmed its hash. */
-static void give_chain(struct audit_db *db, const Gantry__AuditHead *head, uint64_t after, size_t *bytes,
-		       Gantry__AuditFetched *ret)
+static void export_chain(struct audit_db *db, const Gantry__AuditHead *head, uint64_t after, size_t *bytes,
+			 Gantry__AuditFetched *ret)
 {
 	sqlite3_stmt *s = PREPARE(db, "SELECT entry FROM entries WHERE chain = ? AND number > ? ORDER BY number",
 				  head->chain, after);
@@ -451,35 +451,35 @@ static void give_chain(struct audit_db *db, const Gantry__AuditHead *head, uint6
 			break;
 		*bytes += held.len;
 		if (held.len)
-			give_entry(ret, &held);
+			export_entry(ret, &held);
 		ret->more = *bytes >= LIMIT_API_PAGE_BYTES;
 		buf_append(&held, sqlite3_column_blob(s, 0), (size_t)sqlite3_column_bytes(s, 0));
 		memcpy(held_hash, hash, sizeof(hash));
 	}
 	if (held.len && !ret->more && strcmp(held_hash, head->hash) == 0) {
 		*bytes += held.len;
-		give_entry(ret, &held);
+		export_entry(ret, &held);
 	}
 	buf_free(&held);
 	sqlite3_reset(s);
 }
 
-int audit_db_give(struct audit_db *db, const Gantry__AuditFetch *asked, Gantry__AuditFetched *ret, struct err *err)
+int audit_db_export(struct audit_db *db, const Gantry__AuditFetch *request, Gantry__AuditFetched *ret, struct err *err)
 {
 	size_t bytes = 0;
 
 	read_heads(db, &ret->heads, &ret->n_heads);
-	for (size_t i = ret->n_heads; asked->own_only && i > 0; i--)
+	for (size_t i = ret->n_heads; request->own_only && i > 0; i--)
 		if (strcmp(ret->heads[i - 1]->writer, db->host) != 0)
 			PB_REMOVE(ret, heads, i - 1);
 	for (size_t i = 0; i < ret->n_heads && !ret->more; i++) {
 		const Gantry__AuditHead *theirs = NULL;
 
-		for (size_t k = 0; k < asked->n_heads; k++)
-			if (asked->heads[k]->chain == ret->heads[i]->chain)
-				theirs = asked->heads[k];
-		if (!theirs || (theirs->number < ret->heads[i]->number && !differs(db, theirs)))
-			give_chain(db, ret->heads[i], theirs ? theirs->number : 0, &bytes, ret);
+		for (size_t k = 0; k < request->n_heads; k++)
+			if (request->heads[k]->chain == ret->heads[i]->chain)
+				theirs = request->heads[k];
+		if (!theirs || (theirs->number < ret->heads[i]->number && !has_chain_diverged(db, theirs)))
+			export_chain(db, ret->heads[i], theirs ? theirs->number : 0, &bytes, ret);
 	}
 	return audit_db_result(db, err);
 }
@@ -488,11 +488,11 @@ int audit_db_give(struct audit_db *db, const Gantry__AuditFetch *asked, Gantry__
  * to that chain would make entries that the others refuse. So this host begins a new one, and notes the reason. */
 static void check_own_chain(struct audit_db *db, const char *from, const Gantry__AuditFetched *given, uint64_t now_ms)
 {
-	Gantry__AuditHead *own = own_head(db);
+	Gantry__AuditHead *own = own_chain_head(db);
 
 	for (size_t i = 0; own->number && i < given->n_heads; i++) {
 		const Gantry__AuditHead *theirs = given->heads[i];
-		bool other = theirs->chain == own->chain && differs(db, theirs);
+		bool other = theirs->chain == own->chain && has_chain_diverged(db, theirs);
 
 		if (!other && (theirs->chain != own->chain || theirs->number <= own->number))
 			continue;
@@ -504,25 +504,26 @@ static void check_own_chain(struct audit_db *db, const char *from, const Gantry_
 					   db->host, own->number, from, theirs->number);
 		Gantry__AuditEntry *note = audit_entry_new(NULL, "audit_damage", now_ms);
 
-		audit_entry_end(note, STATUS(FAILED), text);
+		audit_entry_set_outcome(note, STATUS(FAILED), text);
 		end_own_chain(db);
-		append(db, note);
+		append_entry(db, note);
 		gantry__audit_entry__free_unpacked(note, NULL);
 		break;
 	}
 	gantry__audit_head__free_unpacked(own, NULL);
 }
 
-int audit_db_check_own(struct audit_db *db, const char *from, const Gantry__AuditFetch *asked, uint64_t now_ms,
-		       struct err *err)
+int audit_db_check_own_chain(struct audit_db *db, const char *from, const Gantry__AuditFetch *request, uint64_t now_ms,
+			     struct err *err)
 {
-	begin(db);
-	check_own_chain(db, from, &(Gantry__AuditFetched){.heads = asked->heads, .n_heads = asked->n_heads}, now_ms);
-	return commit(db, err);
+	begin_transaction(db);
+	check_own_chain(db, from, &(Gantry__AuditFetched){.heads = request->heads, .n_heads = request->n_heads},
+			now_ms);
+	return commit_transaction(db, err);
 }
 
 /* Returns false if the entry does not continue its chain. */
-static bool take_entry(struct audit_db *db, const ProtobufCBinaryData *packed, uint64_t now_ms)
+static bool import_entry(struct audit_db *db, const ProtobufCBinaryData *packed, uint64_t now_ms)
 {
 	Gantry__AuditEntry *e = pb_unpack(&gantry__audit_entry__descriptor, packed->len, packed->data);
 	Gantry__AuditHead *head;
@@ -530,7 +531,7 @@ static bool take_entry(struct audit_db *db, const ProtobufCBinaryData *packed, u
 
 	if (!e)
 		return false;
-	head = head_of(db, e->chain);
+	head = find_chain_head(db, e->chain);
 	known = e->number <= head->number;
 	follows = e->number == head->number + 1 && strcmp(e->previous, head->hash) == 0;
 	/* The other host has deleted what is between. */
@@ -538,34 +539,35 @@ static bool take_entry(struct audit_db *db, const ProtobufCBinaryData *packed, u
 	if (begins)
 		audit_db__run(db, PREPARE(db, "DELETE FROM entries WHERE chain = ?", e->chain));
 	if (follows || begins)
-		store(db, e, packed->data, packed->len, false);
+		store_entry(db, e, packed->data, packed->len, false);
 	gantry__audit_head__free_unpacked(head, NULL);
 	gantry__audit_entry__free_unpacked(e, NULL);
 	return known || follows || begins;
 }
 
-int audit_db_take(struct audit_db *db, const char *from, Gantry__AuditFetched *given, uint64_t now_ms, struct err *err)
+int audit_db_import(struct audit_db *db, const char *from, Gantry__AuditFetched *given, uint64_t now_ms,
+		    struct err *err)
 {
-	begin(db);
+	begin_transaction(db);
 	if (given->n_entries)
-		check_room(db);
+		check_free_space(db);
 	check_own_chain(db, from, given, now_ms);
 	given->more = given->more && given->n_entries;
 	for (size_t i = 0; i < given->n_entries; i++)
-		if (!take_entry(db, &given->entries[i], now_ms))
+		if (!import_entry(db, &given->entries[i], now_ms))
 			given->more = false;
 	for (size_t i = 0; !given->more && !db->rc && i < given->n_heads; i++) {
 		const Gantry__AuditHead *theirs = given->heads[i];
-		Gantry__AuditHead *ours = head_of(db, theirs->chain);
+		Gantry__AuditHead *ours = find_chain_head(db, theirs->chain);
 
-		if (ours->number < theirs->number || differs(db, theirs))
+		if (ours->number < theirs->number || has_chain_diverged(db, theirs))
 			audit_db_note(&given->faults, &given->n_faults,
 				      "%s and %s do not have the same entries of %.64s (chain %" PRIu64
 				      "): one of the two files was changed",
 				      db->host, from, theirs->writer, theirs->chain);
 		gantry__audit_head__free_unpacked(ours, NULL);
 	}
-	return commit(db, err);
+	return commit_transaction(db, err);
 }
 
 /* ---- Queries of the audit log, and the check of its chains. */
@@ -578,7 +580,7 @@ int audit_db_take(struct audit_db *db, const char *from, Gantry__AuditFetched *g
 static bool parse_key(const char *text, uint64_t ret[KEY_PARTS])
 {
 	for (size_t i = 0; i < KEY_PARTS; i++)
-		if (!str_take_number(&text, &ret[i]) || ret[i] > INT64_MAX ||
+		if (!str_parse_number(&text, &ret[i]) || ret[i] > INT64_MAX ||
 		    *text++ != (i < KEY_PARTS - 1 ? '-' : '\0'))
 			return false;
 	return true;
@@ -602,7 +604,7 @@ static bool is_same_command(const Gantry__AuditEntry *a, const Gantry__AuditEntr
 /* Adds a note that the audit log has made about itself to a list. */
 static void add_note(char ***list, size_t *n, const Gantry__AuditEntry *e)
 {
-	_cleanup_free_ char *time = utc_text(e->time_ms);
+	_cleanup_free_ char *time = utc_to_string(e->time_ms);
 
 	audit_db_note(list, n, "%s noted at %s: %s", e->writer, time, e->reason);
 }
@@ -671,7 +673,7 @@ int audit_db_query(struct audit_db *db, const Gantry__AuditQuery *q, Gantry__Aud
 
 struct check {
 	struct audit_db *db;
-	const Gantry__AuditVerify *asked;
+	const Gantry__AuditVerify *request;
 	uint64_t now_ms;
 	Gantry__AuditVerified *ret;
 	bool has_hash;
@@ -711,9 +713,9 @@ static void check_chain(struct check *c, const Gantry__AuditHead *head)
 			fault(c, head, last + 1, number - 1, "removed");
 		else if (last && strcmp(e->previous, last_hash) != 0)
 			fault(c, head, last, last, "changed");
-		if (e && !e->by && e->time_ms >= c->asked->since_ms)
+		if (e && !e->by && e->time_ms >= c->request->since_ms)
 			add_note(&c->ret->faults, &c->ret->n_faults, e);
-		c->has_hash |= strcmp(hash, c->asked->hash) == 0;
+		c->has_hash |= strcmp(hash, c->request->hash) == 0;
 		c->ret->entries++;
 		last = number;
 		memcpy(last_hash, hash, sizeof(hash));
@@ -744,10 +746,10 @@ static void check_file(struct check *c)
 			      db->host, db->path);
 }
 
-int audit_db_verify(struct audit_db *db, const Gantry__AuditVerify *asked, uint64_t now_ms, Gantry__AuditVerified *ret,
-		    struct err *err)
+int audit_db_verify(struct audit_db *db, const Gantry__AuditVerify *request, uint64_t now_ms,
+		    Gantry__AuditVerified *ret, struct err *err)
 {
-	struct check c = {.db = db, .asked = asked, .now_ms = now_ms, .ret = ret};
+	struct check c = {.db = db, .request = request, .now_ms = now_ms, .ret = ret};
 
 	sqlite3_db_release_memory(db->sql); /* read the file, not the cache */
 	check_file(&c);
@@ -756,7 +758,7 @@ int audit_db_verify(struct audit_db *db, const Gantry__AuditVerify *asked, uint6
 		check_chain(&c, ret->chains[i]);
 	if (audit_db__run(db, audit_db__prepare(db, "SELECT count(*) FROM entries", NULL, 0)) > ret->entries)
 		audit_db_note(&ret->faults, &ret->n_faults, "on %s: some entries belong to no chain", db->host);
-	if (*asked->hash && !c.has_hash)
+	if (*request->hash && !c.has_hash)
 		audit_db_note(&ret->faults, &ret->n_faults,
 			      "no entry has this hash: it was changed or removed, or it is older than %d days",
 			      LIMIT_AUDIT_LOG_DAYS);

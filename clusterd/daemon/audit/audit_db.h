@@ -24,24 +24,25 @@ void audit_db_close(struct audit_db *db);
  * received waits for that host's entry. */
 int audit_db_add(struct audit_db *db, Gantry__AuditEntry *const *entries, size_t n, struct err *err);
 /* Appends the waiting commands up to the log index `overdue`, and those of all hosts that have not answered. */
-int audit_db_adopt(struct audit_db *db, uint64_t overdue, char *const *answered, size_t n, struct err *err);
+int audit_db_append_waiting(struct audit_db *db, uint64_t overdue, char *const *replied, size_t n, struct err *err);
 /* Deletes entries after LIMIT_AUDIT_LOG_DAYS. */
 int audit_db_expire(struct audit_db *db, uint64_t now_ms, struct err *err);
 /* Appends the heads of all chains to ret. *ret_waiting: the log index of the oldest command that waits; 0: none. */
 int audit_db_heads(struct audit_db *db, Gantry__AuditFetch *ret, uint64_t *ret_waiting, struct err *err);
 
 /* Fills in what another host lacks, up to LIMIT_API_PAGE_BYTES. Passes on no entry that was changed. */
-int audit_db_give(struct audit_db *db, const Gantry__AuditFetch *asked, Gantry__AuditFetched *ret, struct err *err);
+int audit_db_export(struct audit_db *db, const Gantry__AuditFetch *request, Gantry__AuditFetched *ret, struct err *err);
 /* For a worker, which takes nothing: begins a new chain if the heads of the asking host show that this file was
  * changed. */
-int audit_db_check_own(struct audit_db *db, const char *from, const Gantry__AuditFetch *asked, uint64_t now_ms,
-		       struct err *err);
+int audit_db_check_own_chain(struct audit_db *db, const char *from, const Gantry__AuditFetch *request, uint64_t now_ms,
+			     struct err *err);
 /* Stores the entries that continue the chains here, and appends to given->faults where host `from` disagrees with this
  * one. Clears given->more if asking again would not help. */
-int audit_db_take(struct audit_db *db, const char *from, Gantry__AuditFetched *given, uint64_t now_ms, struct err *err);
+int audit_db_import(struct audit_db *db, const char *from, Gantry__AuditFetched *given, uint64_t now_ms,
+		    struct err *err);
 
 /* Fills ret with a page of the entries that match. -EINVAL with a status: `after` or `limit` is invalid. */
 int audit_db_query(struct audit_db *db, const Gantry__AuditQuery *query, Gantry__AuditPage *ret, struct err *err);
 /* Checks all chains. What it finds goes into ret->faults, and is no error. */
-int audit_db_verify(struct audit_db *db, const Gantry__AuditVerify *asked, uint64_t now_ms, Gantry__AuditVerified *ret,
-		    struct err *err);
+int audit_db_verify(struct audit_db *db, const Gantry__AuditVerify *request, uint64_t now_ms,
+		    Gantry__AuditVerified *ret, struct err *err);

@@ -13,7 +13,7 @@
 #define VERB(x) GANTRY__BACKUP_VERB__BACKUP_VERB_##x
 
 /* Returns at most max printable ASCII characters, because clients choose these texts and terminals show them. */
-static char *plain_text(const char *text, size_t max)
+static char *sanitize_text(const char *text, size_t max)
 {
 	char *plain = str_printf("%.*s%s", (int)max, text, strlen(text) > max ? "..." : "");
 
@@ -25,7 +25,7 @@ static char *plain_text(const char *text, size_t max)
 
 static void set_text(char **field, const char *text, size_t max)
 {
-	_cleanup_free_ char *plain = plain_text(text, max);
+	_cleanup_free_ char *plain = sanitize_text(text, max);
 
 	pb_set_string(field, plain);
 }
@@ -41,7 +41,7 @@ Gantry__AuditEntry *audit_entry_new(const Gantry__Actor *by, const char *action,
 	return e;
 }
 
-void audit_entry_end(Gantry__AuditEntry *e, Gantry__Status status, const char *reason)
+void audit_entry_set_outcome(Gantry__AuditEntry *e, Gantry__Status status, const char *reason)
 {
 	if (status == STATUS(OK))
 		return;
@@ -52,7 +52,7 @@ void audit_entry_end(Gantry__AuditEntry *e, Gantry__Status status, const char *r
 /* ---- objects */
 
 /* Returns the message in the oneof of a Command or a CtlMessage, and its name; NULL and "unknown" if there is none. */
-static const ProtobufCMessage *body_of(const ProtobufCMessage *m, unsigned body_case, const char **ret_name)
+static const ProtobufCMessage *message_body(const ProtobufCMessage *m, unsigned body_case, const char **ret_name)
 {
 	const ProtobufCFieldDescriptor *f = protobuf_c_message_descriptor_get_field(m->descriptor, body_case);
 
@@ -61,47 +61,48 @@ static const ProtobufCMessage *body_of(const ProtobufCMessage *m, unsigned body_
 }
 
 /* Returns the value of a field that is neither repeated nor in a oneof, or NULL. */
-static const void *pointer_in(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f, ProtobufCType type)
+static const void *get_pointer_field(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f, ProtobufCType type)
 {
 	if (!f || f->type != type || f->label == PROTOBUF_C_LABEL_REPEATED || (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF))
 		return NULL;
 	return *(const void *const *)((const char *)m + f->offset);
 }
 
-static const char *text_in(const ProtobufCMessage *m, const char *field)
+static const char *get_string_field(const ProtobufCMessage *m, const char *field)
 {
-	const char *text = pointer_in(m, protobuf_c_message_descriptor_get_field_by_name(m->descriptor, field),
-				      PROTOBUF_C_TYPE_STRING);
+	const char *text = get_pointer_field(m, protobuf_c_message_descriptor_get_field_by_name(m->descriptor, field),
+					     PROTOBUF_C_TYPE_STRING);
 
 	return text ? text : "";
 }
 
 /* Finds the name by the usual names of fields, in the message or in one that it contains. Returns NULL without one. */
-static char *name_in(const ProtobufCMessage *m)
+static char *find_name_field(const ProtobufCMessage *m)
 {
 	static const char *const fields[] = {"name", "user", "who", "host", "repository", "image"};
 	char *name = NULL;
 
-	if (*text_in(m, "pool") && *text_in(m, "name"))
-		return str_printf("%s/%s", text_in(m, "pool"), text_in(m, "name"));
-	for (size_t i = 0; !name && i < m->descriptor->n_fields && !*text_in(m, "name"); i++) {
-		const ProtobufCMessage *inner = pointer_in(m, &m->descriptor->fields[i], PROTOBUF_C_TYPE_MESSAGE);
+	if (*get_string_field(m, "pool") && *get_string_field(m, "name"))
+		return str_printf("%s/%s", get_string_field(m, "pool"), get_string_field(m, "name"));
+	for (size_t i = 0; !name && i < m->descriptor->n_fields && !*get_string_field(m, "name"); i++) {
+		const ProtobufCMessage *inner =
+			get_pointer_field(m, &m->descriptor->fields[i], PROTOBUF_C_TYPE_MESSAGE);
 
-		name = inner ? name_in(inner) : NULL;
+		name = inner ? find_name_field(inner) : NULL;
 	}
 	for (size_t i = 0; !name && i < ARRAY_SIZE(fields); i++)
-		name = *text_in(m, fields[i]) ? str_dup(text_in(m, fields[i])) : NULL;
+		name = *get_string_field(m, fields[i]) ? str_dup(get_string_field(m, fields[i])) : NULL;
 	return name;
 }
 
-static char *object_of(const struct model *m, const char *domain, const ProtobufCMessage *body)
+static char *object_name(const struct model *m, const char *domain, const ProtobufCMessage *body)
 {
 	const Gantry__Domain *d = domain && *domain ? model_domain(m, domain) : NULL;
 	_cleanup_free_ char *name = domain && *domain ? str_dup(d ? d->spec->name : domain)
-				    : body	      ? name_in(body)
+				    : body	      ? find_name_field(body)
 						      : NULL;
 
-	return plain_text(name ? name : "", 2 * LIMIT_NAME_CHARS + 1);
+	return sanitize_text(name ? name : "", 2 * LIMIT_NAME_CHARS + 1);
 }
 
 char *audit_entry_object(const struct model *m, const Gantry__Command *command)
@@ -111,23 +112,23 @@ char *audit_entry_object(const struct model *m, const Gantry__Command *command)
 	const char *action;
 
 	if (command->body_case == GANTRY__COMMAND__BODY_FACTOR_ADD)
-		return plain_text(command->factor_add->user, LIMIT_NAME_CHARS);
+		return sanitize_text(command->factor_add->user, LIMIT_NAME_CHARS);
 	if (command->body_case == GANTRY__COMMAND__BODY_FACTOR_DELETE)
-		return plain_text(command->factor_delete->user, LIMIT_NAME_CHARS);
+		return sanitize_text(command->factor_delete->user, LIMIT_NAME_CHARS);
 	/* Its domain is only where the role applies. */
 	if (command->body_case != GANTRY__COMMAND__BODY_GRANT_SET)
-		access_of_command(command, &on);
+		access_right_for_command(command, &on);
 	task = on.task_id ? model_task(m, on.task_id) : NULL;
 	if (task)
 		return str_dup(*task->domain_name ? task->domain_name : task->volume);
-	return object_of(m, on.named ? *on.named : NULL, body_of(&command->base, command->body_case, &action));
+	return object_name(m, on.named ? *on.named : NULL, message_body(&command->base, command->body_case, &action));
 }
 
 /* ---- details */
 
 /* Removes what may be a secret in a field that is not marked: the values of the parameters of fence devices, and a
  * server's URL with a user or a path, which the model will refuse. */
-static void drop_unmarked(json_t *json)
+static void drop_unmarked_secrets(json_t *json)
 {
 	const char *scheme_end = strstr(json_string_value(json_object_get(json, "server")) ?: "", "://");
 	json_t *value;
@@ -139,9 +140,9 @@ static void drop_unmarked(json_t *json)
 	json_array_foreach (json_object_get(json, "params"), i, value)
 		json_object_del(value, "value");
 	json_array_foreach (json, i, value)
-		drop_unmarked(value);
+		drop_unmarked_secrets(value);
 	json_object_foreach (json, key, value)
-		drop_unmarked(value);
+		drop_unmarked_secrets(value);
 }
 
 static void set_details(Gantry__AuditEntry *e, const ProtobufCMessage *body)
@@ -150,9 +151,9 @@ static void set_details(Gantry__AuditEntry *e, const ProtobufCMessage *body)
 	_cleanup_free_ char *text = NULL;
 	json_t *json;
 
-	secrets_hide(shown);
+	secrets_redact(shown);
 	json = pbjson_from_message(shown, false);
-	drop_unmarked(json);
+	drop_unmarked_secrets(json);
 	/* What users type into a guest, or hand to it, is often a password. */
 	if (body->descriptor == &gantry__domain_act__descriptor)
 		json_object_del(json, "keys");
@@ -206,17 +207,17 @@ Gantry__AuditEntry *audit_entry_of_command(const Gantry__Command *command)
 	const char *name, *action = action_of_command(command);
 	Gantry__AuditEntry *e;
 
-	body_of(&command->base, command->body_case, &name);
+	message_body(&command->base, command->body_case, &name);
 	e = audit_entry_new(command->by, action ? action : name, command->time_ms);
 	if (!is_about_session(action))
 		pb_set_string(&e->object, command->object);
 	return e;
 }
 
-void audit_entry_describe(Gantry__AuditEntry *e, const Gantry__Command *command)
+void audit_entry_add_details(Gantry__AuditEntry *e, const Gantry__Command *command)
 {
 	const char *name;
-	const ProtobufCMessage *body = body_of(&command->base, command->body_case, &name);
+	const ProtobufCMessage *body = message_body(&command->base, command->body_case, &name);
 
 	if (body && !is_about_session(action_of_command(command)) &&
 	    protobuf_c_message_get_packed_size(body) <= LIMIT_CLOG_COMMAND_BYTES)
@@ -232,14 +233,14 @@ static char *action_of_request(const Gantry__CtlMessage *m)
 	case GANTRY__CTL_MESSAGE__BODY_CONSOLE_OPEN:
 		return str_dup(m->console_open->vnc ? "screen_open" : "console_open");
 	case GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT:
-		return str_printf("domain_%s", pbjson_enum_word(&gantry__domain_guest_command__descriptor,
-								m->domain_act->guest_command));
+		return str_printf("domain_%s", pbjson_enum_to_string(&gantry__domain_guest_command__descriptor,
+								     m->domain_act->guest_command));
 	case GANTRY__CTL_MESSAGE__BODY_FENCE_TEST:
 		return str_dup("fence_test");
 	case GANTRY__CTL_MESSAGE__BODY_NOTIFY_TEST:
 		return str_dup("notify_test");
-	case GANTRY__CTL_MESSAGE__BODY_OIDC_ASK:
-		return m->oidc_ask->test ? str_dup("oidc_test") : NULL;
+	case GANTRY__CTL_MESSAGE__BODY_OIDC_REQUEST:
+		return m->oidc_request->test ? str_dup("oidc_test") : NULL;
 	case GANTRY__CTL_MESSAGE__BODY_UPLOAD_BEGIN:
 		return str_dup("volume_upload");
 	case GANTRY__CTL_MESSAGE__BODY_RECOVER:
@@ -252,16 +253,16 @@ static char *action_of_request(const Gantry__CtlMessage *m)
 		return (*m->model_request->secrets_of || m->model_request->fence_secrets) && !m->model_request->after
 			       ? str_dup("secrets_read")
 			       : NULL;
-	case GANTRY__CTL_MESSAGE__BODY_REPOSITORY_ASK:
-		switch (m->repository_ask->verb) {
+	case GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST:
+		switch (m->repository_request->verb) {
 		case VERB(PROBE):
 		case VERB(LIST):
 		case VERB(SHOW):
 		case VERB(VERIFY):
 			return NULL;
 		default:
-			return str_printf("backup_%s",
-					  pbjson_enum_word(&gantry__backup_verb__descriptor, m->repository_ask->verb));
+			return str_printf("backup_%s", pbjson_enum_to_string(&gantry__backup_verb__descriptor,
+									     m->repository_request->verb));
 		}
 	default:
 		return NULL;
@@ -270,7 +271,7 @@ static char *action_of_request(const Gantry__CtlMessage *m)
 
 /* Returns the action of the command that clusterd makes of a request, or NULL. The request itself is only recorded if
  * it is refused. */
-static const char *action_of_its_command(const Gantry__CtlMessage *m)
+static const char *derived_command_action(const Gantry__CtlMessage *m)
 {
 	switch (m->body_case) {
 	case GANTRY__CTL_MESSAGE__BODY_USER_ADD:
@@ -297,11 +298,15 @@ static char *object_of_request(const struct model *m, const Gantry__Actor *by, c
 {
 	if (body->descriptor == &gantry__ctl_factors__descriptor ||
 	    body->descriptor == &gantry__ctl_own_password__descriptor)
-		return plain_text(*text_in(body, "user") ? text_in(body, "user") : by->user, LIMIT_NAME_CHARS);
-	return object_of(m, *text_in(body, "domain") ? text_in(body, "domain") : text_in(body, "secrets_of"), body);
+		return sanitize_text(*get_string_field(body, "user") ? get_string_field(body, "user") : by->user,
+				     LIMIT_NAME_CHARS);
+	return object_name(m,
+			   *get_string_field(body, "domain") ? get_string_field(body, "domain")
+							     : get_string_field(body, "secrets_of"),
+			   body);
 }
 
-bool audit_entry_is_due(const Gantry__CtlMessage *request)
+bool audit_entry_is_required(const Gantry__CtlMessage *request)
 {
 	_cleanup_free_ char *action = action_of_request(request);
 
@@ -312,8 +317,8 @@ Gantry__AuditEntry *audit_entry_of_request(const struct model *m, const Gantry__
 					   const Gantry__CtlMessage *request, uint64_t time_ms)
 {
 	_cleanup_free_ char *due = action_of_request(request), *object = NULL;
-	const char *name, *action = due ? due : action_of_its_command(request);
-	const ProtobufCMessage *body = body_of(&request->base, request->body_case, &name);
+	const char *name, *action = due ? due : derived_command_action(request);
+	const ProtobufCMessage *body = message_body(&request->base, request->body_case, &name);
 	Gantry__AuditEntry *e;
 
 	if (request->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE && request->propose->command) {
@@ -326,7 +331,7 @@ Gantry__AuditEntry *audit_entry_of_request(const struct model *m, const Gantry__
 		/* Describing a command costs the loop ten times as much as reading it, which strangers must not cause.
 		 */
 		if (*by->user)
-			audit_entry_describe(e, &command);
+			audit_entry_add_details(e, &command);
 		return e;
 	}
 	e = audit_entry_new(by, action ? action : name, time_ms);

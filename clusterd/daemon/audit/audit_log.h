@@ -22,13 +22,13 @@ void audit_log_close(struct audit_log *log, void (*on_closed)(void *data), void 
 void audit_log_add(struct audit_log *log, Gantry__AuditEntry *e);
 /* Records a packed command of the replicated log if it is a user's. It may be called again for the same command.
  * own_only: for a worker, which leaves the commands that other hosts have received to the members. */
-void audit_log_applied(struct audit_log *log, uint64_t index, const uint8_t *command, size_t len,
-		       const Gantry__CommandResult *result, bool own_only);
+void audit_log_add_command(struct audit_log *log, uint64_t index, const uint8_t *command, size_t len,
+			   const Gantry__CommandResult *result, bool own_only);
 
 /* Calls run() in the thread pool, after all earlier entries and jobs, and then done() on the loop with its result. If
  * the file cannot be opened, only done() is called, with the errors of audit_db_open(). */
-void audit_log_job(struct audit_log *log, int (*run)(struct audit_db *db, void *data, struct err *err),
-		   void (*done)(void *data, int rc, const struct err *err), void *data);
+void audit_log_queue_job(struct audit_log *log, int (*run)(struct audit_db *db, void *data, struct err *err),
+			 void (*done)(void *data, int rc, const struct err *err), void *data);
 
 /* What the file had after the last job or write. */
 struct audit_log_state {

@@ -14,7 +14,7 @@
 #define SOFT_KIND_AUDIT_LOG 1800 /* ClogSoft.kind without data: the sender has new entries */
 #define TICK_MS 2000
 #define CONNECT_MS 2000
-#define ANSWER_MS 10000
+#define REPLY_MS 10000
 #define VERIFY_MS 240000
 #define ALL_MS 600000	 /* between two rounds with all members */
 #define RETRY_MS 60000	 /* the same if a host did not answer */
@@ -49,15 +49,15 @@ struct audit_peers {
 	size_t n_news;
 	uint64_t all_ms; /* when all members are asked */
 	uint64_t announced, announced_ms;
-	uint64_t copied;		    /* see audit_peers_copied(); UINT64_MAX: not since the start */
+	uint64_t copied;		    /* see audit_peers_mark_fetched(); UINT64_MAX: not since the start */
 	uint64_t waiting, waiting_since_ms; /* the oldest command that waits */
 	uint64_t applied_then;		    /* the log index at that time */
 	/* the running round */
 	bool running, all, verify;
 	struct waiter *served;
-	uint64_t overdue; /* see audit_db_adopt() */
-	char **answered;
-	size_t n_answered;
+	uint64_t overdue; /* see audit_db_append_waiting() */
+	char **replied;
+	size_t n_replied;
 	struct tls_context *tls;
 	struct fetch fetches[LIMIT_MEMBERS + LIMIT_AUDIT_LOG_WORKERS];
 	size_t n_fetches, n_open;
@@ -67,18 +67,18 @@ struct audit_peers {
 	void *closed_data;
 };
 
-static void go_on(struct audit_peers *p);
+static void advance_sync(struct audit_peers *p);
 
 static void add_texts(char ***list, size_t *n, char *const *texts, size_t n_texts)
 {
 	for (size_t i = 0; i < n_texts && i < LIMIT_AUDIT_LOG_FAULTS; i++)
-		if (!pb_string_among(*list, *n, texts[i]))
+		if (!pb_strings_contain(*list, *n, texts[i]))
 			pb_string_append(list, n, texts[i]);
 }
 
 /* ---- the end of a round */
 
-static void answer(struct waiter *list, const Gantry__AuditVerified *found)
+static void notify_waiters(struct waiter *list, const Gantry__AuditVerified *found)
 {
 	for (struct waiter *next; list; list = next) {
 		next = list->next;
@@ -87,7 +87,7 @@ static void answer(struct waiter *list, const Gantry__AuditVerified *found)
 	}
 }
 
-static void on_adopted(void *data, int rc, const struct err *err)
+static void on_waiting_appended(void *data, int rc, const struct err *err)
 {
 	struct audit_peers *p = data;
 
@@ -96,21 +96,21 @@ static void on_adopted(void *data, int rc, const struct err *err)
 	audit_log_missing(p->log, &p->found->missing, &p->found->n_missing);
 	gantry__audit_verified__free_unpacked(p->last, NULL);
 	p->last = TAKE_PTR(p->found);
-	pb_strings_set(&p->answered, &p->n_answered, NULL, 0);
+	pb_strings_set(&p->replied, &p->n_replied, NULL, 0);
 	p->overdue = 0;
-	answer(TAKE_PTR(p->served), p->on_closed ? NULL : p->last);
+	notify_waiters(TAKE_PTR(p->served), p->on_closed ? NULL : p->last);
 	p->running = false;
-	go_on(p);
+	advance_sync(p);
 }
 
-static int adopt(struct audit_db *db, void *data, struct err *err)
+static int append_waiting_commands(struct audit_db *db, void *data, struct err *err)
 {
 	const struct audit_peers *p = data;
 
-	return audit_db_adopt(db, p->overdue, p->answered, p->n_answered, err);
+	return audit_db_append_waiting(db, p->overdue, p->replied, p->n_replied, err);
 }
 
-static void part_ended(struct audit_peers *p)
+static void finish_round_part(struct audit_peers *p)
 {
 	if (--p->n_open)
 		return;
@@ -119,17 +119,17 @@ static void part_ended(struct audit_peers *p)
 	p->n_fetches = 0;
 	tls_context_free(TAKE_PTR(p->tls));
 	if (p->all) {
-		audit_log_job(p->log, adopt, on_adopted, p);
+		audit_log_queue_job(p->log, append_waiting_commands, on_waiting_appended, p);
 		return;
 	}
 	gantry__audit_verified__free_unpacked(TAKE_PTR(p->found), NULL);
 	p->running = false;
-	go_on(p);
+	advance_sync(p);
 }
 
 /* ---- one host */
 
-static void ask(struct fetch *f)
+static void request_entries(struct fetch *f)
 {
 	Gantry__AuditFetch body = *audit_log_state(f->peers->log)->heads;
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
@@ -145,7 +145,7 @@ static void ask(struct fetch *f)
 	body.verify = f->peers->verify && !f->verified;
 	f->verified = true;
 	f->parked = false;
-	f->deadline_ms = uv_now(f->peers->loop) + (body.verify ? VERIFY_MS : ANSWER_MS);
+	f->deadline_ms = uv_now(f->peers->loop) + (body.verify ? VERIFY_MS : REPLY_MS);
 	m.id = 1;
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCH;
 	m.audit_fetch = &body;
@@ -161,14 +161,14 @@ static void note_missing(struct audit_peers *p, const char *host, const char *wh
 	for (size_t i = 0; i < have->n_heads; i++)
 		if (strcmp(have->heads[i]->writer, host) == 0 && have->heads[i]->time_ms > newest_ms)
 			newest_ms = have->heads[i]->time_ms;
-	time = utc_text(newest_ms);
+	time = utc_to_string(newest_ms);
 	text = str_printf("entries that only %s has are missing (%s)%s%s", host, why,
 			  newest_ms ? "; its newest entry here is of " : "", newest_ms ? time : "");
 	pb_string_append(&p->found->missing, &p->found->n_missing, text);
 }
 
 /* Ends the conversation. why: NULL if this host has everything. */
-static void finish(struct fetch *f, const char *why)
+static void finish_fetch(struct fetch *f, const char *why)
 {
 	struct audit_peers *p = f->peers;
 
@@ -181,7 +181,7 @@ static void finish(struct fetch *f, const char *why)
 	if (why)
 		note_missing(p, f->host, why);
 	else if (p->all)
-		pb_string_append(&p->answered, &p->n_answered, f->host);
+		pb_string_append(&p->replied, &p->n_replied, f->host);
 	if (f->conn)
 		rpc_conn_close(f->conn, NULL);
 	if (p->copying != f)
@@ -189,17 +189,17 @@ static void finish(struct fetch *f, const char *why)
 	p->copying = NULL;
 	for (size_t i = 0; i < p->n_fetches && !p->copying; i++)
 		if (p->fetches[i].parked && !p->fetches[i].over)
-			ask(p->copying = &p->fetches[i]);
+			request_entries(p->copying = &p->fetches[i]);
 }
 
-static int take(struct audit_db *db, void *data, struct err *err)
+static int import_entries(struct audit_db *db, void *data, struct err *err)
 {
 	struct fetch *f = data;
 
-	return audit_db_take(db, f->host, f->given->audit_fetched, clock_wall_ms(), err);
+	return audit_db_import(db, f->host, f->given->audit_fetched, clock_wall_ms(), err);
 }
 
-static void on_taken(void *data, int rc, const struct err *err)
+static void on_imported(void *data, int rc, const struct err *err)
 {
 	struct fetch *f = data;
 	struct audit_peers *p = f->peers;
@@ -208,13 +208,13 @@ static void on_taken(void *data, int rc, const struct err *err)
 	add_texts(&p->found->faults, &p->found->n_faults, given->faults, given->n_faults);
 	add_texts(&p->found->missing, &p->found->n_missing, given->missing, given->n_missing);
 	if (rc < 0 || !given->more || f->over)
-		finish(f, rc < 0 ? err->text : NULL);
+		finish_fetch(f, rc < 0 ? err->text : NULL);
 	else if (p->copying && p->copying != f)
 		f->parked = true;
 	else
-		ask(p->copying = f);
+		request_entries(p->copying = f);
 	gantry__ctl_message__free_unpacked(TAKE_PTR(f->given), NULL);
-	part_ended(p);
+	finish_round_part(p);
 }
 
 static void on_open(struct rpc_conn *conn, void *data)
@@ -222,7 +222,7 @@ static void on_open(struct rpc_conn *conn, void *data)
 	struct fetch *f = data;
 
 	if (!f->over)
-		ask(f);
+		request_entries(f);
 }
 
 static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -237,10 +237,11 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	if (m && m->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCHED) {
 		f->given = m;
 		f->peers->n_open++;
-		audit_log_job(f->peers->log, take, on_taken, f);
+		audit_log_queue_job(f->peers->log, import_entries, on_imported, f);
 		return;
 	}
-	finish(f, m && m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR ? m->error->text : "its answer cannot be read");
+	finish_fetch(f, m && m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR ? m->error->text
+									     : "its answer cannot be read");
 	gantry__ctl_message__free_unpacked(m, NULL);
 }
 
@@ -249,8 +250,8 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 	struct fetch *f = data;
 
 	f->conn = NULL;
-	finish(f, rc < 0 ? err->text : "it closed the connection");
-	part_ended(f->peers);
+	finish_fetch(f, rc < 0 ? err->text : "it closed the connection");
+	finish_round_part(f->peers);
 }
 
 static void begin_fetch(struct audit_peers *p, const Gantry__Host *host)
@@ -267,7 +268,7 @@ static void begin_fetch(struct audit_peers *p, const Gantry__Host *host)
 	if (rc == 0)
 		p->n_open++;
 	else
-		finish(f, err.text);
+		finish_fetch(f, err.text);
 }
 
 /* ---- rounds */
@@ -277,7 +278,7 @@ static bool is_worker(const struct audit_peers *p)
 	return node_is_worker(cluster_node_core(p->node));
 }
 
-static void add_news(struct audit_peers *p, uint32_t node_id, bool urgent)
+static void mark_host_has_entries(struct audit_peers *p, uint32_t node_id, bool urgent)
 {
 	size_t i = 0;
 
@@ -291,7 +292,7 @@ static void add_news(struct audit_peers *p, uint32_t node_id, bool urgent)
 	p->news[i] = node_id;
 }
 
-static void ask_members(struct audit_peers *p)
+static void query_members(struct audit_peers *p)
 {
 	const Gantry__ClusterModel *s = cluster_node_model(p->node)->state;
 
@@ -306,17 +307,17 @@ static void ask_members(struct audit_peers *p)
 	}
 }
 
-/* Those for whom this round has no room stay for the next one. */
-static void ask_news(struct audit_peers *p)
+/* Those for whom this round has no capacity stay for the next one. */
+static void query_announcing_hosts(struct audit_peers *p)
 {
-	size_t room = p->n_fetches + LIMIT_AUDIT_LOG_WORKERS, left = 0;
+	size_t capacity = p->n_fetches + LIMIT_AUDIT_LOG_WORKERS, left = 0;
 
 	for (size_t i = 0; i < p->n_news; i++) {
 		const Gantry__Host *h = model_host_by_node(cluster_node_model(p->node), p->news[i]);
 
 		if (!h || (p->all && !h->worker))
 			continue;
-		if (p->n_fetches < room) {
+		if (p->n_fetches < capacity) {
 			begin_fetch(p, h);
 			continue;
 		}
@@ -327,7 +328,7 @@ static void ask_news(struct audit_peers *p)
 	p->n_news = left;
 }
 
-static void begin_round(struct audit_peers *p, bool all)
+static void begin_sync_round(struct audit_peers *p, bool all)
 {
 	p->running = true;
 	p->all = all;
@@ -340,9 +341,9 @@ static void begin_round(struct audit_peers *p, bool all)
 	p->found = PB_NEW(Gantry__AuditVerified, gantry__audit_verified__init);
 	p->n_open = 1;
 	if (all)
-		ask_members(p);
-	ask_news(p);
-	part_ended(p);
+		query_members(p);
+	query_announcing_hosts(p);
+	finish_round_part(p);
 }
 
 static void on_tick_closed(uv_handle_t *handle)
@@ -352,18 +353,18 @@ static void on_tick_closed(uv_handle_t *handle)
 	p->on_closed(p->closed_data);
 }
 
-static void go_on(struct audit_peers *p)
+static void advance_sync(struct audit_peers *p)
 {
 	if (p->running || uv_is_closing((uv_handle_t *)&p->tick))
 		return;
 	if (p->on_closed)
 		uv_close((uv_handle_t *)&p->tick, on_tick_closed);
 	else if (p->waiters || p->n_news)
-		begin_round(p, p->waiters != NULL);
+		begin_sync_round(p, p->waiters != NULL);
 }
 
 /* Members ask each other regularly, but a worker only after its announcement. So that must not get lost. */
-static void announce(struct audit_peers *p, const struct audit_log_state *state, uint64_t now_ms)
+static void announce_new_entries(struct audit_peers *p, const struct audit_log_state *state, uint64_t now_ms)
 {
 	bool again = is_worker(p) && state->heads->n_heads && p->copied != state->appended &&
 		     now_ms - p->announced_ms >= REPEAT_MS;
@@ -383,8 +384,8 @@ static void on_tick(uv_timer_t *timer)
 
 	for (size_t i = 0; i < p->n_fetches; i++)
 		if (p->fetches[i].deadline_ms && p->fetches[i].deadline_ms <= now_ms)
-			finish(&p->fetches[i], "it does not answer");
-	announce(p, state, now_ms);
+			finish_fetch(&p->fetches[i], "it does not answer");
+	announce_new_entries(p, state, now_ms);
 	if (!state->waiting || state->waiting != p->waiting) {
 		p->waiting = state->waiting;
 		p->waiting_since_ms = now_ms;
@@ -398,7 +399,7 @@ static void on_tick(uv_timer_t *timer)
 		p->waiting = 0;
 	}
 	if (p->overdue || now_ms >= p->all_ms)
-		begin_round(p, true);
+		begin_sync_round(p, true);
 }
 
 static void on_gossip(void *data, uint32_t sender, uint32_t kind, const uint8_t *bytes, size_t len)
@@ -407,8 +408,8 @@ static void on_gossip(void *data, uint32_t sender, uint32_t kind, const uint8_t 
 
 	if (kind != SOFT_KIND_AUDIT_LOG || sender == cluster_node_id(p->node) || is_worker(p))
 		return;
-	add_news(p, sender, false);
-	go_on(p);
+	mark_host_has_entries(p, sender, false);
+	advance_sync(p);
 }
 
 /* A host that has returned may have entries that nobody has heard of. The next tick asks it. */
@@ -417,14 +418,14 @@ static void on_membership(void *data)
 	((struct audit_peers *)data)->all_ms = 0;
 }
 
-void audit_peers_copied(struct audit_peers *p, uint64_t appended)
+void audit_peers_mark_fetched(struct audit_peers *p, uint64_t appended)
 {
 	p->copied = appended;
 }
 
-void audit_peers_sync(struct audit_peers *p, bool verify, const char *asker, audit_peers_cb cb, void *data)
+void audit_peers_sync(struct audit_peers *p, bool verify, const char *requester, audit_peers_cb cb, void *data)
 {
-	const Gantry__Host *h = asker ? model_host(cluster_node_model(p->node), asker) : NULL;
+	const Gantry__Host *h = requester ? model_host(cluster_node_model(p->node), requester) : NULL;
 	struct waiter *w;
 
 	if (p->on_closed) {
@@ -432,14 +433,14 @@ void audit_peers_sync(struct audit_peers *p, bool verify, const char *asker, aud
 		return;
 	}
 	if (h && h->worker)
-		add_news(p, h->node_id, true);
+		mark_host_has_entries(p, h->node_id, true);
 	w = mem_alloc(sizeof(*w));
 	*w = (struct waiter){.next = p->waiters, .verify = verify, .cb = cb, .data = data};
 	p->waiters = w;
-	go_on(p);
+	advance_sync(p);
 }
 
-const Gantry__AuditVerified *audit_peers_found(const struct audit_peers *p)
+const Gantry__AuditVerified *audit_peers_last_result(const struct audit_peers *p)
 {
 	return p->last;
 }
@@ -457,7 +458,7 @@ struct audit_peers *audit_peers_new(uv_loop_t *loop, struct cluster_node *node, 
 	uv_timer_init(loop, &p->tick);
 	p->tick.data = p;
 	uv_timer_start(&p->tick, on_tick, TICK_MS, TICK_MS);
-	cluster_node_listen(node, &listener);
+	cluster_node_add_listener(node, &listener);
 	return p;
 }
 
@@ -466,10 +467,10 @@ void audit_peers_close(struct audit_peers *p, void (*on_closed)(void *data), voi
 	p->on_closed = on_closed;
 	p->closed_data = data;
 	uv_timer_stop(&p->tick);
-	answer(TAKE_PTR(p->waiters), NULL);
+	notify_waiters(TAKE_PTR(p->waiters), NULL);
 	for (size_t i = 0; i < p->n_fetches; i++)
-		finish(&p->fetches[i], NULL);
-	go_on(p);
+		finish_fetch(&p->fetches[i], NULL);
+	advance_sync(p);
 }
 
 void audit_peers_free(struct audit_peers *p)

@@ -33,27 +33,27 @@ static void add_number(struct buf *out, const char *key, uint64_t number)
 		buf_printf(out, " %s=%" PRIu64, key, number);
 }
 
-static void add_word(struct buf *out, const char *key, const ProtobufCEnumDescriptor *d, int value)
+static void add_enum_name(struct buf *out, const char *key, const ProtobufCEnumDescriptor *d, int value)
 {
-	buf_printf(out, " %s=%s", key, pbjson_enum_word(d, value));
+	buf_printf(out, " %s=%s", key, pbjson_enum_to_string(d, value));
 }
 
 void audit_syslog_format(const Gantry__AuditEntry *e, const char *hash, struct buf *out)
 {
 	bool ok = e->outcome == GANTRY__AUDIT_OUTCOME__AUDIT_OUTCOME_OK;
-	_cleanup_free_ char *time = utc_text(e->time_ms);
+	_cleanup_free_ char *time = utc_to_string(e->time_ms);
 
 	buf_printf(out, "<%d>gantry-audit: time=%s", LOG_AUTHPRIV | (ok ? LOG_NOTICE : LOG_WARNING), time);
 	if (e->by) {
 		add_text(out, "user", e->by->user);
 		add_text(out, "token", e->by->token);
 		add_text(out, "address", e->by->address);
-		add_word(out, "via", &gantry__way__descriptor, e->by->via);
+		add_enum_name(out, "via", &gantry__way__descriptor, e->by->via);
 		add_text(out, "host", e->by->host);
 	}
 	add_text(out, "action", e->action);
 	add_text(out, "object", e->object);
-	add_word(out, "outcome", &gantry__audit_outcome__descriptor, e->outcome);
+	add_enum_name(out, "outcome", &gantry__audit_outcome__descriptor, e->outcome);
 	add_text(out, "reason", e->reason);
 	add_number(out, "task", e->task);
 	add_number(out, "omitted", e->omitted);

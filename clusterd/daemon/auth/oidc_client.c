@@ -31,7 +31,7 @@ struct request {
 /* ---- HTTP */
 
 /* Owner: caller. */
-static char *escaped(const char *text)
+static char *url_escape(const char *text)
 {
 	char *own = curl_easy_escape(NULL, text, 0), *copy = str_dup(own ?: "");
 
@@ -41,16 +41,16 @@ static char *escaped(const char *text)
 
 static void add_parameter(struct buf *form, const char *name, const char *value)
 {
-	_cleanup_free_ char *text = escaped(value);
+	_cleanup_free_ char *text = url_escape(value);
 
 	buf_printf(form, "%s%s=%s", form->len ? "&" : "", name, text);
 }
 
-static size_t receive(char *data, size_t size, size_t n, void *to)
+static size_t on_response_data(char *data, size_t size, size_t n, void *to)
 {
 	struct buf *body = to;
 
-	if (body->len + n > LIMIT_OIDC_ANSWER_BYTES)
+	if (body->len + n > LIMIT_OIDC_REPLY_BYTES)
 		return 0;
 	buf_append(body, data, n);
 	return n;
@@ -58,7 +58,7 @@ static size_t receive(char *data, size_t size, size_t n, void *to)
 
 static void set_request(CURL *curl, const Gantry__OidcProvider *p, const struct request *r)
 {
-	_cleanup_free_ char *id = escaped(p->client_id), *secret = escaped(p->client_secret);
+	_cleanup_free_ char *id = url_escape(p->client_id), *secret = url_escape(p->client_secret);
 	struct curl_blob ca = {p->ca.data, p->ca.len, CURL_BLOB_COPY};
 
 	curl_easy_setopt(curl, CURLOPT_URL, r->url);
@@ -83,7 +83,7 @@ static void set_request(CURL *curl, const Gantry__OidcProvider *p, const struct 
 }
 
 /* Gets a JSON object. -EACCES: the provider refuses; -EIO: other errors. Owner of *ret, also after an error: caller. */
-static int fetch(const Gantry__OidcProvider *p, const struct request *r, json_t **ret, struct err *err)
+static int fetch_json(const Gantry__OidcProvider *p, const struct request *r, json_t **ret, struct err *err)
 {
 	char detail[CURL_ERROR_SIZE] = "";
 	CURL *curl = curl_easy_init();
@@ -92,7 +92,7 @@ static int fetch(const Gantry__OidcProvider *p, const struct request *r, json_t 
 	CURLcode code;
 
 	set_request(curl, p, r);
-	curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, receive);
+	curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_response_data);
 	curl_easy_setopt(curl, CURLOPT_WRITEDATA, &body);
 	curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, detail);
 	code = curl_easy_perform(curl);
@@ -119,13 +119,13 @@ static int fetch(const Gantry__OidcProvider *p, const struct request *r, json_t 
 /* ---- the steps */
 
 /* OpenID Connect Discovery 1.0, section 4. */
-static int discover(const Gantry__OidcProvider *p, json_t **ret, struct err *err)
+static int discover_provider(const Gantry__OidcProvider *p, json_t **ret, struct err *err)
 {
 	static const char *const needed[] = {"authorization_endpoint", "token_endpoint", "jwks_uri"};
 	int len = (int)strlen(p->issuer);
 	_cleanup_free_ char *url =
 		str_printf("%.*s/.well-known/openid-configuration", len - (p->issuer[len - 1] == '/'), p->issuer);
-	int rc = fetch(p, &(struct request){.url = url}, ret, err);
+	int rc = fetch_json(p, &(struct request){.url = url}, ret, err);
 
 	if (rc == 0 && strcmp(json_text(*ret, "issuer"), p->issuer) != 0)
 		return err_set(err, EIO,
@@ -139,15 +139,15 @@ static int discover(const Gantry__OidcProvider *p, json_t **ret, struct err *err
 
 static int fetch_keys(const Gantry__OidcProvider *p, const json_t *config, json_t **ret, struct err *err)
 {
-	int rc = fetch(p, &(struct request){.url = json_text(config, "jwks_uri")}, ret, err);
+	int rc = fetch_json(p, &(struct request){.url = json_text(config, "jwks_uri")}, ret, err);
 
-	if (rc == 0 && oidc_token_keys(*ret) == 0)
+	if (rc == 0 && oidc_token_count_keys(*ret) == 0)
 		return err_set(err, EIO, "the OpenID provider has no RSA or EC key: give it a signing key");
 	return rc;
 }
 
 /* Returns the SHA-256 of both texts in base64url. Owner: caller. */
-static char *digest(const char *purpose, const char *text)
+static char *sha256_base64url(const char *purpose, const char *text)
 {
 	_cleanup_free_ char *both = str_printf("%s%s", purpose, text);
 	uint8_t hash[SHA256_DIGEST_LENGTH];
@@ -160,11 +160,12 @@ static char *digest(const char *purpose, const char *text)
 	return encoded;
 }
 
-static json_t *begin(const Gantry__OidcJob *job, const json_t *config)
+static json_t *begin_login(const Gantry__OidcJob *job, const json_t *config)
 {
-	_cleanup_free_ char *state = digest("state ", job->login->ticket),
-			    *nonce = digest("nonce ", job->login->ticket);
-	_cleanup_free_ char *verifier = digest("verifier ", job->login->ticket), *challenge = digest("", verifier);
+	_cleanup_free_ char *state = sha256_base64url("state ", job->login->ticket),
+			    *nonce = sha256_base64url("nonce ", job->login->ticket);
+	_cleanup_free_ char *verifier = sha256_base64url("verifier ", job->login->ticket),
+			    *challenge = sha256_base64url("", verifier);
 	_cleanup_free_ char *scopes = str_printf("openid %s", job->provider->scopes), *url = NULL;
 	const char *endpoint = json_text(config, "authorization_endpoint");
 	struct buf query = {0};
@@ -182,7 +183,7 @@ static json_t *begin(const Gantry__OidcJob *job, const json_t *config)
 	return json_pack("{s:s, s:s}", "url", url, "state", state);
 }
 
-static bool takes_basic(const json_t *config)
+static bool supports_basic_auth(const json_t *config)
 {
 	const json_t *methods = json_object_get(config, "token_endpoint_auth_methods_supported"), *one;
 	size_t i;
@@ -193,12 +194,12 @@ static bool takes_basic(const json_t *config)
 	return json_array_size(methods) == 0;
 }
 
-static int redeem(const Gantry__OidcJob *job, const json_t *config, json_t **ret, struct err *err)
+static int redeem_auth_code(const Gantry__OidcJob *job, const json_t *config, json_t **ret, struct err *err)
 {
 	const Gantry__OidcProvider *p = job->provider;
 	struct request r = {.url = json_text(config, "token_endpoint"),
-			    .basic = *p->client_secret && takes_basic(config)};
-	_cleanup_free_ char *verifier = digest("verifier ", job->login->ticket);
+			    .basic = *p->client_secret && supports_basic_auth(config)};
+	_cleanup_free_ char *verifier = sha256_base64url("verifier ", job->login->ticket);
 	struct buf form = {0};
 	int rc;
 
@@ -211,14 +212,14 @@ static int redeem(const Gantry__OidcJob *job, const json_t *config, json_t **ret
 	if (!r.basic && *p->client_secret)
 		add_parameter(&form, "client_secret", p->client_secret);
 	r.form = buf_str(&form);
-	rc = fetch(p, &r, ret, err);
+	rc = fetch_json(p, &r, ret, err);
 	buf_free(&form);
 	return rc;
 }
 
 /* Some providers leave name and groups out of the ID token, and tell them only at their UserInfo endpoint. */
-static int complete(const Gantry__OidcProvider *p, const json_t *config, const json_t *tokens, json_t *claims,
-		    struct err *err)
+static int fetch_userinfo(const Gantry__OidcProvider *p, const json_t *config, const json_t *tokens, json_t *claims,
+			  struct err *err)
 {
 	struct request r = {.url = json_text(config, "userinfo_endpoint"),
 			    .access_token = json_text(tokens, "access_token")};
@@ -227,7 +228,7 @@ static int complete(const Gantry__OidcProvider *p, const json_t *config, const j
 
 	if (!*r.url || (oidc_token_claim(claims, p->user_claim) && oidc_token_claim(claims, p->groups_claim)))
 		return 0;
-	rc = fetch(p, &r, &more, err);
+	rc = fetch_json(p, &r, &more, err);
 	if (rc == 0 && strcmp(json_text(more, "sub"), json_text(claims, "sub")) != 0)
 		return err_set(err, EACCES,
 			       "the OpenID provider's UserInfo is about another subject than its ID token");
@@ -236,43 +237,44 @@ static int complete(const Gantry__OidcProvider *p, const json_t *config, const j
 	return rc;
 }
 
-static int finish(const Gantry__OidcJob *job, const json_t *config, json_t **ret, struct err *err)
+static int finish_login(const Gantry__OidcJob *job, const json_t *config, json_t **ret, struct err *err)
 {
-	_cleanup_free_ char *nonce = digest("nonce ", job->login->ticket);
+	_cleanup_free_ char *nonce = sha256_base64url("nonce ", job->login->ticket);
 	json_auto_t *tokens = NULL, *keys = NULL, *claims = NULL;
-	int rc = redeem(job, config, &tokens, err);
+	int rc = redeem_auth_code(job, config, &tokens, err);
 
 	if (rc == 0)
 		rc = fetch_keys(job->provider, config, &keys, err);
 	if (rc == 0)
-		rc = oidc_token_open(json_text(tokens, "id_token"), keys, &claims, err);
+		rc = oidc_token_verify(json_text(tokens, "id_token"), keys, &claims, err);
 	if (rc == 0)
 		rc = oidc_token_check(claims, job->provider, nonce, time(NULL), err);
 	if (rc == 0)
-		rc = complete(job->provider, config, tokens, claims, err);
+		rc = fetch_userinfo(job->provider, config, tokens, claims, err);
 	return rc < 0 ? rc : oidc_token_user(claims, job->provider, ret, err);
 }
 
-static int run(const Gantry__OidcJob *job, json_t **ret, struct err *err)
+static int run_oidc_job(const Gantry__OidcJob *job, json_t **ret, struct err *err)
 {
 	json_auto_t *config = NULL, *keys = NULL;
-	int rc = discover(job->provider, &config, err);
+	int rc = discover_provider(job->provider, &config, err);
 
 	if (rc < 0)
 		return rc;
 	if (job->login && *job->login->code)
-		return finish(job, config, ret, err);
+		return finish_login(job, config, ret, err);
 	if (!job->login)
 		rc = fetch_keys(job->provider, config, &keys, err);
 	if (rc == 0)
-		*ret = job->login ? begin(job, config) : json_pack("{s:i}", "keys", (int)oidc_token_keys(keys));
+		*ret = job->login ? begin_login(job, config)
+				  : json_pack("{s:i}", "keys", (int)oidc_token_count_keys(keys));
 	return rc;
 }
 
 /* ---- the process */
 
 /* The text contains words of the provider, and goes into the log. */
-static json_t *error_of(int rc, struct err *err)
+static json_t *error_to_json(int rc, struct err *err)
 {
 	for (char *c = err->text; *c; c++)
 		if (*c < ' ' || *c > '~')
@@ -286,7 +288,7 @@ void oidc_client_main(void)
 	static uint8_t packed[JOB_BYTES];
 	Gantry__OidcJob *job =
 		pb_unpack(&gantry__oidc_job__descriptor, fread(packed, 1, sizeof(packed), stdin), packed);
-	json_t *answer = NULL;
+	json_t *reply = NULL;
 	struct err err = {0};
 	int rc;
 
@@ -296,8 +298,8 @@ void oidc_client_main(void)
 	else if (!job || !job->provider || !*job->provider->issuer)
 		rc = err_set(&err, EIO, "expected a job of clusterd on stdin");
 	else
-		rc = run(job, &answer, &err);
-	json_dumpf(rc < 0 ? error_of(rc, &err) : answer, stdout, JSON_COMPACT);
+		rc = run_oidc_job(job, &reply, &err);
+	json_dumpf(rc < 0 ? error_to_json(rc, &err) : reply, stdout, JSON_COMPACT);
 	/* Not exit(): LeakSanitizer cannot examine a process that has changed its user. */
 	_exit(fflush(stdout) == 0 ? EXIT_SUCCESS : EXIT_FAILURE);
 }

@@ -34,7 +34,7 @@ static bool can_sign(const json_t *key)
 	       (json_text_is(key, "use", "") || json_text_is(key, "use", "sig"));
 }
 
-size_t oidc_token_keys(const json_t *jwks)
+size_t oidc_token_count_keys(const json_t *jwks)
 {
 	const json_t *key;
 	size_t i, n = 0;
@@ -44,7 +44,7 @@ size_t oidc_token_keys(const json_t *jwks)
 	return n;
 }
 
-static bool fits(const json_t *key, const json_t *header)
+static bool key_matches_header(const json_t *key, const json_t *header)
 {
 	const char *algorithm = json_text(header, "alg"), *id = json_text(header, "kid");
 
@@ -54,7 +54,7 @@ static bool fits(const json_t *key, const json_t *header)
 }
 
 /* Returns the claims, or NULL if the key has not signed them. */
-static json_t *open_with(const char *token, json_t *key)
+static json_t *verify_with_key(const char *token, json_t *key)
 {
 	cjose_jwk_t *jwk = cjose_jwk_import_json(key, NULL);
 	cjose_jws_t *jws = jwk ? cjose_jws_import(token, strlen(token), NULL) : NULL;
@@ -71,7 +71,7 @@ static json_t *open_with(const char *token, json_t *key)
 	return claims;
 }
 
-static json_t *header_of(const char *token)
+static json_t *parse_jwt_header(const char *token)
 {
 	_cleanup_free_ uint8_t *text = NULL;
 	size_t len = strcspn(token, ".");
@@ -81,9 +81,9 @@ static json_t *header_of(const char *token)
 	return json_loadb((const char *)text, len, JSON_REJECT_DUPLICATES, NULL);
 }
 
-int oidc_token_open(const char *token, const json_t *jwks, json_t **ret_claims, struct err *err)
+int oidc_token_verify(const char *token, const json_t *jwks, json_t **ret_claims, struct err *err)
 {
-	json_t *header = header_of(token), *key;
+	json_t *header = parse_jwt_header(token), *key;
 	int rc = 0;
 	size_t i;
 
@@ -94,8 +94,8 @@ int oidc_token_open(const char *token, const json_t *jwks, json_t **ret_claims, 
 			     "encrypt",
 			     json_text(header, "alg"));
 	json_array_foreach (json_object_get(jwks, "keys"), i, key)
-		if (rc == 0 && !*ret_claims && fits(key, header))
-			*ret_claims = open_with(token, key);
+		if (rc == 0 && !*ret_claims && key_matches_header(key, header))
+			*ret_claims = verify_with_key(token, key);
 	if (rc == 0 && !*ret_claims)
 		rc = err_set(err, EACCES, "no key of the provider has signed the ID token");
 	json_decref(header);
@@ -105,7 +105,7 @@ int oidc_token_open(const char *token, const json_t *jwks, json_t **ret_claims, 
 /* ---- the claims */
 
 /* With several audiences, azp has to say for which of them the token was made. */
-static bool is_for(const json_t *claims, const char *client)
+static bool audience_matches(const json_t *claims, const char *client)
 {
 	const json_t *audiences = json_object_get(claims, "aud"), *one;
 	bool found = json_text_is(claims, "aud", client);
@@ -123,7 +123,7 @@ int oidc_token_check(const json_t *claims, const Gantry__OidcProvider *p, const 
 {
 	if (!json_text_is(claims, "iss", p->issuer))
 		return err_set(err, EACCES, "the ID token is from another issuer, '%.200s'", json_text(claims, "iss"));
-	if (!is_for(claims, p->client_id))
+	if (!audience_matches(claims, p->client_id))
 		return err_set(err, EACCES, "the ID token is for another audience than the client '%s'", p->client_id);
 	if (!json_text_is(claims, "nonce", nonce))
 		return err_set(err, EACCES, "the ID token has the nonce of another login");
@@ -133,7 +133,7 @@ int oidc_token_check(const json_t *claims, const Gantry__OidcProvider *p, const 
 	if (json_number_value(json_object_get(claims, "nbf")) > (double)(now_s + CLOCKS_DIFFER_S))
 		return err_set(err, EACCES,
 			       "the ID token is not valid yet: compare the clocks of the provider and this host");
-	if (!*json_text(claims, "sub") || strlen(json_text(claims, "sub")) > LIMIT_OIDC_WORD_CHARS)
+	if (!*json_text(claims, "sub") || strlen(json_text(claims, "sub")) > LIMIT_OIDC_NAME_CHARS)
 		return err_set(err, EACCES, "the ID token has no valid subject");
 	return 0;
 }

@@ -16,11 +16,11 @@
 
 /* ---- clusterd ------------------------------------------------------------------ */
 
-static void on_end(void *data, const struct subprocess_result *result)
+static void on_helper_exit(void *data, const struct subprocess_result *result)
 {
 	struct pam_check *c = data;
 	struct err err = {0};
-	bool ok = subprocess_check(result, "PAM", &err) == 0;
+	bool ok = subprocess_check_exit(result, "PAM", &err) == 0;
 
 	c->process = NULL;
 	c->cb(c->data, ok, err.text);
@@ -36,7 +36,7 @@ int pam_check_start(uv_loop_t *loop, struct pam_check *c, const char *user, cons
 	int rc;
 
 	*c = (struct pam_check){.cb = cb, .data = data};
-	rc = subprocess_run(loop, &options, on_end, c, &c->process, err);
+	rc = subprocess_run(loop, &options, on_helper_exit, c, &c->process, err);
 	explicit_bzero(text, strlen(text));
 	free(text);
 	return rc;
@@ -51,30 +51,30 @@ void pam_check_cancel(struct pam_check *c)
 /* ---- the separate process */
 
 /* Answers prompts without echo with the password, and no others. */
-static int converse(int n, const struct pam_message **prompts, struct pam_response **ret, void *data)
+static int on_pam_prompt(int n, const struct pam_message **prompts, struct pam_response **ret, void *data)
 {
-	struct pam_response *answers = mem_alloc((size_t)n * sizeof(*answers));
+	struct pam_response *replies = mem_alloc((size_t)n * sizeof(*replies));
 
 	for (int i = 0; i < n; i++)
 		if (prompts[i]->msg_style == PAM_PROMPT_ECHO_OFF)
-			answers[i].resp = str_dup(data);
-	*ret = answers;
+			replies[i].resp = str_dup(data);
+	*ret = replies;
 	return PAM_SUCCESS;
 }
 
 /* Replaces PAM's delay after a failure, because clusterd delays the answer itself. */
-static void no_delay(int status, unsigned usec, void *data)
+static void skip_fail_delay(int status, unsigned usec, void *data)
 {
 }
 
-static int check(const char *user, char *password)
+static int authenticate_user(const char *user, char *password)
 {
-	const struct pam_conv conversation = {converse, password};
+	const struct pam_conv conversation = {on_pam_prompt, password};
 	pam_handle_t *pam = NULL;
 	int rc = pam_start(SERVICE, user, &conversation, &pam);
 
 	if (rc == PAM_SUCCESS)
-		rc = pam_set_item(pam, PAM_FAIL_DELAY, (const void *)no_delay);
+		rc = pam_set_item(pam, PAM_FAIL_DELAY, (const void *)skip_fail_delay);
 	if (rc == PAM_SUCCESS)
 		rc = pam_authenticate(pam, PAM_SILENT | PAM_DISALLOW_NULL_AUTHTOK);
 	/* The account may be locked or expired although the password is right. */
@@ -98,5 +98,5 @@ int pam_check_main(void)
 		return EXIT_FAILURE;
 	}
 	*password++ = '\0';
-	return check(text, password);
+	return authenticate_user(text, password);
 }

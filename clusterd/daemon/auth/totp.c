@@ -38,7 +38,7 @@ static int draw_qr(Gantry__CtlFactorOffer *offer, struct err *err)
 	return 0;
 }
 
-int totp_offer(const char *cluster, const char *user, Gantry__CtlFactorOffer *offer, struct err *err)
+int totp_new_enrollment(const char *cluster, const char *user, Gantry__CtlFactorOffer *offer, struct err *err)
 {
 	_cleanup_free_ char *secret = NULL;
 	char random[SECRET_BYTES];
@@ -66,7 +66,7 @@ bool totp_secret_ok(const char *secret)
 	return !secret[len] && len >= SECRET_MIN_CHARS && len <= LIMIT_TOTP_SECRET_CHARS;
 }
 
-uint64_t totp_step_of(const char *secret, const char *code, uint64_t now_ms)
+uint64_t totp_match_code(const char *secret, const char *code, uint64_t now_ms)
 {
 	uint64_t now = now_ms / STEP_MS, found = 0;
 	char typed[DIGITS], right[DIGITS + 1];

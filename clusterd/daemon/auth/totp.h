@@ -9,9 +9,9 @@
 
 /* Fills in a new secret with its URI and QR code. The app shows the names of the cluster and the user. -EIO: the secret
  * or the QR code cannot be made. */
-int totp_offer(const char *cluster, const char *user, Gantry__CtlFactorOffer *offer, struct err *err);
+int totp_new_enrollment(const char *cluster, const char *user, Gantry__CtlFactorOffer *offer, struct err *err);
 /* Returns whether the text is base32 of at least 128 bits, in capitals and without padding. */
 bool totp_secret_ok(const char *secret);
 /* Returns the time step of the code, or 0 if it is wrong. The step before and after now_ms (wall clock) count, too.
  * Blanks in the code are ignored. */
-uint64_t totp_step_of(const char *secret, const char *code, uint64_t now_ms);
+uint64_t totp_match_code(const char *secret, const char *code, uint64_t now_ms);

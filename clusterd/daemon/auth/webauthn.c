@@ -25,7 +25,7 @@
 #define HAS_NEW_KEY 0x40
 #define RSA_MIN_BITS 2048
 
-static int refuse(struct err *err, const char *why)
+static int refuse_credential(struct err *err, const char *why)
 {
 	return err_set_status(err, EACCES, STATUS(PERMISSION), "the security key is refused: %s", why);
 }
@@ -33,7 +33,7 @@ static int refuse(struct err *err, const char *why)
 /* ---- origins */
 
 /* Returns whether the DNS name belongs to a host, whose own name may be short or complete. */
-static bool is_of_host(const struct model *m, const char *name)
+static bool is_host_dns_name(const struct model *m, const char *name)
 {
 	size_t label = strcspn(name, ".");
 
@@ -60,7 +60,7 @@ char *webauthn_origin(const struct model *m, const char *page)
 		return NULL;
 	/* Browsers do not accept a top-level domain as a relying party. */
 	parent = strchr(name, '.');
-	if (parent && strchr(parent + 1, '.') && is_of_host(m, name))
+	if (parent && strchr(parent + 1, '.') && is_host_dns_name(m, name))
 		return str_printf(HTTPS "*%s%s", parent, port);
 	return str_printf(HTTPS "%s", page);
 }
@@ -76,8 +76,8 @@ char *webauthn_rp_id(const char *origin)
 /* ---- responses */
 
 /* Checks what the browser says about the page. Owner of *ret_origin, also after an error: caller. */
-static int check_client(const struct model *m, const ProtobufCBinaryData *data, const char *type, const char *challenge,
-			char **ret_origin, struct err *err)
+static int check_client_data(const struct model *m, const ProtobufCBinaryData *data, const char *type,
+			     const char *challenge, char **ret_origin, struct err *err)
 {
 	json_t *client = json_loadb((const char *)data->data, data->len, JSON_REJECT_DUPLICATES, NULL);
 	const char *page = json_string_value(json_object_get(client, "origin"));
@@ -87,13 +87,13 @@ static int check_client(const struct model *m, const ProtobufCBinaryData *data, 
 
 	*ret_origin = page ? webauthn_origin(m, page) : NULL;
 	if (!json_text_is(client, "type", type))
-		rc = refuse(err, "its response is of the wrong type");
+		rc = refuse_credential(err, "its response is of the wrong type");
 	else if (!*challenge ||
 		 !cjose_base64url_encode((const uint8_t *)challenge, strlen(challenge), &encoded, &len, NULL) ||
 		 !json_text_is(client, "challenge", encoded))
-		rc = refuse(err, "its response is too old, or was used already: begin again");
+		rc = refuse_credential(err, "its response is too old, or was used already: begin again");
 	else if (!*ret_origin || json_is_true(json_object_get(client, "crossOrigin")))
-		rc = refuse(err, "it was used on the page of another origin");
+		rc = refuse_credential(err, "it was used on the page of another origin");
 	json_decref(client);
 	return rc;
 }
@@ -106,9 +106,9 @@ static int check_authenticator(const ProtobufCBinaryData *data, const char *orig
 
 	SHA256((const uint8_t *)rp_id, strlen(rp_id), hash);
 	if (data->len < DATA_BYTES || memcmp(data->data, hash, sizeof(hash)) != 0)
-		return refuse(err, "its response is for another site");
+		return refuse_credential(err, "its response is for another site");
 	if (!(data->data[AT_FLAGS] & USER_PRESENT))
-		return refuse(err, "nobody has touched it");
+		return refuse_credential(err, "nobody has touched it");
 	*ret_counter = 0;
 	for (size_t i = AT_COUNTER; i < DATA_BYTES; i++)
 		*ret_counter = *ret_counter << 8 | data->data[i];
@@ -142,17 +142,17 @@ int webauthn_register(const struct model *m, const Gantry__KeyResponse *response
 	_cleanup_free_ char *origin = NULL;
 	uint32_t counter = 0;
 	EVP_PKEY *key;
-	int rc = check_client(m, &response->client_data, "webauthn.create", challenge, &origin, err);
+	int rc = check_client_data(m, &response->client_data, "webauthn.create", challenge, &origin, err);
 
 	if (rc == 0)
 		rc = check_authenticator(&response->authenticator_data, origin, &counter, err);
 	if (rc < 0)
 		return rc;
 	if (!has_new_key(&response->authenticator_data, &response->id))
-		return refuse(err, "its response does not contain the new key");
+		return refuse_credential(err, "its response does not contain the new key");
 	key = read_key(&response->public_key);
 	if (!key)
-		return refuse(err, "it does not sign with ES256, EdDSA or RS256");
+		return refuse_credential(err, "it does not sign with ES256, EdDSA or RS256");
 	EVP_PKEY_free(key);
 	pb_set_bytes(&factor->key_id, response->id.data, response->id.len);
 	pb_set_bytes(&factor->public_key, response->public_key.data, response->public_key.len);
@@ -161,7 +161,7 @@ int webauthn_register(const struct model *m, const Gantry__KeyResponse *response
 	return 0;
 }
 
-static bool is_signed(const Gantry__KeyResponse *response, const ProtobufCBinaryData *public_key)
+static bool is_signature_valid(const Gantry__KeyResponse *response, const ProtobufCBinaryData *public_key)
 {
 	EVP_PKEY *key = read_key(public_key);
 	EVP_MD_CTX *context = EVP_MD_CTX_new();
@@ -186,13 +186,13 @@ int webauthn_verify(const struct model *m, const Gantry__KeyResponse *response, 
 		    const Gantry__SecondFactor *factor, uint32_t *ret_counter, struct err *err)
 {
 	_cleanup_free_ char *origin = NULL;
-	int rc = check_client(m, &response->client_data, "webauthn.get", challenge, &origin, err);
+	int rc = check_client_data(m, &response->client_data, "webauthn.get", challenge, &origin, err);
 
 	if (rc == 0 && strcmp(origin, factor->origin) != 0)
-		rc = refuse(err, "it was used on the page of another origin");
+		rc = refuse_credential(err, "it was used on the page of another origin");
 	if (rc == 0)
 		rc = check_authenticator(&response->authenticator_data, origin, ret_counter, err);
-	if (rc == 0 && !is_signed(response, &factor->public_key))
-		rc = refuse(err, "its signature is wrong");
+	if (rc == 0 && !is_signature_valid(response, &factor->public_key))
+		rc = refuse_credential(err, "its signature is wrong");
 	return rc;
 }

@@ -31,14 +31,14 @@ struct corosync_config {
 	bool freed; /* to be freed when the reload has ended */
 	bool logged_failed;
 	struct buf followed; /* the hosts in the file when it was last checked or written */
-	uint64_t layout;     /* model_layout() then */
+	uint64_t layout;     /* model_layout_version() then */
 	uint64_t written_ms;
 	uint32_t ring[LIMIT_MEMBERS];
 	size_t n_ring;
 	bool worker_in_ring;
 };
 
-static void seen_add(struct corosync_seen *seen)
+static void add_parsed_node(struct corosync_seen *seen)
 {
 	seen->nodes = mem_realloc(seen->nodes, (seen->n_nodes + 1) * sizeof(*seen->nodes));
 	seen->nodes[seen->n_nodes++] = (struct corosync_seen_node){0};
@@ -65,11 +65,11 @@ void corosync_config_parse(const char *text, struct corosync_seen *ret)
 	struct corosync_conf_reader r = {.at = text};
 
 	*ret = (struct corosync_seen){0};
-	while (corosync_conf_next(&r)) {
+	while (corosync_conf_next_line(&r)) {
 		bool node = r.depth >= 1 && !strcmp(r.section[0], "nodelist");
 
 		if (node && r.type == COROSYNC_CONF_OPEN && r.depth == 1 && !strcmp(r.key, "node"))
-			seen_add(ret);
+			add_parsed_node(ret);
 		else if (node && r.type == COROSYNC_CONF_KEY && r.depth == 2 && ret->n_nodes)
 			node_key(&ret->nodes[ret->n_nodes - 1], r.key, r.value);
 	}
@@ -96,8 +96,8 @@ void corosync_seen_free(struct corosync_seen *seen)
 	*seen = (struct corosync_seen){0};
 }
 
-const struct corosync_seen_node *corosync_seen_find(const struct corosync_seen *seen, const char *name,
-						    const char *address)
+const struct corosync_seen_node *corosync_seen_find_node(const struct corosync_seen *seen, const char *name,
+							 const char *address)
 {
 	for (size_t i = 0; i < seen->n_nodes; i++)
 		if (seen->nodes[i].name && !strcmp(seen->nodes[i].name, name))
@@ -132,11 +132,11 @@ int corosync_config_render(const struct model *m, const char *old, struct buf *o
 
 /* ---- following the model */
 
-static void reload(uv_timer_t *timer);
+static void reload_corosync(uv_timer_t *timer);
 
-static void reload_in(struct corosync_config *cc, uint64_t ms)
+static void schedule_reload(struct corosync_config *cc, uint64_t ms)
 {
-	uv_timer_start(&cc->timer, reload, ms, 0);
+	uv_timer_start(&cc->timer, reload_corosync, ms, 0);
 }
 
 static void on_reloaded(void *data, const struct subprocess_result *result)
@@ -149,7 +149,7 @@ static void on_reloaded(void *data, const struct subprocess_result *result)
 		corosync_config_free(cc);
 		return;
 	}
-	if (subprocess_check(result, "corosync-cfgtool", &err) == 0) {
+	if (subprocess_check_exit(result, "corosync-cfgtool", &err) == 0) {
 		cc->reload_failed = false;
 		return;
 	}
@@ -158,10 +158,10 @@ static void on_reloaded(void *data, const struct subprocess_result *result)
 		log_warning("corosync-cfgtool -R: %s%s%s; it is tried every %d s", err.text, *result->out ? "; " : "",
 			    result->out, RELOAD_AGAIN_MS / 1000);
 	cc->reload_failed = true;
-	reload_in(cc, RELOAD_AGAIN_MS);
+	schedule_reload(cc, RELOAD_AGAIN_MS);
 }
 
-static void reload(uv_timer_t *timer)
+static void reload_corosync(uv_timer_t *timer)
 {
 	static const char *const argv[] = {"corosync-cfgtool", "-R", NULL};
 	struct corosync_config *cc = timer->data;
@@ -169,7 +169,7 @@ static void reload(uv_timer_t *timer)
 	struct err err = {0};
 
 	if (cc->reload || (cc->worker_in_ring && uv_now(cc->loop) < cc->written_ms + LEAVE_WITHIN_MS))
-		reload_in(cc, RELOAD_AFTER_MS);
+		schedule_reload(cc, RELOAD_AFTER_MS);
 	else if (subprocess_run(cc->loop, &options, on_reloaded, cc, &cc->reload, &err) < 0)
 		log_warning("corosync was not asked to read its new configuration: %s", err.text);
 }
@@ -208,14 +208,14 @@ void corosync_config_free(struct corosync_config *cc)
 
 /* Returns whether the hosts are the same as at the last call. This runs after each command, and the file is only
  * read after a change. */
-static bool is_followed(struct corosync_config *cc, const struct model *m)
+static bool are_hosts_unchanged(struct corosync_config *cc, const struct model *m)
 {
 	struct buf now = {0};
 	bool same;
 
-	if (cc->followed.len && cc->layout && cc->layout == model_layout(m))
+	if (cc->followed.len && cc->layout && cc->layout == model_layout_version(m))
 		return true;
-	cc->layout = model_layout(m);
+	cc->layout = model_layout_version(m);
 	for (size_t i = 0; i < m->state->n_hosts; i++)
 		if (derived_is_member(m->state->hosts[i]))
 			buf_printf(&now, "%" PRIu32 " %s %s\n", m->state->hosts[i]->node_id, m->state->hosts[i]->name,
@@ -237,21 +237,21 @@ static bool has_worker_in_ring(const struct corosync_config *cc, const struct mo
 	return false;
 }
 
-void corosync_config_ring(struct corosync_config *cc, const struct model *m, const uint32_t *nodes, size_t n)
+void corosync_config_on_ring(struct corosync_config *cc, const struct model *m, const uint32_t *nodes, size_t n)
 {
 	for (cc->n_ring = 0; cc->n_ring < n && cc->n_ring < LIMIT_MEMBERS; cc->n_ring++)
 		cc->ring[cc->n_ring] = nodes[cc->n_ring];
 	cc->worker_in_ring = has_worker_in_ring(cc, m);
 }
 
-void corosync_config_follow(struct corosync_config *cc, const struct model *m)
+void corosync_config_sync(struct corosync_config *cc, const struct model *m)
 {
 	struct buf old = {0}, text = {0};
 	const Gantry__Host *own = model_host(m, cc->own_host);
 	struct err err = {0};
 	int rc;
 
-	if (!own || own->worker || is_followed(cc, m))
+	if (!own || own->worker || are_hosts_unchanged(cc, m))
 		return;
 	rc = atomic_file_read(cc->path, COROSYNC_CONF_MAX, &old, &err);
 	if (rc == 0 || rc == -ENOENT)
@@ -262,7 +262,7 @@ void corosync_config_follow(struct corosync_config *cc, const struct model *m)
 			log_notice("%s was updated with the cluster's hosts", cc->path);
 			cc->written_ms = uv_now(cc->loop);
 			cc->worker_in_ring = has_worker_in_ring(cc, m);
-			reload_in(cc, RELOAD_AFTER_MS);
+			schedule_reload(cc, RELOAD_AFTER_MS);
 		}
 	}
 	if (rc < 0) {

@@ -28,8 +28,8 @@ int corosync_config_read(const char *path, struct corosync_seen *ret, struct err
 void corosync_config_parse(const char *text, struct corosync_seen *ret);
 void corosync_seen_free(struct corosync_seen *seen);
 /* Returns the node with this name, or else the one with this address, or else NULL. */
-const struct corosync_seen_node *corosync_seen_find(const struct corosync_seen *seen, const char *name,
-						    const char *address);
+const struct corosync_seen_node *corosync_seen_find_node(const struct corosync_seen *seen, const char *name,
+							 const char *address);
 
 /* Creates the file for the hosts of the model. old: its current text, or NULL if there is none. -EINVAL: as in
  * corosync_conf_render() and corosync_conf_update(). */
@@ -39,8 +39,8 @@ struct corosync_config;
 struct corosync_config *corosync_config_new(uv_loop_t *loop, const char *path, const char *own_host);
 void corosync_config_free(struct corosync_config *cc);
 /* Call this with the node ids of each new ring. A reload waits up to 10 s for demoted hosts to leave the ring. */
-void corosync_config_ring(struct corosync_config *cc, const struct model *m, const uint32_t *nodes, size_t n);
+void corosync_config_on_ring(struct corosync_config *cc, const struct model *m, const uint32_t *nodes, size_t n);
 /* Call this when the model may have changed. Rewrites and reloads the file if it names other hosts than the model. A
  * host that is no longer in the model keeps its file. Logs changes and errors; the next call repeats what has
  * failed. */
-void corosync_config_follow(struct corosync_config *cc, const struct model *m);
+void corosync_config_sync(struct corosync_config *cc, const struct model *m);

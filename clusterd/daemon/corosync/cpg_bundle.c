@@ -14,7 +14,7 @@ void cpg_bundle_add(struct buf *bundle, const void *message, size_t len)
 	buf_append(bundle, message, len);
 }
 
-bool cpg_bundle_is(const uint8_t *data, size_t len)
+bool cpg_is_bundle(const uint8_t *data, size_t len)
 {
 	return len && !data[0];
 }

@@ -14,7 +14,7 @@
 
 /* Appends a message to a bundle; an empty buffer becomes one. */
 void cpg_bundle_add(struct buf *bundle, const void *message, size_t len);
-bool cpg_bundle_is(const uint8_t *data, size_t len);
+bool cpg_is_bundle(const uint8_t *data, size_t len);
 /* Returns the next message of a bundle; *at is 0 before the first. Returns false at the end, or if the rest is
  * damaged. */
 bool cpg_bundle_next(const uint8_t *data, size_t len, size_t *at, const uint8_t **ret, size_t *ret_len);

@@ -2,7 +2,7 @@
 
 #include <stdbool.h>
 
-static void forget_old(struct cpg_exits *e, uint64_t now_ms)
+static void expire_exits(struct cpg_exits *e, uint64_t now_ms)
 {
 	size_t n = 0;
 
@@ -12,16 +12,16 @@ static void forget_old(struct cpg_exits *e, uint64_t now_ms)
 	e->n = n;
 }
 
-void cpg_exits_process(struct cpg_exits *e, uint32_t node, uint64_t now_ms)
+void cpg_exits_record(struct cpg_exits *e, uint32_t node, uint64_t now_ms)
 {
-	forget_old(e, now_ms);
+	expire_exits(e, now_ms);
 	if (e->n == LIMIT_MEMBERS)
 		return;
 	e->list[e->n].node = node;
 	e->list[e->n++].ms = now_ms;
 }
 
-static bool contains(const uint32_t *list, size_t n, uint32_t node)
+static bool contains_node(const uint32_t *list, size_t n, uint32_t node)
 {
 	for (size_t i = 0; i < n; i++)
 		if (list[i] == node)
@@ -29,15 +29,15 @@ static bool contains(const uint32_t *list, size_t n, uint32_t node)
 	return false;
 }
 
-size_t cpg_exits_ring(struct cpg_exits *e, const uint32_t *members, size_t n, uint64_t now_ms, uint32_t *ret)
+size_t cpg_exits_on_ring(struct cpg_exits *e, const uint32_t *members, size_t n, uint64_t now_ms, uint32_t *ret)
 {
 	size_t n_ret = 0, kept = 0;
 
-	forget_old(e, now_ms);
+	expire_exits(e, now_ms);
 	for (size_t i = 0; i < e->n; i++) {
-		if (contains(members, n, e->list[i].node))
+		if (contains_node(members, n, e->list[i].node))
 			e->list[kept++] = e->list[i];
-		else if (!contains(ret, n_ret, e->list[i].node))
+		else if (!contains_node(ret, n_ret, e->list[i].node))
 			ret[n_ret++] = e->list[i].node;
 	}
 	e->n = kept;

@@ -68,7 +68,7 @@ static struct cpg_name group_name(void)
 	return name;
 }
 
-static const char *words(cs_error_t rc)
+static const char *cs_error_to_string(cs_error_t rc)
 {
 	switch (rc) {
 	case CS_ERR_LIBRARY:
@@ -97,12 +97,12 @@ static void deliver_message(cpg_handle_t handle, const struct cpg_name *group, u
 		link->outstanding--;
 		link->waiting_since_ms = uv_now(link->loop);
 	}
-	if (!cpg_bundle_is(msg, len)) {
-		cpg_view_message(link->view, nodeid, msg, len);
+	if (!cpg_is_bundle(msg, len)) {
+		cpg_view_on_message(link->view, nodeid, msg, len);
 		return;
 	}
 	while (cpg_bundle_next(msg, len, &at, &part, &part_len))
-		cpg_view_message(link->view, nodeid, part, part_len);
+		cpg_view_on_message(link->view, nodeid, part, part_len);
 }
 
 static bool any_node_reason(const struct cpg_address *list, size_t n)
@@ -137,8 +137,8 @@ static void deliver_members(cpg_handle_t handle, const struct cpg_name *group, c
 	change.n_left = copy_members(left, n_left, went);
 	for (size_t i = 0; i < n_left; i++)
 		if (left[i].reason != CPG_REASON_NODEDOWN)
-			cpg_exits_process(&link->exits, left[i].nodeid, uv_now(link->loop));
-	cpg_view_members(link->view, list, copy_members(members, n_members, list), &change, uv_now(link->loop));
+			cpg_exits_record(&link->exits, left[i].nodeid, uv_now(link->loop));
+	cpg_view_on_members(link->view, list, copy_members(members, n_members, list), &change, uv_now(link->loop));
 }
 
 static void deliver_ring(cpg_handle_t handle, struct cpg_ring_id ring, uint32_t n_members, const uint32_t *members)
@@ -149,11 +149,11 @@ static void deliver_ring(cpg_handle_t handle, struct cpg_ring_id ring, uint32_t 
 
 	if (cpg_context_get(handle, (void **)&link) != CS_OK || !link)
 		return;
-	now.n_ended = cpg_exits_ring(&link->exits, members, n_members, uv_now(link->loop), ended);
+	now.n_ended = cpg_exits_on_ring(&link->exits, members, n_members, uv_now(link->loop), ended);
 	now.ended = ended;
 	if (!link->leaving)
 		link->callbacks.on_ring(link->data, &now);
-	cpg_view_ring(link->view, ring.nodeid, ring.seq);
+	cpg_view_on_ring(link->view, ring.nodeid, ring.seq);
 }
 
 /* ---- connecting, in the thread pool */
@@ -242,7 +242,7 @@ static void work_connected(uv_work_t *work, int status)
 	} else if (link->leaving) {
 		link->state = LINK_LEFT;
 	} else {
-		snprintf(why, sizeof(why), "%s: %s", link->connect_step, words(link->connect_rc));
+		snprintf(why, sizeof(why), "%s: %s", link->connect_step, cs_error_to_string(link->connect_rc));
 		report_disconnected(link, false, why);
 		retry_later(link);
 	}
@@ -313,7 +313,7 @@ static void link_release(struct cpg_link *link, bool leave)
 		free(r);
 }
 
-static void link_lose(struct cpg_link *link, bool ended, const char *why)
+static void handle_link_loss(struct cpg_link *link, bool ended, const char *why)
 {
 	if (link->state != LINK_JOINED)
 		return;
@@ -326,7 +326,7 @@ static void link_lose(struct cpg_link *link, bool ended, const char *why)
 
 static void link_drop(struct cpg_link *link, const char *why)
 {
-	link_lose(link, false, why);
+	handle_link_loss(link, false, why);
 }
 
 /* Handles an error that corosync's library has returned. */
@@ -334,16 +334,16 @@ static void link_failed(struct cpg_link *link, cs_error_t rc)
 {
 	bool ended = rc == CS_ERR_LIBRARY;
 
-	link_lose(link, ended, ended ? "corosync is gone" : words(rc));
+	handle_link_loss(link, ended, ended ? "corosync is gone" : cs_error_to_string(rc));
 }
 
 /* ---- delivering */
 
-static void on_hold(uv_timer_t *timer);
-static void flush(struct cpg_link *link);
+static void on_hold_timer(uv_timer_t *timer);
+static void flush_send_queue(struct cpg_link *link);
 
 /* Delivers at most LIMIT_CPG_DISPATCH messages. Returns whether corosync has no more. */
-static bool dispatch(struct cpg_link *link)
+static bool dispatch_messages(struct cpg_link *link)
 {
 	for (int i = 0; i < LIMIT_CPG_DISPATCH; i++) {
 		cs_error_t rc = cpg_dispatch(link->handle, CS_DISPATCH_ONE_NONBLOCKING);
@@ -374,25 +374,25 @@ static void on_poll(uv_poll_t *poll, int status, int events)
 		link_failed(link, CS_ERR_LIBRARY);
 		return;
 	}
-	dispatch(link);
+	dispatch_messages(link);
 	if (link->state == LINK_JOINED && link->head)
-		flush(link);
+		flush_send_queue(link);
 	if (link->state == LINK_JOINED && cpg_view_is_holding(link->view) && !uv_is_active((uv_handle_t *)&link->hold))
-		uv_timer_start(&link->hold, on_hold, CPG_VIEW_HOLD_MS, 20);
+		uv_timer_start(&link->hold, on_hold_timer, CPG_VIEW_HOLD_MS, 20);
 }
 
 /* The loop itself may have been delayed, so the ring only counts as late when corosync has nothing more to deliver. */
-static void on_hold(uv_timer_t *timer)
+static void on_hold_timer(uv_timer_t *timer)
 {
 	struct cpg_link *link = timer->data;
 
-	if (dispatch(link))
+	if (dispatch_messages(link))
 		cpg_view_tick(link->view, uv_now(link->loop));
 	if (link->state != LINK_JOINED || !cpg_view_is_holding(link->view))
 		uv_timer_stop(timer);
 }
 
-static void sink_view(void *data, uint64_t id, const uint32_t *members, size_t n)
+static void forward_view(void *data, uint64_t id, const uint32_t *members, size_t n)
 {
 	struct cpg_link *link = data;
 
@@ -400,7 +400,7 @@ static void sink_view(void *data, uint64_t id, const uint32_t *members, size_t n
 		link->callbacks.on_view(link->data, id, members, n);
 }
 
-static void sink_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
+static void forward_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
 {
 	struct cpg_link *link = data;
 
@@ -429,7 +429,7 @@ static bool is_silent(const struct cpg_link *link)
 }
 
 /* Returns how many queued messages to send together. If there are several, packs them into the bundle. */
-static size_t take_bundle(const struct cpg_link *link, struct buf *bundle)
+static size_t bundle_queued_messages(const struct cpg_link *link, struct buf *bundle)
 {
 	size_t n = 0, bytes = 1;
 
@@ -466,7 +466,7 @@ static cs_error_t send_waiting(struct cpg_link *link)
 		size_t n;
 
 		bundle.len = 0;
-		n = take_bundle(link, &bundle);
+		n = bundle_queued_messages(link, &bundle);
 		rc = n > 1 ? send_now(link, bundle.data, bundle.len)
 			   : send_now(link, link->head->data, link->head->len);
 		for (size_t i = 0; rc == CS_OK && i < n; i++)
@@ -478,10 +478,10 @@ static cs_error_t send_waiting(struct cpg_link *link)
 
 static void on_flush(uv_timer_t *timer)
 {
-	flush(timer->data);
+	flush_send_queue(timer->data);
 }
 
-static void flush(struct cpg_link *link)
+static void flush_send_queue(struct cpg_link *link)
 {
 	cs_error_t rc = send_waiting(link);
 
@@ -495,13 +495,13 @@ static void flush(struct cpg_link *link)
 	}
 }
 
-static void on_turn_end(uv_idle_t *idle)
+static void on_loop_idle(uv_idle_t *idle)
 {
 	uv_idle_stop(idle);
-	flush(idle->data);
+	flush_send_queue(idle->data);
 }
 
-static void enqueue(struct cpg_link *link, const uint8_t *message, size_t len)
+static void enqueue_message(struct cpg_link *link, const uint8_t *message, size_t len)
 {
 	struct out_message *m = mem_alloc(sizeof(*m) + len);
 
@@ -513,10 +513,10 @@ static void enqueue(struct cpg_link *link, const uint8_t *message, size_t len)
 	/* While corosync accepts nothing, the timer and deliveries repeat the attempt, not each iteration of the
 	 * loop. */
 	if (!uv_is_active((uv_handle_t *)&link->flush))
-		uv_idle_start(&link->turn_end, on_turn_end);
+		uv_idle_start(&link->turn_end, on_loop_idle);
 }
 
-static void on_dropping(uv_timer_t *timer)
+static void on_deferred_drop(uv_timer_t *timer)
 {
 	struct cpg_link *link = timer->data;
 
@@ -525,10 +525,10 @@ static void on_dropping(uv_timer_t *timer)
 }
 
 /* Drops the link from the loop, because the caller is still using it. */
-static void drop_soon(struct cpg_link *link, const char *why)
+static void schedule_link_drop(struct cpg_link *link, const char *why)
 {
 	link->drop_why = why;
-	uv_timer_start(&link->retry, on_dropping, 0, 0);
+	uv_timer_start(&link->retry, on_deferred_drop, 0, 0);
 }
 
 int cpg_link_send(struct cpg_link *link, const uint8_t *message, size_t len)
@@ -538,14 +538,14 @@ int cpg_link_send(struct cpg_link *link, const uint8_t *message, size_t len)
 	if (len > LIMIT_CLOG_MESSAGE_BYTES)
 		return -EMSGSIZE;
 	if (is_silent(link)) {
-		drop_soon(link, "corosync hangs: it does not deliver what it was given");
+		schedule_link_drop(link, "corosync hangs: it does not deliver what it was given");
 		return -ENOTCONN;
 	}
 	if (link->queued_bytes + len > LIMIT_CPG_QUEUE_BYTES) {
-		drop_soon(link, "corosync takes no messages: too many wait to be sent");
+		schedule_link_drop(link, "corosync takes no messages: too many wait to be sent");
 		return -ENOTCONN;
 	}
-	enqueue(link, message, len);
+	enqueue_message(link, message, len);
 	return 0;
 }
 
@@ -553,7 +553,7 @@ int cpg_link_send(struct cpg_link *link, const uint8_t *message, size_t len)
 
 struct cpg_link *cpg_link_new(uv_loop_t *loop, const struct cpg_link_callbacks *callbacks, void *data)
 {
-	static const struct cpg_view_sink sink = {.on_view = sink_view, .on_message = sink_message};
+	static const struct cpg_view_sink sink = {.on_view = forward_view, .on_message = forward_message};
 	struct cpg_link *link = mem_alloc(sizeof(*link));
 
 	link->loop = loop;
@@ -582,7 +582,7 @@ static void leave_now(struct cpg_link *link)
 		link->state = LINK_LEFT;
 }
 
-static void on_leaving(uv_timer_t *timer)
+static void on_deferred_leave(uv_timer_t *timer)
 {
 	leave_now(timer->data);
 }
@@ -592,7 +592,7 @@ void cpg_link_leave(struct cpg_link *link)
 {
 	link->leaving = true;
 	link->drop_why = NULL;
-	uv_timer_start(&link->retry, on_leaving, 0, 0);
+	uv_timer_start(&link->retry, on_deferred_leave, 0, 0);
 }
 
 static void on_handle_closed(uv_handle_t *handle)

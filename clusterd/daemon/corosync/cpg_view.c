@@ -94,7 +94,7 @@ static uint64_t hash_change(const struct cpg_view_change *change)
 }
 
 /* Delivers the current view, and then the messages that waited for it. */
-static void give_out(struct cpg_view *view)
+static void deliver_view(struct cpg_view *view)
 {
 	uint64_t id = hash_number(hash_number(hash_number(0xcbf29ce484222325u, view->ring_node), view->ring_seq),
 				  view->change);
@@ -121,13 +121,13 @@ static void give_out(struct cpg_view *view)
 	}
 }
 
-void cpg_view_members(struct cpg_view *view, const struct cpg_view_member *members, size_t n,
-		      const struct cpg_view_change *change, uint64_t now_ms)
+void cpg_view_on_members(struct cpg_view *view, const struct cpg_view_member *members, size_t n,
+			 const struct cpg_view_change *change, uint64_t now_ms)
 {
 	/* Two changes in a row, as after a host was suspended: corosync does not report the first one's ring any
 	 * more. */
 	if (view->holding && view->ring_known)
-		give_out(view);
+		deliver_view(view);
 	view->members = mem_realloc(view->members, (n + 1) * sizeof(*members));
 	for (size_t i = 0; i < n; i++)
 		view->members[i] = members[i];
@@ -138,11 +138,11 @@ void cpg_view_members(struct cpg_view *view, const struct cpg_view_member *membe
 		view->holding = true;
 		view->holding_since_ms = now_ms;
 	} else {
-		give_out(view);
+		deliver_view(view);
 	}
 }
 
-void cpg_view_ring(struct cpg_view *view, uint32_t node, uint64_t seq)
+void cpg_view_on_ring(struct cpg_view *view, uint32_t node, uint64_t seq)
 {
 	bool same = view->ring_known && view->ring_node == node && view->ring_seq == seq;
 
@@ -150,10 +150,10 @@ void cpg_view_ring(struct cpg_view *view, uint32_t node, uint64_t seq)
 	view->ring_node = node;
 	view->ring_seq = seq;
 	if (view->holding || (!same && view->n_members))
-		give_out(view);
+		deliver_view(view);
 }
 
-void cpg_view_message(struct cpg_view *view, uint32_t sender, const uint8_t *message, size_t len)
+void cpg_view_on_message(struct cpg_view *view, uint32_t sender, const uint8_t *message, size_t len)
 {
 	struct held_message *held;
 
@@ -170,13 +170,13 @@ void cpg_view_message(struct cpg_view *view, uint32_t sender, const uint8_t *mes
 	view->tail = &held->next;
 	view->held_bytes += len;
 	if (view->held_bytes > LIMIT_CPG_HELD_BYTES)
-		give_out(view);
+		deliver_view(view);
 }
 
 void cpg_view_tick(struct cpg_view *view, uint64_t now_ms)
 {
 	if (view->holding && now_ms - view->holding_since_ms >= CPG_VIEW_HOLD_MS)
-		give_out(view);
+		deliver_view(view);
 }
 
 bool cpg_view_is_holding(const struct cpg_view *view)

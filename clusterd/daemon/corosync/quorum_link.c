@@ -23,7 +23,7 @@ struct quorum_link {
 	votequorum_handle_t votes;
 	quorum_handle_t quorum;
 	cmap_handle_t config;
-	struct quorum_info answer;
+	struct quorum_info reply;
 };
 
 /* ---- in the thread pool */
@@ -35,9 +35,9 @@ static void on_quorum(quorum_handle_t handle, uint32_t quorate, struct quorum_ri
 
 	if (quorum_context_get(handle, (const void **)&ql) != CS_OK || !ql)
 		return;
-	ql->answer.quorate = quorate;
-	ql->answer.ring_node = ring.nodeid;
-	ql->answer.ring_seq = ring.seq;
+	ql->reply.quorate = quorate;
+	ql->reply.ring_node = ring.nodeid;
+	ql->reply.ring_seq = ring.seq;
 }
 
 static void disconnect(struct quorum_link *ql)
@@ -75,15 +75,15 @@ static bool query_device(struct quorum_link *ql)
 	char *model = NULL, *server = NULL;
 	cs_error_t rc = cmap_get_string(ql->config, DEVICE_MODEL_KEY, &model);
 
-	ql->answer.device_configured = rc == CS_OK;
+	ql->reply.device_configured = rc == CS_OK;
 	free(model);
 	if (rc == CS_OK && cmap_get_string(ql->config, DEVICE_SERVER_KEY, &server) == CS_OK)
-		snprintf(ql->answer.device_server, sizeof(ql->answer.device_server), "%s", server);
+		snprintf(ql->reply.device_server, sizeof(ql->reply.device_server), "%s", server);
 	free(server);
 	return rc == CS_OK || rc == CS_ERR_NOT_EXIST;
 }
 
-static bool query(struct quorum_link *ql)
+static bool query_quorum(struct quorum_link *ql)
 {
 	const unsigned runs = VOTEQUORUM_INFO_QDEVICE_REGISTERED | VOTEQUORUM_INFO_QDEVICE_ALIVE;
 	const unsigned voting = runs | VOTEQUORUM_INFO_QDEVICE_CAST_VOTE;
@@ -97,10 +97,10 @@ static bool query(struct quorum_link *ql)
 		return false;
 	if (votequorum_getinfo(ql->votes, 0, &info) != CS_OK)
 		return false;
-	ql->answer.device_runs = (info.flags & runs) == runs;
-	ql->answer.device_votes = (info.flags & voting) == voting;
-	ql->answer.expected_votes = info.node_expected_votes;
-	ql->answer.total_votes = info.total_votes;
+	ql->reply.device_runs = (info.flags & runs) == runs;
+	ql->reply.device_votes = (info.flags & voting) == voting;
+	ql->reply.expected_votes = info.node_expected_votes;
+	ql->reply.total_votes = info.total_votes;
 	return true;
 }
 
@@ -108,12 +108,12 @@ static void work_query(uv_work_t *work)
 {
 	struct quorum_link *ql = work->data;
 
-	ql->answer = (struct quorum_info){0};
-	if (query(ql)) {
-		ql->answer.known = true;
+	ql->reply = (struct quorum_info){0};
+	if (query_quorum(ql)) {
+		ql->reply.known = true;
 	} else {
 		disconnect(ql);
-		ql->answer = (struct quorum_info){0};
+		ql->reply = (struct quorum_info){0};
 	}
 }
 
@@ -124,20 +124,20 @@ static void on_timer_closed(uv_handle_t *handle)
 	free(handle->data);
 }
 
-static void end(struct quorum_link *ql)
+static void close_link(struct quorum_link *ql)
 {
 	disconnect(ql);
 	uv_close((uv_handle_t *)&ql->timer, on_timer_closed);
 }
 
-static void work_queried(uv_work_t *work, int status)
+static void on_query_done(uv_work_t *work, int status)
 {
 	struct quorum_link *ql = work->data;
 
 	ql->busy = false;
-	ql->info = ql->answer;
+	ql->info = ql->reply;
 	if (ql->closing)
-		end(ql);
+		close_link(ql);
 	else
 		ql->cb(ql->data, &ql->info);
 }
@@ -149,7 +149,7 @@ static void on_timer(uv_timer_t *timer)
 	if (ql->busy)
 		return;
 	ql->work.data = ql;
-	ql->busy = uv_queue_work(timer->loop, &ql->work, work_query, work_queried) == 0;
+	ql->busy = uv_queue_work(timer->loop, &ql->work, work_query, on_query_done) == 0;
 }
 
 struct quorum_link *quorum_link_new(uv_loop_t *loop, quorum_link_cb cb, void *data)
@@ -174,5 +174,5 @@ void quorum_link_close(struct quorum_link *ql)
 	ql->closing = true;
 	uv_timer_stop(&ql->timer);
 	if (!ql->busy)
-		end(ql);
+		close_link(ql);
 }

@@ -1,7 +1,8 @@
 /* Queries corosync's votequorum. Gantry's own quorum is determined by the log, from its voters and the members of
  * the view; if the two differ, a corosync.conf is outdated, which `cluster status` shows. Only the quorum device
- * matters here as well: whether there is one, and whether this side has its vote (clusterd/core/member/node_tie.c).
- * Queried every QUORUM_LINK_MS in the thread pool, because an answer may take long. The connections stay open. */
+ * matters here as well: whether there is one, and whether this side has its vote
+ * (clusterd/core/member/node_tiebreak.c). Queried every QUORUM_LINK_MS in the thread pool, because an answer may take
+ * long. The connections stay open. */
 #pragma once
 
 #include <stdbool.h>

@@ -52,7 +52,7 @@ static void on_timer_closed(uv_handle_t *handle)
 		free(fr);
 }
 
-static void run_end(struct run *run, int rc, Gantry__FenceMethod confirmed_by, const char *text)
+static void finish_fence_run(struct run *run, int rc, Gantry__FenceMethod confirmed_by, const char *text)
 {
 	struct fence_runner *fr = run->fr;
 	struct run **at = &fr->runs;
@@ -74,23 +74,23 @@ static void on_fenced(void *data, int rc, Gantry__FenceMethod confirmed_by, cons
 	if (!run->cancelled && rc == 0)
 		log_notice("host %s is %s: %s", run->host->name, run->kind == FENCE_RUN_ON ? "on" : "confirmed off",
 			   text);
-	else if (!run->cancelled && run->kind != FENCE_RUN_LOOK)
+	else if (!run->cancelled && run->kind != FENCE_RUN_CHECK)
 		log_error("switching host %s %s failed: %s", run->host->name, run->kind == FENCE_RUN_ON ? "on" : "off",
 			  text);
-	run_end(run, rc, confirmed_by, text);
+	finish_fence_run(run, rc, confirmed_by, text);
 }
 
-static void on_later(uv_timer_t *timer)
+static void on_deferred_result(uv_timer_t *timer)
 {
 	struct run *run = timer->data;
 
-	run_end(run, run->rc, GANTRY__FENCE_METHOD__FENCE_METHOD_DEVICE, run->err.text);
+	finish_fence_run(run, run->rc, GANTRY__FENCE_METHOD__FENCE_METHOD_DEVICE, run->err.text);
 }
 
 void fence_runner_start(struct fence_runner *fr, const Gantry__Host *host, enum fence_run_kind kind)
 {
 	static const __typeof__(&fence_off) runs[] = {
-		[FENCE_RUN_OFF] = fence_off, [FENCE_RUN_LOOK] = fence_look, [FENCE_RUN_ON] = fence_on};
+		[FENCE_RUN_OFF] = fence_off, [FENCE_RUN_CHECK] = fence_verify_off, [FENCE_RUN_ON] = fence_on};
 	struct fence_target target;
 	struct run *run;
 
@@ -106,7 +106,7 @@ void fence_runner_start(struct fence_runner *fr, const Gantry__Host *host, enum 
 	fr->n_open++;
 	uv_timer_init(fr->loop, &run->later);
 	run->later.data = run;
-	if (kind != FENCE_RUN_LOOK)
+	if (kind != FENCE_RUN_CHECK)
 		log_warning("switching host %s %s", host->name, kind == FENCE_RUN_ON ? "on" : "off");
 	target = (struct fence_target){.host = run->host->name,
 				       .watchdog = run->host->watchdog,
@@ -114,7 +114,7 @@ void fence_runner_start(struct fence_runner *fr, const Gantry__Host *host, enum 
 				       .n_devices = run->host->n_fence};
 	run->rc = runs[kind](fr->loop, &target, on_fenced, run, &run->fence, &run->err);
 	if (run->rc < 0)
-		uv_timer_start(&run->later, on_later, 0, 0);
+		uv_timer_start(&run->later, on_deferred_result, 0, 0);
 }
 
 void fence_runner_cancel_all(struct fence_runner *fr)

@@ -12,7 +12,7 @@ struct fence_runner;
 
 enum fence_run_kind {
 	FENCE_RUN_OFF,
-	FENCE_RUN_LOOK, /* only checks: fails unless the host is already off */
+	FENCE_RUN_CHECK, /* only checks: fails unless the host is already off */
 	FENCE_RUN_ON,
 };
 

@@ -9,12 +9,12 @@
 #include "lib/rpc/rpc_call.h"
 
 #define CONNECT_MS 3000
-#define ANSWER_MS 15000 /* of one host, which may have to wait for its log */
+#define REPLY_MS 15000 /* of one host, which may have to wait for its log */
 
 struct peer_call {
 	uv_loop_t *loop;
 	Gantry__Peer *peer;
-	Gantry__PeerAsk *ask;
+	Gantry__PeerRequest *request;
 	struct rpc_call *rpc;
 	size_t address, tried;
 	bool ended; /* no further address is tried */
@@ -27,8 +27,8 @@ static void call_address(struct peer_call *c);
 static void on_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct err *err)
 {
 	struct peer_call *c = data;
-	bool valid = reply && reply->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_SAID;
-	Gantry__PeerAnswer none = GANTRY__PEER_ANSWER__INIT;
+	bool valid = reply && reply->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_REPLY;
+	Gantry__PeerReply none = GANTRY__PEER_REPLY__INIT;
 	struct err reason = *err;
 
 	if (!valid && !c->ended && ++c->tried < c->peer->n_addresses) {
@@ -39,11 +39,11 @@ static void on_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct
 	if (reply && !valid)
 		err_set(&reason, EPROTO, "%s: %s", c->peer->addresses[c->address],
 			reply->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR ? reply->error->text : "invalid reply");
-	none.id = c->ask->id;
+	none.id = c->request->id;
 	none.state = PEER_STATE(UNREACHABLE);
 	none.reason = reason.text;
-	c->cb(c->data, valid ? reply->peer_said : &none, c->address);
-	gantry__peer_ask__free_unpacked(c->ask, NULL);
+	c->cb(c->data, valid ? reply->peer_reply : &none, c->address);
+	gantry__peer_request__free_unpacked(c->request, NULL);
 	gantry__peer__free_unpacked(c->peer, NULL);
 	free(c);
 }
@@ -53,31 +53,35 @@ static void call_address(struct peer_call *c)
 	struct rpc_call_options options = {.port = PORT_CTL,
 					   .fingerprint = c->peer->fingerprint,
 					   .connect_ms = CONNECT_MS,
-					   .timeout_ms = ANSWER_MS};
+					   .timeout_ms = REPLY_MS};
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlPeerCall body = GANTRY__CTL_PEER_CALL__INIT;
 
 	c->address %= c->peer->n_addresses;
 	options.address = c->peer->addresses[c->address];
 	body.secret = c->peer->secret;
-	body.ask = c->ask;
+	body.request = c->request;
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_PEER_CALL;
 	m.peer_call = &body;
 	c->rpc = rpc_call(c->loop, &options, &m, on_reply, c);
 }
 
-struct peer_call *peer_call_start(uv_loop_t *loop, const Gantry__Peer *peer, size_t address, const Gantry__PeerAsk *ask,
-				  peer_call_cb cb, void *data)
+struct peer_call *peer_call_start(uv_loop_t *loop, const Gantry__Peer *peer, size_t address,
+				  const Gantry__PeerRequest *request, peer_call_cb cb, void *data)
 {
 	struct peer_call *c = mem_alloc(sizeof(*c));
 
-	*c = (struct peer_call){
-		.loop = loop, .peer = pb_clone(peer), .ask = pb_clone(ask), .address = address, .cb = cb, .data = data};
+	*c = (struct peer_call){.loop = loop,
+				.peer = pb_clone(peer),
+				.request = pb_clone(request),
+				.address = address,
+				.cb = cb,
+				.data = data};
 	call_address(c);
 	return c;
 }
 
-void peer_call_end(struct peer_call *call)
+void peer_call_cancel(struct peer_call *call)
 {
 	call->ended = true;
 	rpc_call_cancel(call->rpc);

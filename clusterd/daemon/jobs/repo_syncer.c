@@ -5,17 +5,17 @@
 
 #include "lib/cluster/units.h"
 #include "clusterd/core/model/backups/backups_internal.h"
-#include "clusterd/daemon/jobs/keeper.h"
+#include "clusterd/daemon/jobs/controller.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 
-#define LOOK_MS 1000
+#define POLL_MS 1000
 #define RETRY_MS 600000 /* at least, between two attempts */
 
 struct sync_job {
-	struct repo_syncer *keeper;
+	struct repo_syncer *syncer;
 	struct sync_job *next;
 	struct backup_program *program; /* NULL: it has ended, which is being reported */
 	char *name, *into;
@@ -25,7 +25,7 @@ struct sync_job {
 };
 
 struct repo_syncer {
-	struct keeper keeper;
+	struct controller syncer;
 	struct sync_job *syncs;
 };
 
@@ -33,7 +33,7 @@ struct repo_syncer {
 
 static void sync_free(struct sync_job *c)
 {
-	struct sync_job **at = &c->keeper->syncs;
+	struct sync_job **at = &c->syncer->syncs;
 
 	while (*at != c)
 		at = &(*at)->next;
@@ -52,7 +52,7 @@ static void on_reported(void *data, const Gantry__CommandResult *result)
 }
 
 /* reason NULL: it is complete, and result says what was copied. */
-static void ended(struct sync_job *c, const char *reason, const char *result)
+static void finish_sync(struct sync_job *c, const char *reason, const char *result)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdRepositorySynced body = GANTRY__CMD_REPOSITORY_SYNCED__INIT;
@@ -74,10 +74,10 @@ static void ended(struct sync_job *c, const char *reason, const char *result)
 	body.task_id = c->progress.task_id;
 	body.reason = (char *)(reason ?: "");
 	body.result = (char *)(reason ? "" : result);
-	cluster_node_propose(c->keeper->keeper.node, &command, on_reported, c);
+	cluster_node_propose(c->syncer->syncer.node, &command, on_reported, c);
 }
 
-static void on_step(void *data, const Gantry__BackupStep *step)
+static void on_job_progress(void *data, const Gantry__BackupStep *step)
 {
 	struct sync_job *c = data;
 	Gantry__MigrationProgress *p = &c->progress;
@@ -85,21 +85,21 @@ static void on_step(void *data, const Gantry__BackupStep *step)
 	p->total_bytes = step->total_bytes;
 	p->transferred_bytes = step->done_bytes;
 	p->remaining_bytes = p->total_bytes - p->transferred_bytes;
-	p->elapsed_ms = uv_now(c->keeper->keeper.loop) - c->started_ms;
+	p->elapsed_ms = uv_now(c->syncer->syncer.loop) - c->started_ms;
 	p->throughput_bytes_per_s = p->elapsed_ms ? p->transferred_bytes * 1000 / p->elapsed_ms : 0;
 }
 
-static void on_end(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void on_job_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct sync_job *c = data;
-	struct keeper *k = &c->keeper->keeper;
+	struct controller *k = &c->syncer->syncer;
 	_cleanup_free_ char *stored = last ? units_format_bytes(last->stored_bytes) : NULL;
 	_cleanup_free_ char *result = last ? str_printf("%u backup%s copied to %s, which needed %s there", last->copied,
 							last->copied == 1 ? " was" : "s were", c->into, stored)
 					   : NULL;
 
-	ended(c, rc < 0 ? err->text : NULL, result);
-	keeper_job_ended(k);
+	finish_sync(c, rc < 0 ? err->text : NULL, result);
+	controller_job_ended(k);
 }
 
 /* The job borrows from the model. */
@@ -111,43 +111,43 @@ static bool fill_job(const struct model *m, const struct sync_job *c, Gantry__Ba
 	job->cluster_uuid = m->state->cluster_uuid;
 	job->plans = m->state->plans;
 	job->n_plans = m->state->n_plans;
-	job->zone_s = cluster_node_zone_s();
+	job->zone_s = cluster_node_utc_offset_s();
 	return job->repository && job->into;
 }
 
-static void start(struct repo_syncer *k, const char *name, const char *into, uint64_t task_id)
+static void start_sync(struct repo_syncer *k, const char *name, const char *into, uint64_t task_id)
 {
-	static const struct backup_program_callbacks callbacks = {.on_step = on_step, .on_end = on_end};
-	const struct model *m = cluster_node_model(k->keeper.node);
+	static const struct backup_program_callbacks callbacks = {.on_step = on_job_progress, .on_end = on_job_exit};
+	const struct model *m = cluster_node_model(k->syncer.node);
 	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;
 	struct sync_job *c = mem_alloc(sizeof(*c));
 	_cleanup_free_ char *run =
-		str_printf("%.36s sync %.60s", m->state->cluster_uuid, cluster_node_host(k->keeper.node));
+		str_printf("%.36s sync %.60s", m->state->cluster_uuid, cluster_node_host(k->syncer.node));
 	struct err err = {0};
 
-	*c = (struct sync_job){.keeper = k,
+	*c = (struct sync_job){.syncer = k,
 			       .next = k->syncs,
 			       .name = str_dup(name),
 			       .into = str_dup(into),
 			       .begun_ms = clock_wall_ms(),
-			       .started_ms = uv_now(k->keeper.loop),
+			       .started_ms = uv_now(k->syncer.loop),
 			       .progress = GANTRY__MIGRATION_PROGRESS__INIT};
 	c->progress.task_id = task_id;
 	c->progress.note = (char *)"copied";
 	k->syncs = c;
 	job.run = run;
 	if (!fill_job(m, c, &job))
-		ended(c, "there is no such repository", NULL);
-	else if (keeper_run(&k->keeper, &job, &callbacks, c, &c->program, &err) < 0)
-		ended(c, err.text, NULL);
+		finish_sync(c, "there is no such repository", NULL);
+	else if (controller_run_job(&k->syncer, &job, &callbacks, c, &c->program, &err) < 0)
+		finish_sync(c, err.text, NULL);
 }
 
-static void end(struct sync_job *c)
+static void cancel_sync(struct sync_job *c)
 {
 	if (!c->program || c->unwanted)
 		return;
 	c->unwanted = true;
-	backup_program_end(c->program);
+	backup_program_stop(c->program);
 }
 
 void repo_syncer_progress(const struct repo_syncer *k, Gantry__HostSoft *soft)
@@ -160,7 +160,7 @@ void repo_syncer_progress(const struct repo_syncer *k, Gantry__HostSoft *soft)
 /* ---- what is due ------------------------------------------------------------------ */
 
 /* The sync that a user has asked for takes the place of the one that was due. */
-static bool is_wanted(const struct model *m, const struct sync_job *c)
+static bool is_sync_wanted(const struct model *m, const struct sync_job *c)
 {
 	const Gantry__Task *task = model_repository_sync_task(m, c->name, c->into);
 	const Gantry__Repository *r = model_repository(m, c->name);
@@ -170,44 +170,44 @@ static bool is_wanted(const struct model *m, const struct sync_job *c)
 	return r && r->sync && strcmp(r->sync->into, c->into) == 0;
 }
 
-static bool is_due(const Gantry__RepositorySync *sync)
+static bool is_sync_due(const Gantry__RepositorySync *sync)
 {
 	uint64_t now = clock_wall_ms();
 
 	return sync->good_ms + sync->every_s * 1000ull <= now && sync->tried_ms + RETRY_MS <= now;
 }
 
-static void start_if_free(struct repo_syncer *k, const char *name, const char *into, uint64_t task_id)
+static void start_sync_if_idle(struct repo_syncer *k, const char *name, const char *into, uint64_t task_id)
 {
 	const struct sync_job *c = k->syncs;
 
 	while (c && (strcmp(c->name, name) != 0 || strcmp(c->into, into) != 0))
 		c = c->next;
 	/* A sync deletes what no plan keeps. */
-	if (!c && !model_backup_is_read(cluster_node_model(k->keeper.node), into, NULL, 0))
-		start(k, name, into, task_id);
+	if (!c && !model_backup_is_in_use(cluster_node_model(k->syncer.node), into, NULL, 0))
+		start_sync(k, name, into, task_id);
 }
 
 static void on_timer(uv_timer_t *timer)
 {
 	struct repo_syncer *k = timer->data;
-	const struct model *m = cluster_node_model(k->keeper.node);
+	const struct model *m = cluster_node_model(k->syncer.node);
 	const Gantry__ClusterModel *s = m->state;
-	bool leads = cluster_node_leads(k->keeper.node);
+	bool leads = cluster_node_is_leader(k->syncer.node);
 
 	/* A new leader makes its own syncs. */
 	for (struct sync_job *c = k->syncs; c; c = c->next)
-		if (!leads || !is_wanted(m, c))
-			end(c);
+		if (!leads || !is_sync_wanted(m, c))
+			cancel_sync(c);
 	for (size_t i = 0; leads && i < s->n_tasks; i++)
 		if (s->tasks[i]->kind == GANTRY__TASK_KIND__TASK_KIND_REPOSITORY_SYNC &&
 		    s->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
-			start_if_free(k, s->tasks[i]->repository, s->tasks[i]->into, s->tasks[i]->id);
+			start_sync_if_idle(k, s->tasks[i]->repository, s->tasks[i]->into, s->tasks[i]->id);
 	for (size_t i = 0; leads && i < s->n_repositories; i++) {
 		const Gantry__Repository *r = s->repositories[i];
 
-		if (r->sync && is_due(r->sync) && !model_repository_sync_task(m, r->name, r->sync->into))
-			start_if_free(k, r->name, r->sync->into, 0);
+		if (r->sync && is_sync_due(r->sync) && !model_repository_sync_task(m, r->name, r->sync->into))
+			start_sync_if_idle(k, r->name, r->sync->into, 0);
 	}
 }
 
@@ -215,15 +215,15 @@ struct repo_syncer *repo_syncer_new(uv_loop_t *loop, struct cluster_node *node)
 {
 	struct repo_syncer *k = mem_alloc(sizeof(*k));
 
-	keeper_start(&k->keeper, loop, node, LOOK_MS, on_timer);
+	controller_start(&k->syncer, loop, node, POLL_MS, on_timer);
 	return k;
 }
 
 void repo_syncer_close(struct repo_syncer *k, void (*on_closed)(void *data), void *data)
 {
-	keeper_close(&k->keeper, on_closed, data);
+	controller_close(&k->syncer, on_closed, data);
 	for (struct sync_job *c = k->syncs; c; c = c->next)
-		end(c);
+		cancel_sync(c);
 }
 
 void repo_syncer_free(struct repo_syncer *k)

@@ -7,26 +7,26 @@
 
 #include "lib/cluster/objective.h"
 #include "clusterd/core/model/backups/backups_internal.h"
-#include "clusterd/daemon/jobs/keeper.h"
+#include "clusterd/daemon/jobs/controller.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 
-#define LOOK_MS 1000
+#define POLL_MS 1000
 
 struct restore_tester {
-	struct keeper keeper;
+	struct controller controller;
 	struct backup_program *program; /* NULL: none runs */
 	char uuid[40];			/* of the domain whose backup is tested */
 	uint64_t begun_ms;		/* the last restore test that this host has taken up */
 	char repository[LIMIT_NAME_CHARS + 1];
 };
 
-static const struct model *model_of(const struct restore_tester *k)
+static const struct model *current_model(const struct restore_tester *k)
 {
-	return cluster_node_model(k->keeper.node);
+	return cluster_node_model(k->controller.node);
 }
 
-static void on_ended(void *data, const Gantry__CommandResult *result)
+static void on_test_ended(void *data, const Gantry__CommandResult *result)
 {
 	/* The restore test may have ended in another way, or under another leader. */
 	if (result->status != STATUS(OK))
@@ -34,7 +34,7 @@ static void on_ended(void *data, const Gantry__CommandResult *result)
 }
 
 /* again: the backup may be good. */
-static void end(struct restore_tester *k, const char *reason, bool again)
+static void end_restore_test(struct restore_tester *k, const char *reason, bool again)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdRestoreTestEnd body = GANTRY__CMD_RESTORE_TEST_END__INIT;
@@ -45,7 +45,7 @@ static void end(struct restore_tester *k, const char *reason, bool again)
 	body.begun_ms = k->begun_ms;
 	body.reason = (char *)reason;
 	body.again = again;
-	cluster_node_propose(k->keeper.node, &command, on_ended, NULL);
+	cluster_node_propose(k->controller.node, &command, on_test_ended, NULL);
 }
 
 /* ---- the restore ------------------------------------------------------------------- */
@@ -56,93 +56,95 @@ static void on_proposed(void *data, const Gantry__CommandResult *result)
 	/* Such as a pool that no longer exists. Other refusals come from the cluster's present state. */
 	bool lost = result->status == STATUS(NO_SUCH) || result->status == STATUS(BAD_DATA);
 
-	if (result->status != STATUS(OK) && !k->keeper.on_closed)
-		end(k, result->text, !lost);
+	if (result->status != STATUS(OK) && !k->controller.on_closed)
+		end_restore_test(k, result->text, !lost);
 }
 
-static void restore(struct restore_tester *k, const Gantry__Backup *b)
+static void propose_restore(struct restore_tester *k, const Gantry__Backup *b)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	uint8_t random[64];
 	struct err err = {0};
 
 	if (!b) {
-		end(k, "the repository did not show the backup", false);
+		end_restore_test(k, "the repository did not show the backup", false);
 	} else if (getrandom(random, sizeof(random), 0) != sizeof(random)) {
-		end(k, "the host has no random numbers for its UUID", true);
-	} else if (model_restore_test_plan(model_of(k), b, k->repository, random, &command.backup_restore, &err) < 0) {
-		end(k, err.text, false);
+		end_restore_test(k, "the host has no random numbers for its UUID", true);
+	} else if (model_restore_test_plan(current_model(k), b, k->repository, random, &command.backup_restore, &err) <
+		   0) {
+		end_restore_test(k, err.text, false);
 	} else {
 		command.body_case = GANTRY__COMMAND__BODY_BACKUP_RESTORE;
 		/* Only the leader of this epoch may test backups. */
-		command.epoch = model_of(k)->state->applied_epoch;
-		cluster_node_propose(k->keeper.node, &command, on_proposed, k);
+		command.epoch = current_model(k)->state->applied_epoch;
+		cluster_node_propose(k->controller.node, &command, on_proposed, k);
 		gantry__cmd_backup_restore__free_unpacked(command.backup_restore, NULL);
 	}
 }
 
 /* ---- the question -------------------------------------------------------------------- */
 
-static void on_end(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void on_job_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct restore_tester *k = data;
 
 	k->program = NULL;
-	if (!k->keeper.on_closed && rc < 0)
-		end(k, err->text, false);
-	else if (!k->keeper.on_closed)
-		restore(k, last->backup);
-	keeper_job_ended(&k->keeper);
+	if (!k->controller.on_closed && rc < 0)
+		end_restore_test(k, err->text, false);
+	else if (!k->controller.on_closed)
+		propose_restore(k, last->backup);
+	controller_job_ended(&k->controller);
 }
 
-static void ask(struct restore_tester *k, const Gantry__BackupRecord *r)
+static void query_backup(struct restore_tester *k, const Gantry__BackupRecord *r)
 {
-	static const struct backup_program_callbacks callbacks = {.on_end = on_end};
+	static const struct backup_program_callbacks callbacks = {.on_end = on_job_exit};
 	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;
 	Gantry__Backup backup = GANTRY__BACKUP__INIT;
 	struct err err = {0};
 
 	snprintf(k->repository, sizeof(k->repository), "%s", r->repository);
 	job.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW;
-	job.repository = model_repository(model_of(k), r->repository);
+	job.repository = model_repository(current_model(k), r->repository);
 	job.backup = &backup;
 	backup.domain_uuid = k->uuid;
 	backup.time_ms = r->good_ms;
 	if (!job.repository)
-		end(k, "its repository was removed", true);
-	else if (keeper_run(&k->keeper, &job, &callbacks, k, &k->program, &err) < 0)
-		end(k, err.text, true);
+		end_restore_test(k, "its repository was removed", true);
+	else if (controller_run_job(&k->controller, &job, &callbacks, k, &k->program, &err) < 0)
+		end_restore_test(k, err.text, true);
 }
 
 static void on_timer(uv_timer_t *timer)
 {
 	struct restore_tester *k = timer->data;
-	const Gantry__Domain *d = cluster_node_leads(k->keeper.node) ? model_domain_under_test(model_of(k)) : NULL;
+	const Gantry__Domain *d =
+		cluster_node_is_leader(k->controller.node) ? model_domain_under_test(current_model(k)) : NULL;
 	const Gantry__BackupRecord *r = d ? objective_newest_backup(d) : NULL;
 
-	if (k->program || !d || d->restore_test->begun_ms == k->begun_ms || model_restore_test_domain(model_of(k)))
+	if (k->program || !d || d->restore_test->begun_ms == k->begun_ms || model_restore_test_domain(current_model(k)))
 		return;
 	snprintf(k->uuid, sizeof(k->uuid), "%s", d->spec->uuid);
 	k->begun_ms = d->restore_test->begun_ms;
 	if (r)
-		ask(k, r);
+		query_backup(k, r);
 	else
-		end(k, "its backups were deleted", true);
+		end_restore_test(k, "its backups were deleted", true);
 }
 
 struct restore_tester *restore_tester_new(uv_loop_t *loop, struct cluster_node *node)
 {
 	struct restore_tester *k = mem_alloc(sizeof(*k));
 
-	keeper_start(&k->keeper, loop, node, LOOK_MS, on_timer);
+	controller_start(&k->controller, loop, node, POLL_MS, on_timer);
 	return k;
 }
 
 void restore_tester_close(struct restore_tester *k, void (*on_closed)(void *data), void *data)
 {
-	keeper_close(&k->keeper, on_closed, data);
+	controller_close(&k->controller, on_closed, data);
 	if (k->program)
-		backup_program_end(k->program);
+		backup_program_stop(k->program);
 }
 
 void restore_tester_free(struct restore_tester *k)

@@ -30,7 +30,7 @@ struct usage_store {
 	size_t n_reads, n_writes;
 	uv_work_t work;
 	uint64_t losses;
-	struct err trouble;
+	struct err error;
 	void (*on_closed)(void *data);
 	void *closed_data;
 
@@ -55,17 +55,17 @@ static int open_file(struct usage_store *store, struct err *err)
 	return usage_db_open(store->path, &store->db, err);
 }
 
-static int check_room(const struct usage_store *store, struct err *err)
+static int check_free_space(const struct usage_store *store, struct err *err)
 {
 	struct statvfs fs;
 
 	if (statvfs(store->path, &fs) < 0 || (uint64_t)fs.f_bavail * fs.f_frsize >= store->free_bytes)
 		return 0;
-	return err_set(err, ENOSPC, "less than %" PRIu64 " MiB are free on its disk: make room there",
+	return err_set(err, ENOSPC, "less than %" PRIu64 " MiB are free on its disk: free some space there",
 		       store->free_bytes >> 20);
 }
 
-static void set_aside(const struct usage_store *store, struct err *err)
+static void quarantine_db_file(const struct usage_store *store, struct err *err)
 {
 	_cleanup_free_ char *aside = str_printf("%s.damaged", store->path), *wal = str_printf("%s-wal", store->path);
 
@@ -74,14 +74,14 @@ static void set_aside(const struct usage_store *store, struct err *err)
 		err_prefix(err, 0, "it is damaged, and was moved to %s", aside);
 }
 
-static void work(uv_work_t *w)
+static void run_job(uv_work_t *w)
 {
 	struct usage_store *store = w->data;
 	struct queued *q = store->current;
 	uint64_t now_s = (uint64_t)time(NULL);
 
 	q->rc = store->db ? 0 : open_file(store, &q->err);
-	if (q->rc == 0 && q->job.kind != USAGE_JOB_READ && (q->rc = check_room(store, &q->err)) < 0)
+	if (q->rc == 0 && q->job.kind != USAGE_JOB_READ && (q->rc = check_free_space(store, &q->err)) < 0)
 		return;
 	if (q->rc == 0)
 		q->rc = q->job.run(q->job.data, store->db, now_s, &q->err);
@@ -96,7 +96,7 @@ static void work(uv_work_t *w)
 	q->lost = true;
 	usage_db_close(TAKE_PTR(store->db));
 	if (q->rc == -EBADMSG)
-		set_aside(store, &q->err);
+		quarantine_db_file(store, &q->err);
 }
 
 static void close_file(uv_work_t *w)
@@ -117,7 +117,7 @@ static void on_file_closed(uv_work_t *w, int status)
 	store->on_closed(store->closed_data);
 }
 
-static size_t *count_of(struct usage_store *store, enum usage_job_kind kind)
+static size_t *queued_job_count(struct usage_store *store, enum usage_job_kind kind)
 {
 	return kind == USAGE_JOB_READ ? &store->n_reads : &store->n_writes;
 }
@@ -128,24 +128,24 @@ static void note_result(struct usage_store *store, struct queued *q)
 		err_prefix(&q->err, q->rc, "%s", store->path);
 	if (q->job.kind == USAGE_JOB_READ && !q->lost)
 		return;
-	if (q->rc < 0 && strcmp(store->trouble.text, q->err.text) != 0)
+	if (q->rc < 0 && strcmp(store->error.text, q->err.text) != 0)
 		log_warning("usage history: %s", q->err.text);
 	store->losses += q->rc < 0;
-	store->trouble = q->err;
+	store->error = q->err;
 }
 
-static void on_worked(uv_work_t *w, int status);
+static void on_job_done(uv_work_t *w, int status);
 
-static void start_next(struct usage_store *store)
+static void start_next_job(struct usage_store *store)
 {
 	store->current = store->head;
 	if (store->head)
-		uv_queue_work(store->loop, &store->work, work, on_worked);
+		uv_queue_work(store->loop, &store->work, run_job, on_job_done);
 	else if (store->on_closed)
 		uv_queue_work(store->loop, &store->work, close_file, on_file_closed);
 }
 
-static void on_worked(uv_work_t *w, int status)
+static void on_job_done(uv_work_t *w, int status)
 {
 	struct usage_store *store = w->data;
 	struct queued *q = store->head;
@@ -153,29 +153,30 @@ static void on_worked(uv_work_t *w, int status)
 	store->head = q->next;
 	if (!store->head)
 		store->tail = &store->head;
-	--*count_of(store, q->job.kind);
+	--*queued_job_count(store, q->job.kind);
 	note_result(store, q);
-	start_next(store);
+	start_next_job(store);
 	q->job.done(q->job.data, q->rc, &q->err);
 	free(q);
 }
 
-bool usage_store_run(struct usage_store *store, const struct usage_job *job)
+bool usage_store_queue_job(struct usage_store *store, const struct usage_job *job)
 {
 	bool reads = job->kind == USAGE_JOB_READ;
 	struct queued *q;
 
-	if (store->on_closed || *count_of(store, job->kind) == (reads ? LIMIT_USAGE_QUESTIONS : LIMIT_USAGE_WRITES)) {
+	if (store->on_closed ||
+	    *queued_job_count(store, job->kind) == (reads ? LIMIT_USAGE_QUERIES : LIMIT_USAGE_WRITES)) {
 		store->losses += !reads;
 		return false;
 	}
-	++*count_of(store, job->kind);
+	++*queued_job_count(store, job->kind);
 	q = mem_alloc(sizeof(*q));
 	q->job = *job;
 	*store->tail = q;
 	store->tail = &q->next;
 	if (store->head == q)
-		start_next(store);
+		start_next_job(store);
 	return true;
 }
 
@@ -184,9 +185,9 @@ uint64_t usage_store_losses(const struct usage_store *store)
 	return store->losses;
 }
 
-const char *usage_store_trouble(const struct usage_store *store)
+const char *usage_store_error(const struct usage_store *store)
 {
-	return store->trouble.text;
+	return store->error.text;
 }
 
 struct usage_store *usage_store_new(uv_loop_t *loop, const char *path, uint64_t free_bytes)
@@ -206,7 +207,7 @@ void usage_store_close(struct usage_store *store, void (*on_closed)(void *data),
 	store->on_closed = on_closed;
 	store->closed_data = data;
 	if (!store->head)
-		start_next(store);
+		start_next_job(store);
 }
 
 void usage_store_free(struct usage_store *store)

@@ -31,11 +31,11 @@ struct usage_job {
 /* The file is opened by the first job. free_bytes: LIMIT_USAGE_FREE_BYTES. */
 struct usage_store *usage_store_new(uv_loop_t *loop, const char *path, uint64_t free_bytes);
 /* Queues a job. Returns false, and calls nothing, if too many wait or the store is closing. */
-bool usage_store_run(struct usage_store *store, const struct usage_job *job);
+bool usage_store_queue_job(struct usage_store *store, const struct usage_job *job);
 /* Returns a number that grows whenever measurements were lost. */
 uint64_t usage_store_losses(const struct usage_store *store);
 /* Returns why the last measurements were not stored, or "". */
-const char *usage_store_trouble(const struct usage_store *store);
+const char *usage_store_error(const struct usage_store *store);
 /* Completes the jobs, commits, and calls on_closed once. The store may be freed after that. */
 void usage_store_close(struct usage_store *store, void (*on_closed)(void *data), void *data);
 void usage_store_free(struct usage_store *store);

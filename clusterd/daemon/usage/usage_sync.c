@@ -16,7 +16,7 @@
 #define TICK_MS 1000
 #define REST_MS 50 /* after each part of a pull, which leaves the disk to the log */
 #define CONNECT_MS 5000
-#define ANSWER_MS 30000
+#define REPLY_MS 30000
 #define RETRY_MS 10000
 #define SECOND_MS 15000 /* until the second pull, for samples that were on their way during the first */
 #define REGULAR_MS 600000
@@ -34,13 +34,13 @@ struct pull {
 	uint64_t losses;  /* of the store at the start */
 	struct tls_context *tls;
 	struct rpc_conn *conn; /* NULL: closed */
-	enum { PULL_CONNECTS, PULL_WORKS, PULL_ASKED, PULL_RESTS } state;
+	enum { PULL_CONNECTS, PULL_WORKS, PULL_REQUESTED, PULL_RESTS } state;
 	bool ended, complete;
-	uint64_t asked_ms;
+	uint64_t requested_ms;
 	size_t tier;
 	uint64_t last_s; /* 0: the tier begins */
 	Gantry__CtlUsagePull *request;
-	Gantry__CtlMessage *answer;
+	Gantry__CtlMessage *reply;
 };
 
 struct usage_sync {
@@ -72,7 +72,7 @@ static Gantry__UsageSamples *batch_new(void)
 }
 
 /* Appends the samples to *to, which may be NULL. Takes ownership of batch. */
-static void gather(Gantry__UsageSamples **to, Gantry__UsageSamples *batch)
+static void append_samples(Gantry__UsageSamples **to, Gantry__UsageSamples *batch)
 {
 	*to = *to ?: batch_new();
 	for (size_t i = 0; i < batch->n_samples; i++)
@@ -81,14 +81,14 @@ static void gather(Gantry__UsageSamples **to, Gantry__UsageSamples *batch)
 	gantry__usage_samples__free_unpacked(batch, NULL);
 }
 
-static int add(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
+static int write_samples(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
 {
 	const Gantry__UsageSamples *batch = data;
 
 	return usage_db_add(db, batch->samples, batch->n_samples, err);
 }
 
-static void on_added(void *data, int rc, const struct err *err)
+static void on_samples_written(void *data, int rc, const struct err *err)
 {
 	gantry__usage_samples__free_unpacked(data, NULL);
 }
@@ -96,11 +96,12 @@ static void on_added(void *data, int rc, const struct err *err)
 /* Takes ownership of batch, which may be NULL. */
 static void store_batch(struct usage_sync *sync, Gantry__UsageSamples *batch)
 {
-	if (batch && !usage_store_run(sync->store, &(struct usage_job){USAGE_JOB_ADD, add, on_added, batch}))
+	if (batch && !usage_store_queue_job(
+			     sync->store, &(struct usage_job){USAGE_JOB_ADD, write_samples, on_samples_written, batch}))
 		gantry__usage_samples__free_unpacked(batch, NULL);
 }
 
-static void gossip(struct usage_sync *sync, const Gantry__UsageSamples *batch)
+static void gossip_samples(struct usage_sync *sync, const Gantry__UsageSamples *batch)
 {
 	struct buf packed = {0};
 
@@ -132,11 +133,11 @@ static void send_unsent(struct usage_sync *sync)
 		return;
 	part = *sync->unsent;
 	part.n_samples = part.n_samples < LIMIT_USAGE_MESSAGE ? part.n_samples : LIMIT_USAGE_MESSAGE;
-	gossip(sync, &part);
+	gossip_samples(sync, &part);
 	drop_oldest(sync->unsent, part.n_samples);
 }
 
-static void spread(struct usage_sync *sync, Gantry__UsageSample *const *samples, size_t n)
+static void publish_samples(struct usage_sync *sync, Gantry__UsageSample *const *samples, size_t n)
 {
 	const struct model *model = cluster_node_model(sync->node);
 	Gantry__UsageSamples *batch = batch_new();
@@ -152,25 +153,25 @@ static void spread(struct usage_sync *sync, Gantry__UsageSample *const *samples,
 						   samples[i]->time_s, &used));
 	}
 	if (is_worker(sync)) {
-		gather(&sync->unsent, batch);
+		append_samples(&sync->unsent, batch);
 		return;
 	}
-	gossip(sync, batch);
+	gossip_samples(sync, batch);
 	store_batch(sync, batch);
 }
 
-void usage_sync_measured(struct usage_sync *sync, const Gantry__UsageSamples *samples)
+void usage_sync_add_local(struct usage_sync *sync, const Gantry__UsageSamples *samples)
 {
 	if (sync->on_closed || !cluster_node_id(sync->node) || !*cluster_node_model(sync->node)->state->cluster_uuid)
 		return;
 	for (size_t at = 0; at < samples->n_samples; at += LIMIT_USAGE_MESSAGE) {
 		size_t left = samples->n_samples - at;
 
-		spread(sync, samples->samples + at, left < LIMIT_USAGE_MESSAGE ? left : LIMIT_USAGE_MESSAGE);
+		publish_samples(sync, samples->samples + at, left < LIMIT_USAGE_MESSAGE ? left : LIMIT_USAGE_MESSAGE);
 	}
 }
 
-void usage_sync_heard(struct usage_sync *sync, uint32_t sender, const uint8_t *data, size_t len)
+void usage_sync_on_gossip(struct usage_sync *sync, uint32_t sender, const uint8_t *data, size_t len)
 {
 	const Gantry__Host *host = model_host_by_node(cluster_node_model(sync->node), sender);
 	Gantry__UsageSamples *batch = sender == cluster_node_id(sync->node) || is_worker(sync)
@@ -181,8 +182,8 @@ void usage_sync_heard(struct usage_sync *sync, uint32_t sender, const uint8_t *d
 		store_batch(sync, batch);
 		return;
 	}
-	/* The store's queue has no room for a job from each worker. */
-	gather(&sync->gathered, batch);
+	/* The store's queue has no capacity for a job from each worker. */
+	append_samples(&sync->gathered, batch);
 	if (sync->gathered->n_samples >= LIMIT_USAGE_MESSAGE)
 		store_batch(sync, TAKE_PTR(sync->gathered));
 }
@@ -210,8 +211,8 @@ static void drop_messages(struct pull *p)
 {
 	if (p->request)
 		gantry__ctl_usage_pull__free_unpacked(TAKE_PTR(p->request), NULL);
-	if (p->answer)
-		gantry__ctl_message__free_unpacked(TAKE_PTR(p->answer), NULL);
+	if (p->reply)
+		gantry__ctl_message__free_unpacked(TAKE_PTR(p->reply), NULL);
 }
 
 /* Closes the connection. Called again when that is done, and when a job of the pull has ended. */
@@ -243,7 +244,7 @@ static void end_pull(struct usage_sync *sync)
 
 static void start_job(struct usage_sync *sync, const struct usage_job *job)
 {
-	if (usage_store_run(sync->store, job))
+	if (usage_store_queue_job(sync->store, job))
 		sync->pull.state = PULL_WORKS;
 	else
 		end_pull(sync);
@@ -259,12 +260,12 @@ static bool job_ended(struct usage_sync *sync, int rc)
 	return false;
 }
 
-static int describe(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
+static int compute_digests(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
 {
-	return usage_db_describe(db, ((struct usage_sync *)data)->pull.request, err);
+	return usage_db_add_digests(db, ((struct usage_sync *)data)->pull.request, err);
 }
 
-static void on_described(void *data, int rc, const struct err *err)
+static void on_digests_ready(void *data, int rc, const struct err *err)
 {
 	struct usage_sync *sync = data;
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
@@ -274,12 +275,12 @@ static void on_described(void *data, int rc, const struct err *err)
 	m.id = 1;
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_USAGE_PULL;
 	m.usage_pull = sync->pull.request;
-	sync->pull.state = PULL_ASKED;
-	sync->pull.asked_ms = uv_now(sync->loop);
+	sync->pull.state = PULL_REQUESTED;
+	sync->pull.requested_ms = uv_now(sync->loop);
 	rpc_send_message(sync->pull.conn, FRAME_CTL, &m.base);
 }
 
-static void ask_next(struct usage_sync *sync)
+static void request_next_range(struct usage_sync *sync)
 {
 	struct pull *p = &sync->pull;
 	const struct usage_tier *tier = &usage_tiers[p->tier];
@@ -290,13 +291,13 @@ static void ask_next(struct usage_sync *sync)
 	p->request->step_s = tier->step_s;
 	p->request->first_s = now_s > back_s ? now_s - back_s : 0;
 	p->request->last_s = p->last_s ? p->last_s : now_s;
-	start_job(sync, &(struct usage_job){USAGE_JOB_READ, describe, on_described, sync});
+	start_job(sync, &(struct usage_job){USAGE_JOB_READ, compute_digests, on_digests_ready, sync});
 }
 
-static int merge(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
+static int merge_samples(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
 {
 	const struct pull *p = &((struct usage_sync *)data)->pull;
-	const Gantry__CtlUsagePulled *got = p->answer->usage_pulled;
+	const Gantry__CtlUsagePulled *got = p->reply->usage_pulled;
 
 	return usage_db_merge(db, p->request->step_s, got->samples, got->n_samples, err);
 }
@@ -308,7 +309,7 @@ static void on_merged(void *data, int rc, const struct err *err)
 
 	if (!job_ended(sync, rc))
 		return;
-	p->last_s = p->answer->usage_pulled->last_s;
+	p->last_s = p->reply->usage_pulled->last_s;
 	p->tier += p->last_s == 0;
 	p->complete = p->tier == USAGE_TIERS;
 	if (p->complete)
@@ -322,7 +323,7 @@ static void on_open(struct rpc_conn *conn, void *data)
 	struct usage_sync *sync = data;
 
 	if (!sync->pull.ended)
-		ask_next(sync);
+		request_next_range(sync);
 }
 
 static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -331,9 +332,9 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	struct pull *p = &sync->pull;
 	Gantry__CtlMessage *m;
 
-	if (p->ended || p->state != PULL_ASKED)
+	if (p->ended || p->state != PULL_REQUESTED)
 		return;
-	m = p->answer = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
+	m = p->reply = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
 	if (!m || m->body_case != GANTRY__CTL_MESSAGE__BODY_USAGE_PULLED) {
 		/* A host that cannot read its file has no history. */
 		p->complete =
@@ -342,7 +343,7 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	} else if (m->usage_pulled->n_samples == 0) {
 		on_merged(sync, 0, NULL);
 	} else {
-		start_job(sync, &(struct usage_job){USAGE_JOB_MERGE, merge, on_merged, sync});
+		start_job(sync, &(struct usage_job){USAGE_JOB_MERGE, merge_samples, on_merged, sync});
 	}
 }
 
@@ -372,7 +373,7 @@ static void start_pull(struct usage_sync *sync, const Gantry__Host *host)
 
 /* ---- when to pull */
 
-static struct clog_status members_of(const struct usage_sync *sync)
+static struct clog_status current_members(const struct usage_sync *sync)
 {
 	struct clog_status st;
 
@@ -384,9 +385,9 @@ static struct clog_status members_of(const struct usage_sync *sync)
 }
 
 /* A member that was away comes back as a new peer. */
-void usage_sync_follow_members(struct usage_sync *sync)
+void usage_sync_update_members(struct usage_sync *sync)
 {
-	struct clog_status st = members_of(sync);
+	struct clog_status st = current_members(sync);
 	bool lost = sync->losses != usage_store_losses(sync->store);
 	uint64_t retry_ms = uv_now(sync->loop) + RETRY_MS;
 	struct peer peers[LIMIT_MEMBERS];
@@ -416,11 +417,12 @@ static void on_tick(uv_timer_t *timer)
 
 	send_unsent(sync);
 	store_batch(sync, TAKE_PTR(sync->gathered));
-	usage_sync_follow_members(sync);
-	if (p->node_id && (!find_peer(sync, p->node_id) || (p->state == PULL_ASKED && now - p->asked_ms > ANSWER_MS)))
+	usage_sync_update_members(sync);
+	if (p->node_id &&
+	    (!find_peer(sync, p->node_id) || (p->state == PULL_REQUESTED && now - p->requested_ms > REPLY_MS)))
 		end_pull(sync);
 	else if (p->node_id && p->state == PULL_RESTS && !p->ended)
-		ask_next(sync);
+		request_next_range(sync);
 	for (size_t i = 0; !p->node_id && i < sync->n_peers; i++) {
 		const Gantry__Host *host = model_host_by_node(cluster_node_model(sync->node), sync->peers[i].node_id);
 
@@ -429,13 +431,13 @@ static void on_tick(uv_timer_t *timer)
 	}
 }
 
-char *usage_sync_note(const struct usage_sync *sync)
+char *usage_sync_gap_reason(const struct usage_sync *sync)
 {
-	const char *host = cluster_node_host(sync->node), *trouble = usage_store_trouble(sync->store);
-	struct clog_status st = members_of(sync);
+	const char *host = cluster_node_host(sync->node), *error = usage_store_error(sync->store);
+	struct clog_status st = current_members(sync);
 
-	if (*trouble)
-		return str_printf("%s cannot store measurements; ask another host. %s", host, trouble);
+	if (*error)
+		return str_printf("%s cannot store measurements; ask another host. %s", host, error);
 	if (!node_is_current(cluster_node_core(sync->node)))
 		return str_printf("%s has no quorum, and lacks the newest measurements of other hosts", host);
 	for (size_t i = 0; i < st.n_members; i++) {

@@ -20,7 +20,7 @@
 	TABLE(name, BPF_MAP_TYPE_HASH, key_type, value_type, entries, BPF_F_NO_PREALLOC)
 
 TABLE(state, BPF_MAP_TYPE_ARRAY, __u32, __u64, 1, BPF_F_MMAPABLE);
-HASH(cards, struct filter_card_key, struct filter_card, 2 * LIMIT_DOMAINS);
+HASH(nics, struct filter_nic_key, struct filter_nic, 2 * LIMIT_DOMAINS);
 HASH(owned, struct filter_owned_key, __u8, 8 * LIMIT_DOMAINS);
 HASH(rules, struct filter_rule_key, struct filter_rule, 2 * LIMIT_FIREWALL_RULES);
 HASH(members, struct filter_member_key, __u8, 4 * LIMIT_FIREWALL_MEMBERS); /* in their group and FILTER_ANY_GROUP */
@@ -30,7 +30,7 @@ HASH(flows, struct filter_flow_key, __u64, 64 * LIMIT_FIREWALL_FLOWS);
 HASH(counters, struct filter_counter_key, __u64, 4 * LIMIT_DOMAINS);
 
 /* A connection as the rules see it, and what they say. Its first part is the key of its flow. */
-struct question {
+struct query {
 	struct filter_flow_key flow;
 	__u64 state;
 	__u32 now_s;
@@ -40,7 +40,7 @@ struct question {
 
 static __always_inline bool same_mac(const struct filter_mac *a, const struct filter_mac *b)
 {
-	return ((a->words[0] ^ b->words[0]) | (a->words[1] ^ b->words[1]) | (a->words[2] ^ b->words[2])) == 0;
+	return ((a->parts[0] ^ b->parts[0]) | (a->parts[1] ^ b->parts[1]) | (a->parts[2] ^ b->parts[2])) == 0;
 }
 
 static __always_inline __u32 ip_difference(const struct filter_ip *a, const struct filter_ip *b,
@@ -49,20 +49,20 @@ static __always_inline __u32 ip_difference(const struct filter_ip *a, const stru
 	__u32 bits = 0;
 
 	for (int i = 0; i < 4; i++)
-		bits |= (a->words[i] ^ b->words[i]) & (mask ? mask->words[i] : ~0u);
+		bits |= (a->parts[i] ^ b->parts[i]) & (mask ? mask->parts[i] : ~0u);
 	return bits;
 }
 
-static __always_inline const struct filter_card *card_of(const struct question *q)
+static __always_inline const struct filter_nic *lookup_nic(const struct query *q)
 {
-	const struct filter_card_key key = {FILTER_HALF(q->state, FILTER_CARDS), q->flow.ifindex};
+	const struct filter_nic_key key = {FILTER_HALF(q->state, FILTER_NICS), q->flow.ifindex};
 
-	return bpf_map_lookup_elem(&cards, &key);
+	return bpf_map_lookup_elem(&nics, &key);
 }
 
 /* Looks for the MAC address if there is one, otherwise for the IP address. */
-static __always_inline bool is_member(const struct question *q, __u16 group, const struct filter_mac *mac,
-				      const struct filter_ip *ip)
+static __always_inline bool is_group_member(const struct query *q, __u16 group, const struct filter_mac *mac,
+					    const struct filter_ip *ip)
 {
 	struct filter_member_key key = {FILTER_HALF(q->state, FILTER_MEMBERS), group, !ip, .ip = {{0}}};
 
@@ -75,19 +75,19 @@ static __always_inline bool is_member(const struct question *q, __u16 group, con
 
 /* ---- the rules ---- */
 
-static __always_inline bool peer_matches(const struct filter_rule *rule, const struct question *q)
+static __always_inline bool peer_matches(const struct filter_rule *rule, const struct query *q)
 {
 	if (rule->peer == FILTER_PEER_ANY)
 		return true;
 	if (rule->peer == FILTER_PEER_GROUP)
-		return is_member(q, rule->group, &q->flow.peer_mac, NULL) ||
-		       is_member(q, rule->group, NULL, &q->flow.peer);
+		return is_group_member(q, rule->group, &q->flow.peer_mac, NULL) ||
+		       is_group_member(q, rule->group, NULL, &q->flow.peer);
 	return is_ipv4(&q->flow.peer) == (rule->peer == FILTER_PEER_IPV4) &&
 	       ip_difference(&q->flow.peer, &rule->ip, &rule->mask) == 0;
 }
 
 /* Like the next function, returns 1 to end its loop. */
-static long try_rule(__u32 position, struct question *q)
+static long match_rule(__u32 position, struct query *q)
 {
 	const struct filter_rule_key key = {FILTER_HALF(q->state, FILTER_RULES), q->set, position};
 	const struct filter_rule *rule = bpf_map_lookup_elem(&rules, &key);
@@ -102,30 +102,30 @@ static long try_rule(__u32 position, struct question *q)
 	return 1;
 }
 
-static long try_set(__u32 position, struct question *q)
+static long match_rule_set(__u32 position, struct query *q)
 {
-	const struct filter_card *card = card_of(q);
+	const struct filter_nic *nic = lookup_nic(q);
 
-	if (!card)
+	if (!nic)
 		return 1;
-	q->set = card->sets[position % LIMIT_FIREWALL_SETS];
-	bpf_loop(LIMIT_FIREWALL_SET_RULES, try_rule, q, 0);
+	q->set = nic->sets[position % LIMIT_FIREWALL_SETS];
+	bpf_loop(LIMIT_FIREWALL_SET_RULES, match_rule, q, 0);
 	return q->rule_id != 0;
 }
 
 /* Returns whether the rules allow the connection, and sets q->rule_id. Global like parse_packet(). */
-__noinline int is_allowed(struct question *q)
+__noinline int is_allowed(struct query *q)
 {
-	const struct filter_card *card = q ? card_of(q) : NULL;
-	struct question search;
+	const struct filter_nic *nic = q ? lookup_nic(q) : NULL;
+	struct query search;
 
-	if (!card)
+	if (!nic)
 		return false;
 	q->rule_id = 0;
-	if (!card->closed[q->flow.direction & 1])
+	if (!nic->closed[q->flow.direction & 1])
 		return true;
 	search = *q; /* a loop takes its data only from the stack */
-	bpf_loop(card->n_sets, try_set, &search, 0);
+	bpf_loop(nic->n_sets, match_rule_set, &search, 0);
 	q->rule_id = search.rule_id;
 	return q->rule_id != 0;
 }
@@ -133,7 +133,7 @@ __noinline int is_allowed(struct question *q)
 /* ---- counters and flows ---- */
 
 /* Returns the new value, or the highest one if the table is full. */
-static __always_inline __u64 count(const struct question *q, enum filter_counter counter, __u32 which, __u64 more)
+static __always_inline __u64 add_to_counter(const struct query *q, enum filter_counter counter, __u32 which, __u64 more)
 {
 	const struct filter_counter_key key = {q->flow.ifindex, counter, which};
 	__u64 zero = 0, *value = bpf_map_lookup_elem(&counters, &key);
@@ -150,7 +150,7 @@ static __always_inline __u64 count(const struct question *q, enum filter_counter
 
 /* Adds `more` connections or refused frames to the flow; 0 only marks it as seen. A guest that scans ports fills only
  * its own share of the table. */
-__noinline int record(const struct question *q, enum filter_verdict verdict, __u64 more)
+__noinline int record(const struct query *q, enum filter_verdict verdict, __u64 more)
 {
 	const bool refused = verdict != FILTER_ALLOWED;
 	struct filter_flow_key key; /* Linux 6.1 takes a key only from the stack */
@@ -161,21 +161,21 @@ __noinline int record(const struct question *q, enum filter_verdict verdict, __u
 	key = q->flow;
 	key.verdict = verdict;
 	if (refused)
-		count(q, FILTER_COUNT_REFUSED, q->flow.direction, more);
+		add_to_counter(q, FILTER_COUNT_REFUSED, q->flow.direction, more);
 	else if (q->rule_id != 0 && more != 0)
-		count(q, FILTER_COUNT_RULE, q->rule_id, more);
+		add_to_counter(q, FILTER_COUNT_RULE, q->rule_id, more);
 	value = bpf_map_lookup_elem(&flows, &key);
 	if (value)
 		__sync_fetch_and_add(value, more);
-	else if (count(q, FILTER_COUNT_FLOWS, refused, 1) <= LIMIT_FIREWALL_FLOWS &&
+	else if (add_to_counter(q, FILTER_COUNT_FLOWS, refused, 1) <= LIMIT_FIREWALL_FLOWS &&
 		 bpf_map_update_elem(&flows, &key, &more, BPF_ANY) != 0)
-		count(q, FILTER_COUNT_FLOWS, refused, LIMIT_FIREWALL_FLOWS);
+		add_to_counter(q, FILTER_COUNT_FLOWS, refused, LIMIT_FIREWALL_FLOWS);
 	return 0;
 }
 
 /* ---- connections ---- */
 
-static __always_inline void key_of(const struct frame *f, __u32 ifindex, struct filter_connection_key *key)
+static __always_inline void connection_key(const struct frame *f, __u32 ifindex, struct filter_connection_key *key)
 {
 	const bool out = f->direction == FILTER_OUT;
 
@@ -186,16 +186,16 @@ static __always_inline void key_of(const struct frame *f, __u32 ifindex, struct 
 	key->peer_port = out ? f->destination_port : f->source_port;
 }
 
-static __always_inline void key_of_fragments(const struct frame *f, __u32 ifindex, struct filter_connection_key *key)
+static __always_inline void fragment_key(const struct frame *f, __u32 ifindex, struct filter_connection_key *key)
 {
-	key_of(f, ifindex, key);
+	connection_key(f, ifindex, key);
 	key->fragments = 1 + f->direction;
 	key->guest_port = f->fragment_id >> 16;
 	key->peer_port = f->fragment_id;
 	key->protocol = 0; /* in IPv6 only the first fragment tells it */
 }
 
-static __always_inline struct filter_connection *find(const struct filter_connection_key *key, __u32 now_s)
+static __always_inline struct filter_connection *lookup_connection(const struct filter_connection_key *key, __u32 now_s)
 {
 	struct filter_connection *c = bpf_map_lookup_elem(&FILTER_CONNECTIONS, key);
 
@@ -203,7 +203,8 @@ static __always_inline struct filter_connection *find(const struct filter_connec
 }
 
 /* Turns the question to the connection of this key, begun in this direction. */
-static __always_inline void ask_about(struct question *q, const struct filter_connection_key *key, __u8 direction)
+static __always_inline void set_query_connection(struct query *q, const struct filter_connection_key *key,
+						 __u8 direction)
 {
 	q->flow.direction = direction;
 	q->flow.protocol = key->protocol;
@@ -212,7 +213,8 @@ static __always_inline void ask_about(struct question *q, const struct filter_co
 }
 
 /* Returns whether the rules still allow the connection, with the MAC address that its peer has in this frame. */
-static __always_inline bool continues(struct filter_connection *c, const struct frame *f, struct question *q)
+static __always_inline bool is_connection_still_allowed(struct filter_connection *c, const struct frame *f,
+							struct query *q)
 {
 	const __u8 side = f->direction & 1;
 	bool lasts;
@@ -230,10 +232,10 @@ static __always_inline bool continues(struct filter_connection *c, const struct 
 		c->guest_generation = FILTER_GENERATION(q->state);
 	}
 	if (side != c->direction)
-		c->answered = true;
+		c->replied = true;
 	if (f->tcp_flags & TCP_FIN)
 		c->finished[side] = true;
-	lasts = f->protocol == IPPROTO_TCP && c->answered && !(f->tcp_flags & TCP_RST) &&
+	lasts = f->protocol == IPPROTO_TCP && c->replied && !(f->tcp_flags & TCP_RST) &&
 		!(c->finished[0] && c->finished[1]);
 	c->expires_s = q->now_s + (lasts ? FILTER_TCP_IDLE_S : OTHER_IDLE_S);
 	if (q->now_s - c->counted_s >= SEEN_AGAIN_S) {
@@ -243,18 +245,18 @@ static __always_inline bool continues(struct filter_connection *c, const struct 
 	return true;
 }
 
-/* The short way for most frames, with one look into a table: returns whether continues() has passed a frame with the
- * same addresses in this second and generation, and would change nothing now. */
-__noinline int is_routine(const struct frame *f, const struct question *q)
+/* The short way for most frames, with one look into a table: returns whether is_connection_still_allowed() has passed a
+ * frame with the same addresses in this second and generation, and would change nothing now. */
+__noinline int passes_fast_path(const struct frame *f, const struct query *q)
 {
 	struct filter_connection_key key;
 	const struct filter_connection *c;
 
 	if (!f || !q || f->kind != FRAME_TRACKED || f->fragmented || f->tcp_flags & (TCP_FIN | TCP_RST))
 		return false;
-	key_of(f, q->flow.ifindex, &key);
+	connection_key(f, q->flow.ifindex, &key);
 	c = bpf_map_lookup_elem(&FILTER_CONNECTIONS, &key);
-	if (!c || c->generation != FILTER_GENERATION(q->state) || !c->answered ||
+	if (!c || c->generation != FILTER_GENERATION(q->state) || !c->replied ||
 	    c->expires_s != q->now_s + (f->protocol == IPPROTO_TCP ? FILTER_TCP_IDLE_S : OTHER_IDLE_S))
 		return false;
 	if (f->direction == FILTER_IN)
@@ -263,7 +265,8 @@ __noinline int is_routine(const struct frame *f, const struct question *q)
 	       same_mac(&c->guest_mac, &f->from_mac);
 }
 
-static __always_inline void remember(const struct filter_connection_key *key, const struct question *q, __u32 idle_s)
+static __always_inline void track_connection(const struct filter_connection_key *key, const struct query *q,
+					     __u32 idle_s)
 {
 	const struct filter_connection c = {
 		.generation = FILTER_GENERATION(q->state),
@@ -278,45 +281,45 @@ static __always_inline void remember(const struct filter_connection_key *key, co
 
 /* For a TCP connection that is older than the firewall. Otherwise a server that may connect to anything would keep
  * such a connection from a forbidden client alive by sending to it. */
-static __always_inline bool looks_like_reply(const struct frame *f)
+static __always_inline bool is_probable_tcp_reply(const struct frame *f)
 {
 	return f->protocol == IPPROTO_TCP && f->kind != FRAME_OPENS && f->source_port < FIRST_EPHEMERAL_PORT &&
 	       f->destination_port >= FIRST_EPHEMERAL_PORT;
 }
 
 /* Like the next two functions, returns whether the frame passes. */
-__noinline int pass_packet(const struct frame *f, struct question *q)
+__noinline int filter_packet(const struct frame *f, struct query *q)
 {
 	struct filter_connection_key key;
 	struct filter_connection *c;
 
 	if (!f || !q)
 		return false;
-	key_of(f, q->flow.ifindex, &key);
-	c = f->kind == FRAME_TRACKED ? find(&key, q->now_s) : NULL;
+	connection_key(f, q->flow.ifindex, &key);
+	c = f->kind == FRAME_TRACKED ? lookup_connection(&key, q->now_s) : NULL;
 	if (c) {
-		ask_about(q, &key, c->direction);
-		if (continues(c, f, q))
+		set_query_connection(q, &key, c->direction);
+		if (is_connection_still_allowed(c, f, q))
 			return true;
 		if (f->protocol == IPPROTO_TCP) /* only a SYN begins it anew */
 			return false;
 	}
-	ask_about(q, &key, f->direction);
+	set_query_connection(q, &key, f->direction);
 	if (!is_allowed(q))
 		return false;
-	if (looks_like_reply(f)) {
-		ask_about(q, &key, !f->direction);
+	if (is_probable_tcp_reply(f)) {
+		set_query_connection(q, &key, !f->direction);
 		if (!is_allowed(q))
 			return false;
 	}
 	if (f->kind == FRAME_OPENS || !is_icmp(f->protocol))
-		remember(&key, q, OTHER_IDLE_S);
+		track_connection(&key, q, OTHER_IDLE_S);
 	record(q, FILTER_ALLOWED, 1);
 	return true;
 }
 
 /* An ICMP error passes if it goes to the sender of the packet that it quotes, and that belongs to a connection. */
-__noinline int pass_error(struct __sk_buff *skb, const struct frame *f, const struct question *q)
+__noinline int filter_icmp_error(struct __sk_buff *skb, const struct frame *f, const struct query *q)
 {
 	struct filter_connection_key key;
 	const struct filter_connection *c;
@@ -329,44 +332,44 @@ __noinline int pass_error(struct __sk_buff *skb, const struct frame *f, const st
 	if ((quoted.kind != FRAME_TRACKED && quoted.kind != FRAME_OPENS) ||
 	    ip_difference(&quoted.source, &f->destination, NULL) != 0)
 		return false;
-	key_of(&quoted, q->flow.ifindex, &key);
-	c = find(&key, q->now_s);
+	connection_key(&quoted, q->flow.ifindex, &key);
+	c = lookup_connection(&key, q->now_s);
 	return c && c->generation == FILTER_GENERATION(q->state);
 }
 
 /* Only the first fragment has the ports; the others follow it. */
-__noinline int pass_fragment(const struct frame *f, struct question *q)
+__noinline int filter_fragment(const struct frame *f, struct query *q)
 {
 	struct filter_connection_key key;
 	const struct filter_connection *c;
 
 	if (!f || !q)
 		return false;
-	key_of_fragments(f, q->flow.ifindex, &key);
+	fragment_key(f, q->flow.ifindex, &key);
 	if (f->kind != FRAME_FRAGMENT) {
-		remember(&key, q, FRAGMENTS_S);
+		track_connection(&key, q, FRAGMENTS_S);
 		return true;
 	}
-	c = find(&key, q->now_s);
+	c = lookup_connection(&key, q->now_s);
 	return (c && same_mac(&c->peer_macs[0], &q->flow.peer_mac)) || is_allowed(q);
 }
 
 /* ---- a frame ---- */
 
-static __always_inline bool is_foreign(const struct question *q, const struct filter_ip *ip)
+static __always_inline bool is_ip_of_other_nic(const struct query *q, const struct filter_ip *ip)
 {
 	const struct filter_owned_key key = {FILTER_HALF(q->state, FILTER_OWNED), q->flow.ifindex, *ip};
 
-	return !bpf_map_lookup_elem(&owned, &key) && is_member(q, FILTER_ANY_GROUP, NULL, ip);
+	return !bpf_map_lookup_elem(&owned, &key) && is_group_member(q, FILTER_ANY_GROUP, NULL, ip);
 }
 
-/* Returns whether the guest uses an address by which rules recognize another card, and puts it into the flow. */
-static __always_inline bool is_spoofed(const struct frame *f, const struct filter_card *card, struct question *q)
+/* Returns whether the guest uses an address by which rules recognize another NIC, and puts it into the flow. */
+static __always_inline bool is_spoofed(const struct frame *f, const struct filter_nic *nic, struct query *q)
 {
-	if (f->claims && is_foreign(q, &f->claimed))
+	if (f->claims && is_ip_of_other_nic(q, &f->claimed))
 		q->flow.peer = f->claimed;
-	else if ((f->is_ip && is_foreign(q, &f->source)) ||
-		 (!same_mac(&f->from_mac, &card->mac) && is_member(q, FILTER_ANY_GROUP, &f->from_mac, NULL)))
+	else if ((f->is_ip && is_ip_of_other_nic(q, &f->source)) ||
+		 (!same_mac(&f->from_mac, &nic->mac) && is_group_member(q, FILTER_ANY_GROUP, &f->from_mac, NULL)))
 		q->flow.peer = f->source;
 	else
 		return false;
@@ -374,31 +377,31 @@ static __always_inline bool is_spoofed(const struct frame *f, const struct filte
 	return true;
 }
 
-static __always_inline bool passes(struct __sk_buff *skb, const struct frame *f, const struct filter_card *card,
-				   struct question *q)
+static __always_inline bool is_frame_allowed(struct __sk_buff *skb, const struct frame *f, const struct filter_nic *nic,
+					     struct query *q)
 {
 	switch (f->kind) {
 	case FRAME_HIDDEN:
 		return false;
 	case FRAME_FOREIGN:
-		return !card->closed[f->direction & 1];
+		return !nic->closed[f->direction & 1];
 	case FRAME_BASIC:
 		return true;
 	case FRAME_FRAGMENT:
-		return pass_fragment(f, q);
+		return filter_fragment(f, q);
 	}
-	if (!(f->kind == FRAME_ERROR && pass_error(skb, f, q)) && !pass_packet(f, q))
+	if (!(f->kind == FRAME_ERROR && filter_icmp_error(skb, f, q)) && !filter_packet(f, q))
 		return false;
-	return !f->fragmented || pass_fragment(f, q);
+	return !f->fragmented || filter_fragment(f, q);
 }
 
-static __always_inline int filter(struct __sk_buff *skb, const __u8 direction)
+static __always_inline int filter_frame(struct __sk_buff *skb, const __u8 direction)
 {
 	const __u32 first = 0;
 	const volatile __u64 *current = bpf_map_lookup_elem(&state, &first);
-	struct question q = {.flow = {.ifindex = skb->ifindex, .direction = direction}};
+	struct query q = {.flow = {.ifindex = skb->ifindex, .direction = direction}};
 	struct frame f = {.direction = direction};
-	const struct filter_card *card;
+	const struct filter_nic *nic;
 	bool spoofed;
 
 	if (!current)
@@ -406,18 +409,18 @@ static __always_inline int filter(struct __sk_buff *skb, const __u8 direction)
 	q.state = *current;
 	q.now_s = bpf_ktime_get_coarse_ns() / 1000000000;
 	parse_frame(skb, &f);
-	if (is_routine(&f, &q))
+	if (passes_fast_path(&f, &q))
 		return TC_ACT_UNSPEC;
-	card = card_of(&q);
-	if (!card)
+	nic = lookup_nic(&q);
+	if (!nic)
 		return TC_ACT_SHOT;
 	q.flow.is_ip = f.is_ip;
 	q.flow.protocol = f.protocol;
 	q.flow.port = !f.is_ip ? f.ether_type : has_ports(f.protocol) ? f.destination_port : 0;
 	q.flow.peer = direction == FILTER_OUT ? f.destination : f.source;
 	q.flow.peer_mac = direction == FILTER_OUT ? f.to_mac : f.from_mac;
-	spoofed = direction == FILTER_OUT && is_spoofed(&f, card, &q);
-	if (spoofed || !passes(skb, &f, card, &q)) {
+	spoofed = direction == FILTER_OUT && is_spoofed(&f, nic, &q);
+	if (spoofed || !is_frame_allowed(skb, &f, nic, &q)) {
 		record(&q, spoofed ? FILTER_SPOOFED : FILTER_REFUSED, 1);
 		return TC_ACT_SHOT;
 	}
@@ -430,11 +433,11 @@ static __always_inline int filter(struct __sk_buff *skb, const __u8 direction)
 SEC("tc")
 int gantry_fw_in(struct __sk_buff *skb)
 {
-	return filter(skb, FILTER_IN);
+	return filter_frame(skb, FILTER_IN);
 }
 
 SEC("tc")
 int gantry_fw_out(struct __sk_buff *skb)
 {
-	return filter(skb, FILTER_OUT);
+	return filter_frame(skb, FILTER_OUT);
 }

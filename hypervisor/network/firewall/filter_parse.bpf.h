@@ -50,7 +50,7 @@ static __always_inline void set_ipv4(struct filter_ip *ip, __u32 address)
 
 static __always_inline bool is_ipv4(const struct filter_ip *ip)
 {
-	return (ip->words[0] | ip->words[1] | (ip->words[2] ^ bpf_htonl(0xffff))) == 0;
+	return (ip->parts[0] | ip->parts[1] | (ip->parts[2] ^ bpf_htonl(0xffff))) == 0;
 }
 
 static __always_inline bool has_ports(__u8 protocol)
@@ -63,7 +63,7 @@ static __always_inline bool is_icmp(__u8 protocol)
 	return protocol == IPPROTO_ICMP || protocol == IPPROTO_ICMPV6;
 }
 
-static __always_inline bool load(struct __sk_buff *skb, const struct frame *f, void *to, __u32 len)
+static __always_inline bool load_packet_bytes(struct __sk_buff *skb, const struct frame *f, void *to, __u32 len)
 {
 	return f->at + len <= f->end && bpf_skb_load_bytes(skb, f->at, to, len) == 0;
 }
@@ -81,7 +81,7 @@ static __always_inline enum frame_kind parse_ipv4(struct __sk_buff *skb, struct 
 {
 	struct iphdr ip;
 
-	if (!load(skb, f, &ip, sizeof(ip)))
+	if (!load_packet_bytes(skb, f, &ip, sizeof(ip)))
 		return FRAME_FOREIGN;
 	f->is_ip = true;
 	set_ipv4(&f->source, ip.saddr);
@@ -100,7 +100,7 @@ static __always_inline enum frame_kind parse_ipv6(struct __sk_buff *skb, struct 
 	struct ipv6hdr ip;
 	__u32 end;
 
-	if (!load(skb, f, &ip, sizeof(ip)))
+	if (!load_packet_bytes(skb, f, &ip, sizeof(ip)))
 		return FRAME_FOREIGN;
 	f->is_ip = true;
 	__builtin_memcpy(&f->source, &ip.saddr, sizeof(f->source));
@@ -121,7 +121,7 @@ static __always_inline enum frame_kind parse_ipv6(struct __sk_buff *skb, struct 
 		if (type != IPPROTO_HOPOPTS && type != IPPROTO_ROUTING && type != IPPROTO_DSTOPTS &&
 		    type != IPPROTO_FRAGMENT)
 			return FRAME_TRACKED;
-		if (!load(skb, f, &header, sizeof(header)))
+		if (!load_packet_bytes(skb, f, &header, sizeof(header)))
 			return FRAME_FOREIGN;
 		f->protocol = header.next;
 		f->at += type == IPPROTO_FRAGMENT ? 8 : (header.length + 1) * 8;
@@ -136,14 +136,14 @@ static __always_inline enum frame_kind parse_ipv6(struct __sk_buff *skb, struct 
 	return FRAME_HIDDEN;
 }
 
-static __always_inline enum frame_kind kind_of_icmp(__u8 type)
+static __always_inline enum frame_kind classify_icmp(__u8 type)
 {
 	if (type == 3 || type == 11 || type == 12) /* unreachable, time exceeded, parameter problem */
 		return FRAME_ERROR;
 	return type == 8 ? FRAME_OPENS : type == 0 ? FRAME_TRACKED : FRAME_SINGLE;
 }
 
-static __always_inline enum frame_kind kind_of_icmpv6(__u8 type, __u8 direction)
+static __always_inline enum frame_kind classify_icmpv6(__u8 type, __u8 direction)
 {
 	if (type >= 1 && type <= 4)
 		return FRAME_ERROR;
@@ -169,7 +169,7 @@ static __always_inline enum frame_kind parse_transport(struct __sk_buff *skb, st
 {
 	const bool v4 = is_ipv4(&f->source);
 	union {
-		__be16 words[4];
+		__be16 parts[4];
 		__u8 icmp_type;
 	} header;
 
@@ -177,20 +177,20 @@ static __always_inline enum frame_kind parse_transport(struct __sk_buff *skb, st
 		return FRAME_BASIC;
 	if (!has_ports(f->protocol) && f->protocol != (v4 ? IPPROTO_ICMP : IPPROTO_ICMPV6))
 		return FRAME_TRACKED;
-	if (!load(skb, f, &header, sizeof(header)))
+	if (!load_packet_bytes(skb, f, &header, sizeof(header)))
 		return FRAME_FOREIGN;
 	f->at += sizeof(header);
 	if (has_ports(f->protocol)) {
-		f->source_port = bpf_ntohs(header.words[0]);
-		f->destination_port = bpf_ntohs(header.words[1]);
+		f->source_port = bpf_ntohs(header.parts[0]);
+		f->destination_port = bpf_ntohs(header.parts[1]);
 		return f->protocol == IPPROTO_UDP && is_dhcp_client(f) ? FRAME_BASIC : FRAME_TRACKED;
 	}
-	f->source_port = f->destination_port = bpf_ntohs(header.words[2]);
+	f->source_port = f->destination_port = bpf_ntohs(header.parts[2]);
 	if (v4)
-		return kind_of_icmp(header.icmp_type);
+		return classify_icmp(header.icmp_type);
 	if (header.icmp_type == 136)
-		f->claims = load(skb, f, &f->claimed, sizeof(f->claimed));
-	return kind_of_icmpv6(header.icmp_type, f->direction);
+		f->claims = load_packet_bytes(skb, f, &f->claimed, sizeof(f->claimed));
+	return classify_icmpv6(header.icmp_type, f->direction);
 }
 
 /* Reads the packet at f->at, of the type f->ether_type, and sets f->kind. Not static: the kernel verifies a global
@@ -209,7 +209,7 @@ static __always_inline void parse_tcp_flags(struct __sk_buff *skb, struct frame 
 {
 	__u8 rest[6];
 
-	if (!load(skb, f, rest, sizeof(rest))) {
+	if (!load_packet_bytes(skb, f, rest, sizeof(rest))) {
 		f->kind = FRAME_FOREIGN;
 		return;
 	}
@@ -224,7 +224,7 @@ static __always_inline void parse_arp(struct __sk_buff *skb, struct frame *f)
 	__u32 sender = 0;
 
 	f->at += 14;
-	f->is_ip = load(skb, f, &sender, sizeof(sender));
+	f->is_ip = load_packet_bytes(skb, f, &sender, sizeof(sender));
 	set_ipv4(&f->source, sender);
 	f->kind = FRAME_BASIC;
 }
@@ -235,11 +235,11 @@ static __always_inline void parse_frame(struct __sk_buff *skb, struct frame *f)
 	__be16 type;
 
 	f->end = skb->len;
-	if (!load(skb, f, &f->to_mac, 2 * ETH_ALEN))
+	if (!load_packet_bytes(skb, f, &f->to_mac, 2 * ETH_ALEN))
 		return;
 	f->at = 2 * ETH_ALEN;
 	for (int tags = 0;; tags++) {
-		if (tags > MOST_VLAN_TAGS || !load(skb, f, &type, sizeof(type)))
+		if (tags > MOST_VLAN_TAGS || !load_packet_bytes(skb, f, &type, sizeof(type)))
 			return;
 		if (type != bpf_htons(ETH_P_8021Q) && type != bpf_htons(ETH_P_8021AD))
 			break;

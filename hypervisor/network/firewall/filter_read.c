@@ -23,7 +23,7 @@ struct reader {
 };
 
 /* False: there are no more rows, and the reader is freed. */
-static bool read_row(struct reader *r, void *key, void *value)
+static bool read_map_entry(struct reader *r, void *key, void *value)
 {
 	if (!r->begun) {
 		r->keys = mem_alloc(BATCH_ROWS * r->key_size);
@@ -51,7 +51,7 @@ static bool read_row(struct reader *r, void *key, void *value)
 	return true;
 }
 
-void port_filter_collect(struct port_filter *f, struct flow_log *log, uint64_t now_ms)
+void port_filter_collect_flows(struct port_filter *f, struct flow_log *log, uint64_t now_ms)
 {
 	struct filter_flow_key flow;
 	struct filter_counter_key counter;
@@ -61,13 +61,13 @@ void port_filter_collect(struct port_filter *f, struct flow_log *log, uint64_t n
 	const struct filter_tap *tap;
 
 	for (size_t i = 0; i < f->n_taps; i++)
-		flow_log_watch(log, f->taps[i].uuid, now_ms);
-	while (read_row(&flows, &flow, &count))
-		if ((tap = port_filter__tap(f, flow.ifindex)))
+		flow_log_track_domain(log, f->taps[i].uuid, now_ms);
+	while (read_map_entry(&flows, &flow, &count))
+		if ((tap = port_filter__find_tap(f, flow.ifindex)))
 			flow_log_add(log, tap->uuid, &flow, count, now_ms);
-	while (read_row(&counters, &counter, &count))
-		if ((tap = port_filter__tap(f, counter.ifindex)))
-			flow_log_count(log, tap->uuid, &counter, count, now_ms);
+	while (read_map_entry(&counters, &counter, &count))
+		if ((tap = port_filter__find_tap(f, counter.ifindex)))
+			flow_log_count_hits(log, tap->uuid, &counter, count, now_ms);
 	flow_log_trim(log, now_ms);
 }
 
@@ -79,7 +79,7 @@ static uint32_t now_s(void)
 	return (uint32_t)(clock_ns(CLOCK_MONOTONIC_COARSE) / 1000000000);
 }
 
-static uint32_t *ifindexes_of(char *const *taps, size_t n)
+static uint32_t *resolve_ifindexes(char *const *taps, size_t n)
 {
 	uint32_t *ifindexes = mem_alloc((n + 1) * sizeof(*ifindexes));
 
@@ -88,16 +88,17 @@ static uint32_t *ifindexes_of(char *const *taps, size_t n)
 	return ifindexes;
 }
 
-Gantry__MigrationConnections *port_filter_export(struct port_filter *f, char *const *taps, size_t n, size_t most)
+Gantry__MigrationConnections *port_filter_export_conntrack(struct port_filter *f, char *const *taps, size_t n,
+							   size_t most)
 {
 	Gantry__MigrationConnections *list = PB_NEW(Gantry__MigrationConnections, gantry__migration_connections__init);
-	_cleanup_free_ uint32_t *ifindexes = ifindexes_of(taps, n);
+	_cleanup_free_ uint32_t *ifindexes = resolve_ifindexes(taps, n);
 	struct filter_connection_key key;
 	struct filter_connection value;
 	struct reader reader = {f->connections, sizeof(key), sizeof(value)};
 	const uint32_t now = now_s();
 
-	while (read_row(&reader, &key, &value)) {
+	while (read_map_entry(&reader, &key, &value)) {
 		Gantry__MigrationConnection *c;
 		size_t nic = 0;
 
@@ -114,15 +115,16 @@ Gantry__MigrationConnections *port_filter_export(struct port_filter *f, char *co
 		c->peer_port = key.peer_port;
 		c->direction = value.direction;
 		c->left_s = value.expires_s - now;
-		c->answered = value.answered;
+		c->replied = value.replied;
 		PB_APPEND(list, connections, c);
 	}
 	return list;
 }
 
-void port_filter_import(struct port_filter *f, char *const *taps, size_t n, const Gantry__MigrationConnections *list)
+void port_filter_import_conntrack(struct port_filter *f, char *const *taps, size_t n,
+				  const Gantry__MigrationConnections *list)
 {
-	_cleanup_free_ uint32_t *ifindexes = ifindexes_of(taps, n);
+	_cleanup_free_ uint32_t *ifindexes = resolve_ifindexes(taps, n);
 	const uint32_t now = now_s();
 
 	for (size_t i = 0; i < list->n_connections; i++) {
@@ -132,7 +134,7 @@ void port_filter_import(struct port_filter *f, char *const *taps, size_t n, cons
 		const struct filter_connection value = {
 			.expires_s = now + (c->left_s < FILTER_TCP_IDLE_S ? c->left_s : FILTER_TCP_IDLE_S),
 			.direction = (int)c->direction == FILTER_OUT,
-			.answered = c->answered,
+			.replied = c->replied,
 		};
 
 		if (c->nic >= n || c->guest_ip.len != sizeof(key.guest) || c->peer_ip.len != sizeof(key.peer))
@@ -140,7 +142,7 @@ void port_filter_import(struct port_filter *f, char *const *taps, size_t n, cons
 		key.ifindex = ifindexes[c->nic];
 		memcpy(&key.guest, c->guest_ip.data, sizeof(key.guest));
 		memcpy(&key.peer, c->peer_ip.data, sizeof(key.peer));
-		/* It cannot fail for lack of room: an old connection is evicted. */
+		/* It cannot fail for lack of space: an old connection is evicted. */
 		(void)bpf_map_update_elem(f->connections, &key, &value, BPF_ANY);
 	}
 }

@@ -10,16 +10,16 @@
 enum { FILTER_IN, FILTER_OUT };
 
 struct filter_ip { /* IPv4 as ::ffff:a.b.c.d */
-	__u32 words[4];
+	__u32 parts[4];
 };
 
 struct filter_mac {
-	__u16 words[3];
+	__u16 parts[3];
 };
 
 /* ---- Written by the agent. Each of these tables has two halves, of which the program reads one. ---- */
 
-enum filter_table { FILTER_CARDS, FILTER_OWNED, FILTER_RULES, FILTER_MEMBERS, FILTER_TABLES };
+enum filter_table { FILTER_NICS, FILTER_OWNED, FILTER_RULES, FILTER_MEMBERS, FILTER_TABLES };
 
 /* The state is one word, so that one store changes all tables. Bit i is the half of table i in use. The bits above
  * count: they are odd while the agent writes the other halves. */
@@ -27,17 +27,17 @@ enum filter_table { FILTER_CARDS, FILTER_OWNED, FILTER_RULES, FILTER_MEMBERS, FI
 #define FILTER_STEP (1ull << FILTER_TABLES)
 #define FILTER_GENERATION(state) ((__u32)((state) / (2 * FILTER_STEP)))
 
-struct filter_card_key {
+struct filter_nic_key {
 	__u32 half, ifindex;
 };
-struct filter_card {
+struct filter_nic {
 	struct filter_mac mac;
 	__u8 closed[2]; /* by direction: only rules allow connections */
 	__u32 n_sets;
 	__u8 sets[LIMIT_FIREWALL_SETS];
 };
 
-/* An address in the ip= of a card. */
+/* An address in the ip= of a NIC. */
 struct filter_owned_key {
 	__u32 half, ifindex;
 	struct filter_ip ip;
@@ -94,7 +94,7 @@ struct filter_connection {
 	struct filter_mac peer_macs[2]; /* by direction: routers may differ */
 	struct filter_mac guest_mac;
 	__u8 direction;
-	__u8 answered;
+	__u8 replied;
 	__u8 finished[2]; /* by direction: TCP's FIN was seen */
 	__u16 padding;
 };

@@ -12,12 +12,13 @@
 #define PROTOCOL(x) GANTRY__FIREWALL_PROTOCOL__FIREWALL_PROTOCOL_##x
 
 _Static_assert((int)FILTER_OUT == (int)GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_OUT, "directions are the same");
-_Static_assert(LIMIT_FIREWALL_SETS <= 256, "filter_card.sets has a byte for each");
+_Static_assert(LIMIT_FIREWALL_SETS <= 256, "filter_nic.sets has a byte for each");
 
 static const __u8 present = 1;
 
-#define ADD_ROW(rows, key, value) add_row(rows, &(key), sizeof(key), &(value), sizeof(value))
-static void add_row(struct filter_rows *rows, const void *key, size_t key_size, const void *value, size_t value_size)
+#define ADD_ROW(rows, key, value) add_map_row(rows, &(key), sizeof(key), &(value), sizeof(value))
+static void add_map_row(struct filter_rows *rows, const void *key, size_t key_size, const void *value,
+			size_t value_size)
 {
 	buf_append(&rows->keys, key, key_size);
 	buf_append(&rows->values, value, value_size);
@@ -34,7 +35,7 @@ void filter_write__free(struct filter_rows *rows)
 /* ---- rules ---- */
 
 /* Groups are numbered from 1 on. */
-static int set_peer(struct filter_rule *row, const char *text, const Gantry__FirewallGoals *goals, struct err *err)
+static int set_rule_peer(struct filter_rule *row, const char *text, const Gantry__FirewallGoals *goals, struct err *err)
 {
 	struct firewall_peer peer;
 	int rc = firewall_peer_parse(text, &peer, err);
@@ -55,7 +56,7 @@ static int set_peer(struct filter_rule *row, const char *text, const Gantry__Fir
 	return row->group != 0 ? 0 : err_set(err, EINVAL, "the members of '%s' are missing", text);
 }
 
-static int add_set(struct filter_rows *rows, const Gantry__FirewallGoals *goals, size_t position, struct err *err)
+static int add_rule_set(struct filter_rows *rows, const Gantry__FirewallGoals *goals, size_t position, struct err *err)
 {
 	static const uint8_t numbers[] = {[PROTOCOL(TCP)] = IPPROTO_TCP,
 					  [PROTOCOL(UDP)] = IPPROTO_UDP,
@@ -73,7 +74,7 @@ static int add_set(struct filter_rows *rows, const Gantry__FirewallGoals *goals,
 
 		if (rc == 0 && rule->protocol == PROTOCOL(NONE))
 			continue;
-		if (rc < 0 || (rc = set_peer(&row, rule->peer, goals, err)) < 0)
+		if (rc < 0 || (rc = set_rule_peer(&row, rule->peer, goals, err)) < 0)
 			return err_prefix(err, rc, "rule set '%s'", set->name);
 		row.protocol = numbers[rule->protocol];
 		row.port_first = rule->port_first;
@@ -84,7 +85,7 @@ static int add_set(struct filter_rows *rows, const Gantry__FirewallGoals *goals,
 	return 0;
 }
 
-static void add_members(struct filter_rows *rows, size_t group, const ProtobufCBinaryData *addresses, bool is_mac)
+static void add_group_members(struct filter_rows *rows, size_t group, const ProtobufCBinaryData *addresses, bool is_mac)
 {
 	const size_t size = is_mac ? sizeof(struct filter_mac) : sizeof(struct filter_ip);
 
@@ -98,14 +99,14 @@ static void add_members(struct filter_rows *rows, size_t group, const ProtobufCB
 	}
 }
 
-/* ---- cards ---- */
+/* ---- NICs ---- */
 
 static int compare_domains(const void *a, const void *b)
 {
 	return strcmp((*(Gantry__FirewallDomain *const *)a)->uuid, (*(Gantry__FirewallDomain *const *)b)->uuid);
 }
 
-static void add_owned(struct filter_rows *rows, uint32_t ifindex, const char *addresses)
+static void add_owned_addresses(struct filter_rows *rows, uint32_t ifindex, const char *addresses)
 {
 	struct filter_owned_key key = {.ifindex = ifindex};
 
@@ -113,54 +114,54 @@ static void add_owned(struct filter_rows *rows, uint32_t ifindex, const char *ad
 		ADD_ROW(rows, key, present);
 }
 
-/* The card of a domain that the goals do not list gets no row, so that it can neither send nor receive. */
-static int add_cards(struct filter_rows *rows, const Gantry__FirewallGoals *goals, const struct filter_port *ports,
-		     const uint32_t *ifindexes, size_t n, struct err *err)
+/* The NIC of a domain that the goals do not list gets no row, so that it can neither send nor receive. */
+static int add_nics(struct filter_rows *rows, const Gantry__FirewallGoals *goals, const struct filter_port *ports,
+		    const uint32_t *ifindexes, size_t n, struct err *err)
 {
 	_cleanup_free_ Gantry__FirewallDomain **sorted = mem_alloc((goals->n_domains + 1) * sizeof(*sorted));
 	bool closes_out[LIMIT_FIREWALL_SETS];
 
 	for (size_t i = 0; i < goals->n_sets; i++)
-		closes_out[i] = firewall_closes((const Gantry__FirewallSet *const *)&goals->sets[i], 1,
-						(Gantry__FirewallDirection)FILTER_OUT);
+		closes_out[i] = firewall_is_default_deny((const Gantry__FirewallSet *const *)&goals->sets[i], 1,
+							 (Gantry__FirewallDirection)FILTER_OUT);
 	for (size_t i = 0; i < goals->n_domains; i++)
 		sorted[i] = goals->domains[i];
 	qsort(sorted, goals->n_domains, sizeof(*sorted), compare_domains);
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__FirewallDomain wanted = {.uuid = (char *)ports[i].uuid}, *name = &wanted;
 		Gantry__FirewallDomain **d = bsearch(&name, sorted, goals->n_domains, sizeof(*sorted), compare_domains);
-		const struct filter_card_key key = {.ifindex = ifindexes[i]};
-		struct filter_card card = {0};
+		const struct filter_nic_key key = {.ifindex = ifindexes[i]};
+		struct filter_nic nic = {0};
 
 		if (!d || key.ifindex == 0)
 			continue;
-		(void)firewall_mac_parse(ports[i].mac, (uint8_t *)&card.mac); /* without one it owns none */
-		for (; card.n_sets < (*d)->n_sets; card.n_sets++) {
-			const uint32_t set = (*d)->sets[card.n_sets];
+		(void)firewall_mac_parse(ports[i].mac, (uint8_t *)&nic.mac); /* without one it owns none */
+		for (; nic.n_sets < (*d)->n_sets; nic.n_sets++) {
+			const uint32_t set = (*d)->sets[nic.n_sets];
 
-			if (set >= goals->n_sets || card.n_sets >= goals->n_sets)
+			if (set >= goals->n_sets || nic.n_sets >= goals->n_sets)
 				return err_set(err, EINVAL, "a rule set of domain %s is missing", ports[i].uuid);
-			card.sets[card.n_sets] = set;
-			card.closed[FILTER_IN] = true;
-			card.closed[FILTER_OUT] |= closes_out[set];
+			nic.sets[nic.n_sets] = set;
+			nic.closed[FILTER_IN] = true;
+			nic.closed[FILTER_OUT] |= closes_out[set];
 		}
-		ADD_ROW(&rows[FILTER_CARDS], key, card);
-		add_owned(&rows[FILTER_OWNED], key.ifindex, ports[i].ip);
+		ADD_ROW(&rows[FILTER_NICS], key, nic);
+		add_owned_addresses(&rows[FILTER_OWNED], key.ifindex, ports[i].ip);
 	}
 	return 0;
 }
 
-static int translate(struct filter_rows *rows, const Gantry__FirewallGoals *goals, struct err *err)
+static int compile_firewall_rules(struct filter_rows *rows, const Gantry__FirewallGoals *goals, struct err *err)
 {
 	int rc = 0;
 
 	if (goals->n_sets > LIMIT_FIREWALL_SETS || goals->n_groups > LIMIT_FIREWALL_GROUPS)
 		return err_set(err, E2BIG, "the firewall has too many rule sets or peers");
 	for (size_t i = 0; rc == 0 && i < goals->n_sets; i++)
-		rc = add_set(&rows[FILTER_RULES], goals, i, err);
+		rc = add_rule_set(&rows[FILTER_RULES], goals, i, err);
 	for (size_t i = 0; rc == 0 && i < goals->n_groups; i++) {
-		add_members(&rows[FILTER_MEMBERS], i + 1, &goals->groups[i]->macs, true);
-		add_members(&rows[FILTER_MEMBERS], i + 1, &goals->groups[i]->ips, false);
+		add_group_members(&rows[FILTER_MEMBERS], i + 1, &goals->groups[i]->macs, true);
+		add_group_members(&rows[FILTER_MEMBERS], i + 1, &goals->groups[i]->ips, false);
 		if (rows[FILTER_MEMBERS].n > 2 * LIMIT_FIREWALL_MEMBERS)
 			rc = err_set(err, E2BIG,
 				     "the peers of the firewall's rules have more than %d addresses together: name "
@@ -172,7 +173,7 @@ static int translate(struct filter_rows *rows, const Gantry__FirewallGoals *goal
 
 /* ---- the kernel's tables ---- */
 
-static void set_half(struct filter_rows *rows, uint32_t half)
+static void set_row_buffer_index(struct filter_rows *rows, uint32_t half)
 {
 	for (size_t i = 0, size = rows->n ? rows->keys.len / rows->n : 0; i < rows->n; i++)
 		memcpy(rows->keys.data + i * size, &half, sizeof(half));
@@ -195,7 +196,7 @@ static void delete_rows(int table, struct filter_rows *rows)
 }
 
 /* Takes the rows over. */
-static int write_half(struct port_filter *f, enum filter_table table, uint32_t half, struct filter_rows *rows)
+static int write_map_buffer(struct port_filter *f, enum filter_table table, uint32_t half, struct filter_rows *rows)
 {
 	struct filter_rows *written = &f->written[table][half];
 	uint32_t n = rows->n;
@@ -203,11 +204,11 @@ static int write_half(struct port_filter *f, enum filter_table table, uint32_t h
 	delete_rows(f->tables[table], written);
 	*written = *rows;
 	*rows = (struct filter_rows){0};
-	set_half(written, half);
+	set_row_buffer_index(written, half);
 	return n ? bpf_map_update_batch(f->tables[table], written->keys.data, written->values.data, &n, NULL) : 0;
 }
 
-static int switch_to(struct port_filter *f, struct filter_rows *rows, struct err *err)
+static int swap_in_tables(struct port_filter *f, struct filter_rows *rows, struct err *err)
 {
 	const uint64_t writing = *f->state | FILTER_STEP;
 	uint64_t changed = 0;
@@ -216,12 +217,12 @@ static int switch_to(struct port_filter *f, struct filter_rows *rows, struct err
 		const uint32_t half = FILTER_HALF(writing, table);
 		int rc;
 
-		set_half(&rows[table], half);
+		set_row_buffer_index(&rows[table], half);
 		if (same_rows(&rows[table], &f->written[table][half]))
 			continue;
 		changed |= 1u << table;
 		__atomic_store_n(f->state, writing, __ATOMIC_SEQ_CST);
-		rc = write_half(f, table, !half, &rows[table]);
+		rc = write_map_buffer(f, table, !half, &rows[table]);
 		if (rc < 0)
 			return err_set(err, -rc, "the kernel refuses the firewall's rules: %s", strerror(-rc));
 	}
@@ -230,16 +231,16 @@ static int switch_to(struct port_filter *f, struct filter_rows *rows, struct err
 	return 0;
 }
 
-int filter_write__tables(struct port_filter *f, const Gantry__FirewallGoals *goals, const struct filter_port *ports,
-			 const uint32_t *ifindexes, size_t n, struct err *err)
+int filter_write__update_maps(struct port_filter *f, const Gantry__FirewallGoals *goals,
+			      const struct filter_port *ports, const uint32_t *ifindexes, size_t n, struct err *err)
 {
 	struct filter_rows rows[FILTER_TABLES] = {0};
-	int rc = translate(rows, goals, err);
+	int rc = compile_firewall_rules(rows, goals, err);
 
 	if (rc == 0)
-		rc = add_cards(rows, goals, ports, ifindexes, n, err);
+		rc = add_nics(rows, goals, ports, ifindexes, n, err);
 	if (rc == 0)
-		rc = switch_to(f, rows, err);
+		rc = swap_in_tables(f, rows, err);
 	for (size_t i = 0; i < FILTER_TABLES; i++)
 		filter_write__free(&rows[i]);
 	return rc;

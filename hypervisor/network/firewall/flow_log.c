@@ -12,7 +12,7 @@
 #define SEEN_MS (LIMIT_FIREWALL_SEEN_S * 1000ull)
 
 struct flow {
-	struct filter_flow_key key; /* without the ifindex: all cards of a domain count together */
+	struct filter_flow_key key; /* without the ifindex: all NICs of a domain count together */
 	uint64_t count, last_ms;
 	uint32_t rank; /* how many flows of its port are newer */
 };
@@ -30,7 +30,7 @@ struct rule_count {
 struct domain_flows {
 	char *uuid;
 	uint64_t since_ms, watched_ms;
-	uint64_t lost_ms; /* when a flow was last dropped for lack of room; 0: never */
+	uint64_t lost_ms; /* when a flow was last dropped for lack of space; 0: never */
 	uint64_t refused[2];
 	struct rule_count *rules;
 	size_t n_rules;
@@ -43,7 +43,7 @@ static bool is_recent(uint64_t then_ms, uint64_t now_ms)
 }
 
 /* Finds the domain, or adds it. */
-static struct domain_flows *domain_of(struct flow_log *log, const char *uuid, uint64_t now_ms)
+static struct domain_flows *find_or_add_domain(struct flow_log *log, const char *uuid, uint64_t now_ms)
 {
 	size_t low = 0, high = log->n;
 	struct domain_flows *d;
@@ -65,22 +65,22 @@ static struct domain_flows *domain_of(struct flow_log *log, const char *uuid, ui
 	return d;
 }
 
-void flow_log_watch(struct flow_log *log, const char *uuid, uint64_t now_ms)
+void flow_log_track_domain(struct flow_log *log, const char *uuid, uint64_t now_ms)
 {
-	domain_of(log, uuid, now_ms)->watched_ms = now_ms;
+	find_or_add_domain(log, uuid, now_ms)->watched_ms = now_ms;
 }
 
 void flow_log_add(struct flow_log *log, const char *uuid, const struct filter_flow_key *flow, uint64_t count,
 		  uint64_t now_ms)
 {
-	struct flow_list *list = &domain_of(log, uuid, now_ms)->lists[flow->verdict != FILTER_ALLOWED];
+	struct flow_list *list = &find_or_add_domain(log, uuid, now_ms)->lists[flow->verdict != FILTER_ALLOWED];
 
-	list->flows = mem_realloc(list->flows, mem_room(list->n + 1) * sizeof(*list->flows));
+	list->flows = mem_realloc(list->flows, mem_grow_array(list->n + 1) * sizeof(*list->flows));
 	list->flows[list->n] = (struct flow){.key = *flow, .count = count, .last_ms = now_ms};
 	list->flows[list->n++].key.ifindex = 0;
 }
 
-static void count_rule(struct domain_flows *d, uint32_t id, uint64_t connections)
+static void count_rule_hits(struct domain_flows *d, uint32_t id, uint64_t connections)
 {
 	size_t i = 0;
 
@@ -91,19 +91,19 @@ static void count_rule(struct domain_flows *d, uint32_t id, uint64_t connections
 		i--;
 	}
 	if (i == d->n_rules) {
-		d->rules = mem_realloc(d->rules, mem_room(++d->n_rules) * sizeof(*d->rules));
+		d->rules = mem_realloc(d->rules, mem_grow_array(++d->n_rules) * sizeof(*d->rules));
 		d->rules[i] = (struct rule_count){.id = id};
 	}
 	d->rules[i].connections += connections;
 }
 
-void flow_log_count(struct flow_log *log, const char *uuid, const struct filter_counter_key *counter, uint64_t count,
-		    uint64_t now_ms)
+void flow_log_count_hits(struct flow_log *log, const char *uuid, const struct filter_counter_key *counter,
+			 uint64_t count, uint64_t now_ms)
 {
-	struct domain_flows *d = domain_of(log, uuid, now_ms);
+	struct domain_flows *d = find_or_add_domain(log, uuid, now_ms);
 
 	if (counter->counter == FILTER_COUNT_RULE)
-		count_rule(d, counter->which, count);
+		count_rule_hits(d, counter->which, count);
 	else if (counter->counter == FILTER_COUNT_REFUSED)
 		d->refused[counter->which == FILTER_OUT] += count;
 	else if (count > LIMIT_FIREWALL_FLOWS)
@@ -123,27 +123,27 @@ static int compare_ports(const struct flow *a, const struct flow *b)
 	return memcmp(&a->key, &b->key, offsetof(struct filter_flow_key, peer_mac));
 }
 
-static int newest_first(const struct flow *a, const struct flow *b)
+static int compare_newest_first(const struct flow *a, const struct flow *b)
 {
 	return a->last_ms != b->last_ms ? (a->last_ms > b->last_ms ? -1 : 1) : compare_keys(a, b);
 }
 
-static int by_port_and_age(const void *a, const void *b)
+static int compare_by_port_and_age(const void *a, const void *b)
 {
 	const int order = compare_ports(a, b);
 
-	return order != 0 ? order : newest_first(a, b);
+	return order != 0 ? order : compare_newest_first(a, b);
 }
 
-static int by_rank(const void *a, const void *b)
+static int compare_by_rank(const void *a, const void *b)
 {
 	const struct flow *x = a, *y = b;
 
-	return x->rank != y->rank ? (x->rank < y->rank ? -1 : 1) : newest_first(x, y);
+	return x->rank != y->rank ? (x->rank < y->rank ? -1 : 1) : compare_newest_first(x, y);
 }
 
-/* Returns whether flows were dropped for lack of room. */
-static bool trim(struct flow_list *list, uint64_t now_ms)
+/* Returns whether flows were dropped for lack of space. */
+static bool trim_flows(struct flow_list *list, uint64_t now_ms)
 {
 	struct flow *flows = list->flows;
 	size_t n = 0;
@@ -164,10 +164,10 @@ static bool trim(struct flow_list *list, uint64_t now_ms)
 	list->n = list->n_trimmed = n < LIMIT_FIREWALL_FLOWS ? n : LIMIT_FIREWALL_FLOWS;
 	if (n == list->n)
 		return false;
-	qsort(flows, n, sizeof(*flows), by_port_and_age);
+	qsort(flows, n, sizeof(*flows), compare_by_port_and_age);
 	for (size_t i = 0; i < n; i++)
 		flows[i].rank = i > 0 && compare_ports(&flows[i - 1], &flows[i]) == 0 ? flows[i - 1].rank + 1 : 0;
-	qsort(flows, n, sizeof(*flows), by_rank);
+	qsort(flows, n, sizeof(*flows), compare_by_rank);
 	return true;
 }
 
@@ -186,7 +186,7 @@ void flow_log_trim(struct flow_log *log, uint64_t now_ms)
 		struct domain_flows *d = log->domains[i];
 
 		for (size_t k = 0; k < 2; k++)
-			if (trim(&d->lists[k], now_ms))
+			if (trim_flows(&d->lists[k], now_ms))
 				d->lost_ms = now_ms;
 		if (is_recent(d->watched_ms, now_ms))
 			continue;
@@ -205,7 +205,7 @@ void flow_log_free(struct flow_log *log)
 
 /* ---- answers ---- */
 
-static Gantry__FirewallFlow *show_flow(const struct flow *flow)
+static Gantry__FirewallFlow *flow_to_message(const struct flow *flow)
 {
 	Gantry__FirewallFlow *shown = PB_NEW(Gantry__FirewallFlow, gantry__firewall_flow__init);
 	const struct filter_flow_key *key = &flow->key;
@@ -218,7 +218,7 @@ static Gantry__FirewallFlow *show_flow(const struct flow *flow)
 	shown->port = key->port;
 	if (key->is_ip)
 		pb_set_string(&shown->peer_ip,
-			      inet_ntop(v4 ? AF_INET : AF_INET6, &key->peer.words[v4 ? 3 : 0], ip, sizeof(ip)));
+			      inet_ntop(v4 ? AF_INET : AF_INET6, &key->peer.parts[v4 ? 3 : 0], ip, sizeof(ip)));
 	snprintf(mac_text, sizeof(mac_text), "%02x:%02x:%02x:%02x:%02x:%02x", mac[0], mac[1], mac[2], mac[3], mac[4],
 		 mac[5]);
 	pb_set_string(&shown->peer_mac, mac_text);
@@ -229,7 +229,8 @@ static Gantry__FirewallFlow *show_flow(const struct flow *flow)
 	return shown;
 }
 
-static Gantry__FirewallSeen *show_domain(const struct domain_flows *d, const Gantry__FirewallAsk *ask, uint64_t now_ms)
+static Gantry__FirewallSeen *domain_flows_to_message(const struct domain_flows *d,
+						     const Gantry__FirewallRequest *request, uint64_t now_ms)
 {
 	Gantry__FirewallSeen *seen = PB_NEW(Gantry__FirewallSeen, gantry__firewall_seen__init);
 
@@ -245,13 +246,14 @@ static Gantry__FirewallSeen *show_domain(const struct domain_flows *d, const Gan
 		counter->connections = d->rules[i].connections;
 		PB_APPEND(seen, counters, counter);
 	}
-	for (size_t k = ask->refused_only; ask->flows && k < 2; k++)
+	for (size_t k = request->refused_only; request->flows && k < 2; k++)
 		for (size_t i = 0; i < d->lists[k].n; i++)
-			PB_APPEND(seen, flows, show_flow(&d->lists[k].flows[i]));
+			PB_APPEND(seen, flows, flow_to_message(&d->lists[k].flows[i]));
 	return seen;
 }
 
-Gantry__FirewallFacts *flow_log_answer(const struct flow_log *log, const Gantry__FirewallAsk *ask, uint64_t now_ms)
+Gantry__FirewallFacts *flow_log_query(const struct flow_log *log, const Gantry__FirewallRequest *request,
+				      uint64_t now_ms)
 {
 	Gantry__FirewallFacts *facts = PB_NEW(Gantry__FirewallFacts, gantry__firewall_facts__init);
 	size_t items = 0;
@@ -260,14 +262,14 @@ Gantry__FirewallFacts *flow_log_answer(const struct flow_log *log, const Gantry_
 		const struct domain_flows *d = log->domains[i];
 		Gantry__FirewallSeen *seen;
 
-		if (strcmp(d->uuid, ask->after) <= 0 ||
-		    (ask->n_uuids != 0 && !pb_string_among(ask->uuids, ask->n_uuids, d->uuid)))
+		if (strcmp(d->uuid, request->after) <= 0 ||
+		    (request->n_uuids != 0 && !pb_strings_contain(request->uuids, request->n_uuids, d->uuid)))
 			continue;
 		if (items >= LIMIT_FIREWALL_PAGE_FLOWS) {
 			pb_set_string(&facts->last, facts->domains[facts->n_domains - 1]->uuid);
 			break;
 		}
-		seen = show_domain(d, ask, now_ms);
+		seen = domain_flows_to_message(d, request, now_ms);
 		items += 1 + seen->n_counters + seen->n_flows;
 		PB_APPEND(facts, domains, seen);
 	}

@@ -15,14 +15,15 @@ struct flow_log {
 };
 
 /* Notes that the firewall watches the domain now. A domain is forgotten LIMIT_FIREWALL_SEEN_S after the last call. */
-void flow_log_watch(struct flow_log *log, const char *uuid, uint64_t now_ms);
+void flow_log_track_domain(struct flow_log *log, const char *uuid, uint64_t now_ms);
 void flow_log_add(struct flow_log *log, const char *uuid, const struct filter_flow_key *flow, uint64_t count,
 		  uint64_t now_ms);
-void flow_log_count(struct flow_log *log, const char *uuid, const struct filter_counter_key *counter, uint64_t count,
-		    uint64_t now_ms);
+void flow_log_count_hits(struct flow_log *log, const char *uuid, const struct filter_counter_key *counter,
+			 uint64_t count, uint64_t now_ms);
 /* Ends a series of the calls above: merges equal flows, and drops what is too old or too much. The ports with the most
  * flows lose their oldest ones, so that a busy port does not hide a quiet one. */
 void flow_log_trim(struct flow_log *log, uint64_t now_ms);
 /* Returns one page of the answer. Owner: caller. */
-Gantry__FirewallFacts *flow_log_answer(const struct flow_log *log, const Gantry__FirewallAsk *ask, uint64_t now_ms);
+Gantry__FirewallFacts *flow_log_query(const struct flow_log *log, const Gantry__FirewallRequest *request,
+				      uint64_t now_ms);
 void flow_log_free(struct flow_log *log);

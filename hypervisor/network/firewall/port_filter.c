@@ -23,7 +23,7 @@ extern const size_t filter_program_bytes;
 #define TC_HANDLE 0x6766
 
 /* What a tap sends goes to the guest. */
-static struct bpf_tc_hook hook_of(uint32_t ifindex, int direction)
+static struct bpf_tc_hook tc_hook_for_tap(uint32_t ifindex, int direction)
 {
 	return (struct bpf_tc_hook){.sz = sizeof(struct bpf_tc_hook),
 				    .ifindex = (int)ifindex,
@@ -31,17 +31,17 @@ static struct bpf_tc_hook hook_of(uint32_t ifindex, int direction)
 }
 
 /* Returns the ID of the program at the tap; 0: there is none. */
-static uint32_t program_at(uint32_t ifindex, int direction)
+static uint32_t attached_program_id(uint32_t ifindex, int direction)
 {
-	const struct bpf_tc_hook hook = hook_of(ifindex, direction);
+	const struct bpf_tc_hook hook = tc_hook_for_tap(ifindex, direction);
 	LIBBPF_OPTS(bpf_tc_opts, place, .handle = TC_HANDLE, .priority = TC_PRIORITY);
 
 	return ifindex != 0 && bpf_tc_query(&hook, &place) == 0 ? place.prog_id : 0;
 }
 
-static int attach(const struct port_filter *f, struct filter_tap *tap, struct err *err)
+static int attach_bpf_program(const struct port_filter *f, struct filter_tap *tap, struct err *err)
 {
-	struct bpf_tc_hook hook = hook_of(tap->ifindex, FILTER_IN);
+	struct bpf_tc_hook hook = tc_hook_for_tap(tap->ifindex, FILTER_IN);
 	int rc = bpf_tc_hook_create(&hook);
 	char name[IF_NAMESIZE];
 
@@ -50,11 +50,11 @@ static int attach(const struct port_filter *f, struct filter_tap *tap, struct er
 		LIBBPF_OPTS(bpf_tc_opts, place, .handle = TC_HANDLE, .priority = TC_PRIORITY,
 			    .prog_fd = f->programs[direction], .flags = BPF_TC_F_REPLACE);
 
-		hook = hook_of(tap->ifindex, direction);
+		hook = tc_hook_for_tap(tap->ifindex, direction);
 		rc = bpf_tc_attach(&hook, &place);
 	}
 	/* The qdisc "ingress" takes both programs for the same direction, so that the second replaces the first. */
-	if (rc == 0 && program_at(tap->ifindex, FILTER_IN) != f->program_ids[FILTER_IN])
+	if (rc == 0 && attached_program_id(tap->ifindex, FILTER_IN) != f->program_ids[FILTER_IN])
 		rc = -EBUSY;
 	tap->attached = rc == 0;
 	if (rc == 0 || !if_indextoname(tap->ifindex, name))
@@ -70,7 +70,7 @@ void port_filter_remove(const struct filter_port *ports, size_t n)
 		const uint32_t ifindex = if_nametoindex(ports[i].ifname);
 
 		for (int direction = FILTER_IN; ifindex != 0 && direction <= FILTER_OUT; direction++) {
-			const struct bpf_tc_hook hook = hook_of(ifindex, direction);
+			const struct bpf_tc_hook hook = tc_hook_for_tap(ifindex, direction);
 			LIBBPF_OPTS(bpf_tc_opts, place, .handle = TC_HANDLE, .priority = TC_PRIORITY);
 
 			(void)bpf_tc_detach(&hook, &place); /* fails if there is none */
@@ -81,7 +81,7 @@ void port_filter_remove(const struct filter_port *ports, size_t n)
 /* ---- loading ---- */
 
 /* Returns a descriptor of the program's table of connections, or -1 if it has none that fits. */
-static int connections_of(uint32_t program_id, const struct bpf_map *wanted)
+static int open_conntrack_map(uint32_t program_id, const struct bpf_map *wanted)
 {
 	uint32_t ids[16], size = sizeof(struct bpf_prog_info);
 	struct bpf_prog_info program = {.nr_map_ids = ARRAY_SIZE(ids), .map_ids = (uintptr_t)ids};
@@ -104,15 +104,15 @@ static int connections_of(uint32_t program_id, const struct bpf_map *wanted)
 	return -1;
 }
 
-static int take_connections_over(struct port_filter *f, const struct filter_port *ports, size_t n)
+static int reuse_conntrack_map(struct port_filter *f, const struct filter_port *ports, size_t n)
 {
 	struct bpf_map *map = bpf_object__find_map_by_name(f->object, TEXT_OF(FILTER_CONNECTIONS));
 	uint32_t id = 0;
 	int fd, rc;
 
 	for (size_t i = 0; i < n && id == 0; i++)
-		id = program_at(if_nametoindex(ports[i].ifname), FILTER_IN);
-	fd = id != 0 ? connections_of(id, map) : -1;
+		id = attached_program_id(if_nametoindex(ports[i].ifname), FILTER_IN);
+	fd = id != 0 ? open_conntrack_map(id, map) : -1;
 	if (fd < 0)
 		return 0;
 	rc = bpf_map__reuse_fd(map, fd);
@@ -120,7 +120,7 @@ static int take_connections_over(struct port_filter *f, const struct filter_port
 	return rc;
 }
 
-static int find_programs(struct port_filter *f)
+static int find_bpf_programs(struct port_filter *f)
 {
 	static const char *const names[] = {[FILTER_IN] = "gantry_fw_in", [FILTER_OUT] = "gantry_fw_out"};
 	int rc = 0;
@@ -136,9 +136,9 @@ static int find_programs(struct port_filter *f)
 	return rc;
 }
 
-static int find_tables(struct port_filter *f)
+static int find_bpf_maps(struct port_filter *f)
 {
-	static const char *const names[FILTER_TABLES] = {[FILTER_CARDS] = "cards",
+	static const char *const names[FILTER_TABLES] = {[FILTER_NICS] = "nics",
 							 [FILTER_OWNED] = "owned",
 							 [FILTER_RULES] = "rules",
 							 [FILTER_MEMBERS] = "members"};
@@ -166,13 +166,13 @@ int port_filter_new(const struct filter_port *ports, size_t n, struct port_filte
 
 	libbpf_set_print(NULL);
 	f->object = bpf_object__open_mem(filter_program, filter_program_bytes, NULL);
-	rc = f->object ? take_connections_over(f, ports, n) : -errno;
+	rc = f->object ? reuse_conntrack_map(f, ports, n) : -errno;
 	if (rc == 0)
 		rc = bpf_object__load(f->object);
 	if (rc == 0)
-		rc = find_programs(f);
+		rc = find_bpf_programs(f);
 	if (rc == 0)
-		rc = find_tables(f);
+		rc = find_bpf_maps(f);
 	if (rc == 0) {
 		*ret = f;
 		return 0;
@@ -214,7 +214,7 @@ static int compare_taps(const void *a, const void *b)
 	return (x->ifindex > y->ifindex) - (x->ifindex < y->ifindex);
 }
 
-struct filter_tap *port_filter__tap(const struct port_filter *f, uint32_t ifindex)
+struct filter_tap *port_filter__find_tap(const struct port_filter *f, uint32_t ifindex)
 {
 	const struct filter_tap key = {.ifindex = ifindex};
 
@@ -222,12 +222,12 @@ struct filter_tap *port_filter__tap(const struct port_filter *f, uint32_t ifinde
 }
 
 /* A tap that fails does not keep the program from the others. */
-static int attach_missing(struct port_filter *f, struct err *err)
+static int attach_missing_programs(struct port_filter *f, struct err *err)
 {
 	int rc = 0;
 
 	for (size_t i = 0; i < f->n_taps; i++) {
-		int failed = f->taps[i].attached ? 0 : attach(f, &f->taps[i], err);
+		int failed = f->taps[i].attached ? 0 : attach_bpf_program(f, &f->taps[i], err);
 
 		rc = failed < 0 ? failed : rc;
 	}
@@ -240,7 +240,7 @@ static void replace_taps(struct port_filter *f, const struct filter_port *ports,
 	size_t n_taps = 0;
 
 	for (size_t i = 0; i < n; i++) {
-		const struct filter_tap *old = port_filter__tap(f, ifindexes[i]);
+		const struct filter_tap *old = port_filter__find_tap(f, ifindexes[i]);
 
 		if (ifindexes[i] != 0)
 			taps[n_taps++] =
@@ -252,33 +252,33 @@ static void replace_taps(struct port_filter *f, const struct filter_port *ports,
 	f->n_taps = n_taps;
 }
 
-int port_filter_set(struct port_filter *f, const Gantry__FirewallGoals *goals, const struct filter_port *ports,
-		    size_t n, struct err *err)
+int port_filter_set_rules(struct port_filter *f, const Gantry__FirewallGoals *goals, const struct filter_port *ports,
+			  size_t n, struct err *err)
 {
 	_cleanup_free_ uint32_t *ifindexes = mem_alloc((n + 1) * sizeof(*ifindexes));
 	int rc;
 
 	for (size_t i = 0; i < n; i++)
 		ifindexes[i] = if_nametoindex(ports[i].ifname);
-	rc = filter_write__tables(f, goals, ports, ifindexes, n, err);
+	rc = filter_write__update_maps(f, goals, ports, ifindexes, n, err);
 	if (rc < 0)
 		return rc;
 	replace_taps(f, ports, ifindexes, n);
-	return attach_missing(f, err);
+	return attach_missing_programs(f, err);
 }
 
-int port_filter_keep(struct port_filter *f, bool *ret_mended, struct err *err)
+int port_filter_reattach(struct port_filter *f, bool *ret_mended, struct err *err)
 {
 	char name[IF_NAMESIZE];
 
 	*ret_mended = false;
 	for (struct filter_tap *tap = f->taps; tap && tap < f->taps + f->n_taps; tap++) {
-		if (!tap->attached || (program_at(tap->ifindex, FILTER_IN) == f->program_ids[FILTER_IN] &&
-				       program_at(tap->ifindex, FILTER_OUT) == f->program_ids[FILTER_OUT]))
+		if (!tap->attached || (attached_program_id(tap->ifindex, FILTER_IN) == f->program_ids[FILTER_IN] &&
+				       attached_program_id(tap->ifindex, FILTER_OUT) == f->program_ids[FILTER_OUT]))
 			continue;
 		tap->attached = false;
 		if (if_indextoname(tap->ifindex, name))
 			*ret_mended = true;
 	}
-	return attach_missing(f, err);
+	return attach_missing_programs(f, err);
 }

@@ -11,7 +11,7 @@
 #include "proto/agent.pb-c.h"
 #include "proto/migration.pb-c.h"
 
-/* A network card of a domain. One whose tap does not exist is ignored. */
+/* A NIC of a domain. One whose tap does not exist is ignored. */
 struct filter_port {
 	const char *ifname; /* the tap */
 	const char *uuid;
@@ -22,7 +22,7 @@ struct filter_port {
 struct port_filter;
 
 /* Loads the program. If one of these taps still has an earlier one, the new one continues its connections. No tap
- * changes until port_filter_set(). Fails with the errno of bpf(2) or mmap(2). Owner: caller. */
+ * changes until port_filter_set_rules(). Fails with the errno of bpf(2) or mmap(2). Owner: caller. */
 int port_filter_new(const struct filter_port *ports, size_t n, struct port_filter **ret, struct err *err);
 /* The programs stay at their taps, with their rules. */
 void port_filter_free(struct port_filter *f);
@@ -31,18 +31,20 @@ void port_filter_remove(const struct filter_port *ports, size_t n);
 
 /* Replaces the rules of all taps, atomically for passing frames, and attaches the program to new taps. Only the tables
  * that change are written. If the goals are invalid (-EINVAL) or too large (-E2BIG), the old rules stay. Collect the
- * flows first: those of taps that are no longer listed are lost. Also fails like port_filter_keep(). */
-int port_filter_set(struct port_filter *f, const Gantry__FirewallGoals *goals, const struct filter_port *ports,
-		    size_t n, struct err *err);
+ * flows first: those of taps that are no longer listed are lost. Also fails like port_filter_reattach(). */
+int port_filter_set_rules(struct port_filter *f, const Gantry__FirewallGoals *goals, const struct filter_port *ports,
+			  size_t n, struct err *err);
 /* Attaches the program again wherever somebody has removed it, and then sets *ret_mended. -EBUSY: another filter has
  * its place on a tap. Also fails like bpf_tc_attach(). */
-int port_filter_keep(struct port_filter *f, bool *ret_mended, struct err *err);
+int port_filter_reattach(struct port_filter *f, bool *ret_mended, struct err *err);
 
 /* Moves the counters and flows from the kernel into the log. now_ms: wall clock. */
-void port_filter_collect(struct port_filter *f, struct flow_log *log, uint64_t now_ms);
+void port_filter_collect_flows(struct port_filter *f, struct flow_log *log, uint64_t now_ms);
 
 /* Returns the open connections of these taps, at most `most`; MigrationConnection.nic is the position in `taps`. Reads
  * the connections of the whole host. Owner: caller. */
-Gantry__MigrationConnections *port_filter_export(struct port_filter *f, char *const *taps, size_t n, size_t most);
+Gantry__MigrationConnections *port_filter_export_conntrack(struct port_filter *f, char *const *taps, size_t n,
+							   size_t most);
 /* Adds connections from another host, and skips invalid ones. The rules judge each at its next packet. */
-void port_filter_import(struct port_filter *f, char *const *taps, size_t n, const Gantry__MigrationConnections *list);
+void port_filter_import_conntrack(struct port_filter *f, char *const *taps, size_t n,
+				  const Gantry__MigrationConnections *list);

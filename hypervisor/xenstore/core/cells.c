@@ -16,74 +16,74 @@ void __asan_unpoison_memory_region(const volatile void *address, size_t size);
 #define ALLOW(address, size) ((void)0)
 #endif
 
-enum { WORD = sizeof(uint32_t), CHUNK_WORDS = 1 << CELLS_CHUNK_BITS };
+enum { UNIT = sizeof(uint32_t), CHUNK_UNITS = 1 << CELLS_CHUNK_BITS };
 
 static void add_chunk(struct cells *cells)
 {
 	assert(cells->n_chunks < CELLS_LARGE >> CELLS_CHUNK_BITS);
-	cells->chunks = mem_realloc(cells->chunks, mem_room(cells->n_chunks + 1) * sizeof(*cells->chunks));
-	cells->chunks[cells->n_chunks] = mem_realloc(NULL, CHUNK_WORDS * WORD);
-	FORBID(cells->chunks[cells->n_chunks], CHUNK_WORDS * WORD);
+	cells->chunks = mem_realloc(cells->chunks, mem_grow_array(cells->n_chunks + 1) * sizeof(*cells->chunks));
+	cells->chunks[cells->n_chunks] = mem_realloc(NULL, CHUNK_UNITS * UNIT);
+	FORBID(cells->chunks[cells->n_chunks], CHUNK_UNITS * UNIT);
 	cells->next = cells->n_chunks++ ? 0 : 1;
 }
 
-static uint32_t take_large(struct cells *cells, size_t size)
+static uint32_t alloc_large_cell(struct cells *cells, size_t size)
 {
 	uint32_t handle = cells->free_large;
 
 	if (handle) {
 		cells->free_large = cells->large[handle & ~CELLS_LARGE].next_free;
 	} else {
-		cells->large = mem_realloc(cells->large, mem_room(cells->n_large + 1) * sizeof(*cells->large));
+		cells->large = mem_realloc(cells->large, mem_grow_array(cells->n_large + 1) * sizeof(*cells->large));
 		handle = CELLS_LARGE | cells->n_large++;
 	}
 	cells->large[handle & ~CELLS_LARGE].cell = mem_realloc(NULL, size);
 	return handle;
 }
 
-static uint32_t words_of(size_t size)
+static uint32_t size_in_units(size_t size)
 {
-	return (uint32_t)(size + WORD - 1) / WORD;
+	return (uint32_t)(size + UNIT - 1) / UNIT;
 }
 
-uint32_t cells_take(struct cells *cells, size_t size)
+uint32_t cells_alloc(struct cells *cells, size_t size)
 {
-	uint32_t words = words_of(size), handle;
+	uint32_t units = size_in_units(size), handle;
 
 	cells->used += size;
-	if (words > CELLS_SMALL_WORDS)
-		return take_large(cells, size);
-	handle = cells->free[words];
+	if (units > CELLS_SMALL_UNITS)
+		return alloc_large_cell(cells, size);
+	handle = cells->free[units];
 	if (handle) {
-		ALLOW(cells_at(cells, handle), words * WORD);
-		cells->free[words] = *(uint32_t *)cells_at(cells, handle);
+		ALLOW(cells_handle_to_pointer(cells, handle), units * UNIT);
+		cells->free[units] = *(uint32_t *)cells_handle_to_pointer(cells, handle);
 		return handle;
 	}
-	if (!cells->n_chunks || cells->next + words > CHUNK_WORDS)
+	if (!cells->n_chunks || cells->next + units > CHUNK_UNITS)
 		add_chunk(cells);
 	handle = (uint32_t)(cells->n_chunks - 1) << CELLS_CHUNK_BITS | cells->next;
-	cells->next += words;
-	ALLOW(cells_at(cells, handle), words * WORD);
+	cells->next += units;
+	ALLOW(cells_handle_to_pointer(cells, handle), units * UNIT);
 	return handle;
 }
 
-void cells_give(struct cells *cells, uint32_t handle, size_t size)
+void cells_release(struct cells *cells, uint32_t handle, size_t size)
 {
-	uint32_t words = words_of(size);
+	uint32_t units = size_in_units(size);
 
 	cells->used -= size;
 	if (handle & CELLS_LARGE) {
-		free(cells_at(cells, handle));
+		free(cells_handle_to_pointer(cells, handle));
 		cells->large[handle & ~CELLS_LARGE].next_free = cells->free_large;
 		cells->free_large = handle;
 		return;
 	}
-	*(uint32_t *)cells_at(cells, handle) = cells->free[words];
-	cells->free[words] = handle;
-	FORBID(cells_at(cells, handle), words * WORD);
+	*(uint32_t *)cells_handle_to_pointer(cells, handle) = cells->free[units];
+	cells->free[units] = handle;
+	FORBID(cells_handle_to_pointer(cells, handle), units * UNIT);
 }
 
-void cells_free(struct cells *cells)
+void cells_destroy(struct cells *cells)
 {
 	assert(!cells->used);
 	for (size_t i = 0; i < cells->n_chunks; i++)

@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 enum {
-	CELLS_SMALL_WORDS = 32,
+	CELLS_SMALL_UNITS = 32,
 	CELLS_CHUNK_BITS = 14, /* a chunk has 2^14 words */
 };
 
@@ -20,7 +20,7 @@ struct cells {
 	uint32_t **chunks;
 	size_t n_chunks;
 	uint32_t next;			      /* first word of the last chunk that was never used */
-	uint32_t free[CELLS_SMALL_WORDS + 1]; /* lists of handles, by words */
+	uint32_t free[CELLS_SMALL_UNITS + 1]; /* lists of handles, by words */
 	union cells_slot {
 		void *cell;
 		uint32_t next_free;
@@ -29,7 +29,7 @@ struct cells {
 	size_t used; /* bytes asked for and not given back */
 };
 
-static inline void *cells_at(const struct cells *cells, uint32_t handle)
+static inline void *cells_handle_to_pointer(const struct cells *cells, uint32_t handle)
 {
 	if (__builtin_expect(handle & CELLS_LARGE, 0))
 		return cells->large[handle & ~CELLS_LARGE].cell;
@@ -37,8 +37,8 @@ static inline void *cells_at(const struct cells *cells, uint32_t handle)
 }
 
 /* Returns a cell of at least size bytes, aligned to 4, with any contents. */
-uint32_t cells_take(struct cells *cells, size_t size);
+uint32_t cells_alloc(struct cells *cells, size_t size);
 /* Frees a cell; size is the one it was taken with. */
-void cells_give(struct cells *cells, uint32_t handle, size_t size);
+void cells_release(struct cells *cells, uint32_t handle, size_t size);
 /* Frees the rest, after all cells were given back. */
-void cells_free(struct cells *cells);
+void cells_destroy(struct cells *cells);

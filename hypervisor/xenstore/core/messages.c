@@ -4,7 +4,7 @@
 #include "hypervisor/xenstore/core/xenstore_internal.h"
 #include "hypervisor/xenstore/envelope.h"
 
-void store__serve_later(struct store *store, struct store_client *client)
+void xenstore__schedule_client(struct store *store, struct store_client *client)
 {
 	if (client->to_serve)
 		return;
@@ -14,34 +14,34 @@ void store__serve_later(struct store *store, struct store_client *client)
 	store->last_to_serve = client;
 }
 
-void store__send(struct store *store, struct store_client *client, size_t start)
+void xenstore__send(struct store *store, struct store_client *client, size_t start)
 {
 	if (client->in_envelopes)
 		envelope_wrap(&client->out, start, client->session);
-	store__serve_later(store, client);
+	xenstore__schedule_client(store, client);
 }
 
-int store__answer(struct request *request, const void *payload, size_t len)
+int xenstore__reply(struct request *request, const void *payload, size_t len)
 {
 	struct xs_header header = request->message.header;
 	size_t start = request->client->out.len;
 
 	header.len = (uint32_t)len;
 	xs_append(&request->client->out, header, payload);
-	store__send(request->store, request->client, start);
-	return ANSWERED;
+	xenstore__send(request->store, request->client, start);
+	return REPLIED;
 }
 
-int store__answer_text(struct request *request, const char *text)
+int xenstore__reply_text(struct request *request, const char *text)
 {
-	return store__answer(request, text, strlen(text) + 1);
+	return xenstore__reply(request, text, strlen(text) + 1);
 }
 
-bool store__number(const char *text, uint64_t most, uint32_t *ret)
+bool xenstore__parse_number(const char *text, uint64_t most, uint32_t *ret)
 {
 	uint64_t number;
 
-	if (!str_take_number(&text, &number) || *text || number > most)
+	if (!str_parse_number(&text, &number) || *text || number > most)
 		return false;
 	*ret = (uint32_t)number;
 	return true;

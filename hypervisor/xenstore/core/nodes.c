@@ -9,43 +9,47 @@ static const char perm_letters[] = "nrwb";
 
 /* Finds the request's place, and checks a right there. A transaction relies on what it finds, even if that is
  * nothing. */
-static int reach(struct request *request, unsigned right, struct place *ret)
+static int lookup_with_permission(struct request *request, unsigned right, struct place *ret)
 {
 	struct tree_path path = request->path;
 	size_t end;
 
-	*ret = store__find_place(request->tree, path);
+	*ret = xenstore__find_nearest_node(request->tree, path);
 	if (!ret->node)
 		return -ENOENT;
 	end = ret->len;
 	if (ret->missing) {
-		store__rely(request, ret->len, RELIES_ON_PERMS);
+		xenstore__log_read_dependency(request, ret->len, RELIES_ON_PERMS);
 		for (end++; end < path.len && path.text[end] != '/';)
 			end++;
 	}
-	store__rely(request, end, RELIES_ON_NODE);
-	return store__may(request->store, request->client->domid, tree_contents(ret->node), right) ? 0 : -EACCES;
+	xenstore__log_read_dependency(request, end, RELIES_ON_NODE);
+	return xenstore__has_permission(request->store, request->client->domid, tree_node_contents(ret->node), right)
+		       ? 0
+		       : -EACCES;
 }
 
 /* A guest learns that a node is missing only if it may read the nearest ancestor. */
-static int reach_node(struct request *request, unsigned right, const struct tree_node **ret)
+static int lookup_existing_node(struct request *request, unsigned right, const struct tree_node **ret)
 {
 	struct place place;
-	int rc = reach(request, right, &place);
+	int rc = lookup_with_permission(request, right, &place);
 
 	*ret = place.node;
 	if (!place.node || !place.missing)
 		return rc;
-	return store__may(request->store, request->client->domid, tree_contents(place.node), PERM_READ) ? -ENOENT
-													: -EACCES;
+	return xenstore__has_permission(request->store, request->client->domid, tree_node_contents(place.node),
+					PERM_READ)
+		       ? -ENOENT
+		       : -EACCES;
 }
 
-int store__read(struct request *request)
+int xenstore__read(struct request *request)
 {
 	const struct tree_node *node;
-	int rc = reach_node(request, PERM_READ, &node);
+	int rc = lookup_existing_node(request, PERM_READ, &node);
 
-	return rc < 0 ? rc : store__answer(request, tree_contents(node).value, node->value_len);
+	return rc < 0 ? rc : xenstore__reply(request, tree_node_contents(node).value, node->value_len);
 }
 
 struct listing {
@@ -65,24 +69,24 @@ static void list_child(void *context, const struct tree_node *child)
 	} else if (listing->full || size > sizeof(listing->text) - listing->len) {
 		listing->full = true;
 	} else {
-		memcpy(listing->text + listing->len, tree_name(child), child->name_len);
+		memcpy(listing->text + listing->len, tree_node_name(child), child->name_len);
 		listing->len += size;
 	}
 }
 
-int store__directory(struct request *request)
+int xenstore__directory(struct request *request)
 {
 	struct listing listing = {0};
 	const struct tree_node *node;
-	int rc = reach_node(request, PERM_READ, &node);
+	int rc = lookup_existing_node(request, PERM_READ, &node);
 
 	if (rc < 0)
 		return rc;
-	tree_children(request->tree, node, list_child, &listing);
-	return listing.full ? -E2BIG : store__answer(request, listing.text, listing.len);
+	tree_visit_children(request->tree, node, list_child, &listing);
+	return listing.full ? -E2BIG : xenstore__reply(request, listing.text, listing.len);
 }
 
-int store__directory_part(struct request *request)
+int xenstore__directory_part(struct request *request)
 {
 	struct listing listing = {0};
 	const struct tree_node *node;
@@ -90,25 +94,26 @@ int store__directory_part(struct request *request)
 	uint32_t offset;
 	int rc;
 
-	if (xs_strings(&request->message, strings, 2) != 2 || !store__number(strings[1], UINT32_MAX, &offset))
+	if (xs_split_strings(&request->message, strings, 2) != 2 ||
+	    !xenstore__parse_number(strings[1], UINT32_MAX, &offset))
 		return -EINVAL;
-	if ((rc = reach_node(request, PERM_READ, &node)) < 0)
+	if ((rc = lookup_existing_node(request, PERM_READ, &node)) < 0)
 		return rc;
 	listing.skip = offset;
 	listing.len = (size_t)snprintf(listing.text, sizeof(listing.text), "%u", node->generation) + 1;
-	tree_children(request->tree, node, list_child, &listing);
+	tree_visit_children(request->tree, node, list_child, &listing);
 	/* An empty name ends the list. If it does not fit, it is all that the next part has. */
 	if (!listing.full && listing.len < sizeof(listing.text))
 		listing.len++;
-	return store__answer(request, listing.text, listing.len);
+	return xenstore__reply(request, listing.text, listing.len);
 }
 
-int store__get_perms(struct request *request)
+int xenstore__get_perms(struct request *request)
 {
 	char text[XS_PAYLOAD_MAX + HOME_SIZE];
 	const struct tree_node *node;
 	size_t len = 0;
-	int rc = reach_node(request, PERM_READ, &node);
+	int rc = lookup_existing_node(request, PERM_READ, &node);
 
 	if (rc < 0)
 		return rc;
@@ -116,59 +121,59 @@ int store__get_perms(struct request *request)
 		len += 1 + (size_t)snprintf(text + len, sizeof(text) - len, "%c%u",
 					    perm_letters[node->perms[i] & (PERM_READ | PERM_WRITE)],
 					    node->perms[i] >> PERM_BITS);
-	return len > XS_PAYLOAD_MAX ? -E2BIG : store__answer(request, text, len);
+	return len > XS_PAYLOAD_MAX ? -E2BIG : xenstore__reply(request, text, len);
 }
 
-static int make_change(struct request *request, enum xs_type type, const void *data, size_t size)
+static int log_and_apply_change(struct request *request, enum xs_type type, const void *data, size_t size)
 {
 	struct change change = {type, request->path, data, size};
 
-	store__log_change(request, &change);
-	store__apply(request->store, request->transaction, request->client->domid, &change);
+	xenstore__log_change(request, &change);
+	xenstore__apply_change(request->store, request->transaction, request->client->domid, &change);
 	return 0;
 }
 
 static int write_node(struct request *request, bool only_if_missing)
 {
-	const struct domain *guest = store__domain(request->store, request->client->domid);
+	const struct domain *guest = xenstore__find_domain(request->store, request->client->domid);
 	long grown = request->transaction ? request->transaction->grown : 0;
 	struct place place;
-	int rc = reach(request, PERM_WRITE, &place);
+	int rc = lookup_with_permission(request, PERM_WRITE, &place);
 
 	if (rc < 0 || (only_if_missing && !place.missing))
 		return rc;
 	if (guest && (request->rest_len > LIMIT_XS_GUEST_VALUE_BYTES ||
 		      (place.missing && guest->nodes + grown + (long)place.missing > LIMIT_XS_GUEST_NODES)))
 		return -ENOSPC;
-	if (place.missing > 1 && (rc = store__touch(request, place.missing - 1)) < 0)
+	if (place.missing > 1 && (rc = xenstore__check_txn_quota(request, place.missing - 1)) < 0)
 		return rc;
-	return make_change(request, XS_WRITE, request->rest, request->rest_len);
+	return log_and_apply_change(request, XS_WRITE, request->rest, request->rest_len);
 }
 
-int store__write(struct request *request)
+int xenstore__write(struct request *request)
 {
 	return write_node(request, false);
 }
 
-int store__mkdir(struct request *request)
+int xenstore__mkdir(struct request *request)
 {
 	return write_node(request, true);
 }
 
-int store__rm(struct request *request)
+int xenstore__rm(struct request *request)
 {
 	const struct tree_node *node;
 	int rc;
 
 	if (!request->path.len)
 		return -EINVAL;
-	rc = reach_node(request, PERM_WRITE, &node);
-	if (rc == -ENOENT && store__find_place(request->tree, request->path).missing == 1)
+	rc = lookup_existing_node(request, PERM_WRITE, &node);
+	if (rc == -ENOENT && xenstore__find_nearest_node(request->tree, request->path).missing == 1)
 		return 0;
 	if (rc < 0)
 		return rc;
-	store__rely(request, request->path.len, RELIES_ON_SUBTREE);
-	return make_change(request, XS_RM, NULL, 0);
+	xenstore__log_read_dependency(request, request->path.len, RELIES_ON_SUBTREE);
+	return log_and_apply_change(request, XS_RM, NULL, 0);
 }
 
 /* Returns the number of entries, or -EINVAL. The last one may lack its NUL. */
@@ -182,14 +187,14 @@ static int parse_perms(const struct request *request, uint32_t perms[PERMS_MAX])
 		const char *letter = *entry ? strchr(perm_letters, *entry) : NULL;
 		uint32_t domid;
 
-		if (!letter || !store__number(entry + 1, XS_DOMID_MAX, &domid))
+		if (!letter || !xenstore__parse_number(entry + 1, XS_DOMID_MAX, &domid))
 			return -EINVAL;
 		perms[n++] = domid << PERM_BITS | (uint32_t)(letter - perm_letters);
 	}
 	return n ? n : -EINVAL;
 }
 
-int store__set_perms(struct request *request)
+int xenstore__set_perms(struct request *request)
 {
 	uint32_t perms[PERMS_MAX], domid = request->client->domid;
 	const struct tree_node *node;
@@ -197,13 +202,13 @@ int store__set_perms(struct request *request)
 
 	if (n < 0)
 		return n;
-	if ((rc = reach_node(request, PERM_WRITE, &node)) < 0)
+	if ((rc = lookup_existing_node(request, PERM_WRITE, &node)) < 0)
 		return rc;
-	if (!store__acts_for(request->store, domid, tree_owner(node)))
+	if (!xenstore__is_privileged_over(request->store, domid, tree_node_owner(node)))
 		return -EACCES;
-	if (domid && perms[0] >> PERM_BITS != tree_owner(node))
+	if (domid && perms[0] >> PERM_BITS != tree_node_owner(node))
 		return -EPERM;
 	if (domid && n > LIMIT_XS_GUEST_PERMS)
 		return -ENOSPC;
-	return make_change(request, XS_SET_PERMS, perms, (size_t)n * sizeof(*perms));
+	return log_and_apply_change(request, XS_SET_PERMS, perms, (size_t)n * sizeof(*perms));
 }

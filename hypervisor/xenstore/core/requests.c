@@ -17,7 +17,7 @@ enum {
 
 static int reset_watches(struct request *request)
 {
-	store__reset(request->store, request->client);
+	xenstore__reset_client(request->store, request->client);
 	return 0;
 }
 
@@ -25,26 +25,26 @@ static const struct {
 	int (*handle)(struct request *request);
 	unsigned flags;
 } kinds[] = {
-	[XS_CONTROL] = {store__control, HOST_ONLY},
-	[XS_DIRECTORY] = {store__directory, ON_NODE | ONLY_PATH},
-	[XS_READ] = {store__read, ON_NODE | ONLY_PATH},
-	[XS_GET_PERMS] = {store__get_perms, ON_NODE | ONLY_PATH | SPECIAL_PATH},
-	[XS_WATCH] = {store__watch, HAS_PATH | SPECIAL_PATH},
-	[XS_UNWATCH] = {store__unwatch, HAS_PATH | SPECIAL_PATH},
-	[XS_TRANSACTION_START] = {store__transaction_start, IN_TRANSACTION},
-	[XS_TRANSACTION_END] = {store__transaction_end, IN_TRANSACTION},
-	[XS_INTRODUCE] = {store__introduce, HOST_ONLY},
-	[XS_RELEASE] = {store__release, HOST_ONLY},
-	[XS_GET_DOMAIN_PATH] = {store__domain_path, 0},
-	[XS_WRITE] = {store__write, ON_NODE},
-	[XS_MKDIR] = {store__mkdir, ON_NODE | ONLY_PATH},
-	[XS_RM] = {store__rm, ON_NODE | ONLY_PATH},
-	[XS_SET_PERMS] = {store__set_perms, ON_NODE | SPECIAL_PATH},
-	[XS_IS_DOMAIN_INTRODUCED] = {store__is_introduced, HOST_ONLY},
-	[XS_RESUME] = {store__resume, HOST_ONLY},
-	[XS_SET_TARGET] = {store__set_target, HOST_ONLY},
+	[XS_CONTROL] = {xenstore__control, HOST_ONLY},
+	[XS_DIRECTORY] = {xenstore__directory, ON_NODE | ONLY_PATH},
+	[XS_READ] = {xenstore__read, ON_NODE | ONLY_PATH},
+	[XS_GET_PERMS] = {xenstore__get_perms, ON_NODE | ONLY_PATH | SPECIAL_PATH},
+	[XS_WATCH] = {xenstore__watch, HAS_PATH | SPECIAL_PATH},
+	[XS_UNWATCH] = {xenstore__unwatch, HAS_PATH | SPECIAL_PATH},
+	[XS_TRANSACTION_START] = {xenstore__transaction_start, IN_TRANSACTION},
+	[XS_TRANSACTION_END] = {xenstore__transaction_end, IN_TRANSACTION},
+	[XS_INTRODUCE] = {xenstore__introduce, HOST_ONLY},
+	[XS_RELEASE] = {xenstore__release, HOST_ONLY},
+	[XS_GET_DOMAIN_PATH] = {xenstore__domain_path, 0},
+	[XS_WRITE] = {xenstore__write, ON_NODE},
+	[XS_MKDIR] = {xenstore__mkdir, ON_NODE | ONLY_PATH},
+	[XS_RM] = {xenstore__rm, ON_NODE | ONLY_PATH},
+	[XS_SET_PERMS] = {xenstore__set_perms, ON_NODE | SPECIAL_PATH},
+	[XS_IS_DOMAIN_INTRODUCED] = {xenstore__is_introduced, HOST_ONLY},
+	[XS_RESUME] = {xenstore__resume, HOST_ONLY},
+	[XS_SET_TARGET] = {xenstore__set_target, HOST_ONLY},
 	[XS_RESET_WATCHES] = {reset_watches, 0},
-	[XS_DIRECTORY_PART] = {store__directory_part, ON_NODE},
+	[XS_DIRECTORY_PART] = {xenstore__directory_part, ON_NODE},
 };
 
 static bool has_valid_names(struct tree_path path)
@@ -61,7 +61,7 @@ static bool has_valid_names(struct tree_path path)
 }
 
 /* A domain's home does not count for the length of a path: what fits must still fit under another id. */
-static bool is_too_long(struct tree_path path)
+static bool is_path_too_long(struct tree_path path)
 {
 	const struct tree_path homes = PATH_OF("/local/domain/");
 	size_t end = homes.len;
@@ -75,8 +75,8 @@ static bool is_too_long(struct tree_path path)
 	return path.text[end] != '/' || path.len - end - 1 > LIMIT_XS_PATH_BYTES;
 }
 
-/* room: for the absolute form of a relative path. */
-static int take_path(struct request *request, unsigned flags, char room[HOME_SIZE + LIMIT_XS_PATH_BYTES])
+/* space: for the absolute form of a relative path. */
+static int parse_path(struct request *request, unsigned flags, char buffer[HOME_SIZE + LIMIT_XS_PATH_BYTES])
 {
 	struct tree_path path = {request->message.payload,
 				 strnlen(request->message.payload, request->message.header.len)};
@@ -87,20 +87,20 @@ static int take_path(struct request *request, unsigned flags, char room[HOME_SIZ
 	request->rest_len = request->message.header.len - path.len - 1;
 	if (path.len == 1 && path.text[0] == '/')
 		path.len = 0;
-	if (((flags & ONLY_PATH) && request->rest_len) || !has_valid_names(path) || is_too_long(path))
+	if (((flags & ONLY_PATH) && request->rest_len) || !has_valid_names(path) || is_path_too_long(path))
 		return -EINVAL;
 	if (path.text[0] == '@' && !(flags & SPECIAL_PATH))
 		return -EINVAL;
 	if (path.text[0] != '/' && path.text[0] != '@') {
-		request->home_len = (size_t)snprintf(room, HOME_SIZE, "/local/domain/%u/", request->client->domid);
-		memcpy(room + request->home_len, path.text, path.len);
-		path = (struct tree_path){room, request->home_len + path.len};
+		request->home_len = (size_t)snprintf(buffer, HOME_SIZE, "/local/domain/%u/", request->client->domid);
+		memcpy(buffer + request->home_len, path.text, path.len);
+		path = (struct tree_path){buffer, request->home_len + path.len};
 	}
 	request->path = path;
 	return 0;
 }
 
-static int handle(struct request *request, char *room)
+static int dispatch_request(struct request *request, char *buffer)
 {
 	const struct xs_header *header = &request->message.header;
 	unsigned flags;
@@ -112,29 +112,30 @@ static int handle(struct request *request, char *room)
 	if ((flags & HOST_ONLY) && request->client->domid)
 		return -EACCES;
 	if ((flags & IN_TRANSACTION) && header->tx_id) {
-		request->transaction = store__transaction(request->client, header->tx_id);
+		request->transaction = xenstore__find_transaction(request->client, header->tx_id);
 		if (!request->transaction)
 			return -ENOENT;
 		request->tree = &request->transaction->view;
 	}
-	if ((flags & HAS_PATH) && ((rc = take_path(request, flags, room)) < 0 || (rc = store__touch(request, 1)) < 0))
+	if ((flags & HAS_PATH) &&
+	    ((rc = parse_path(request, flags, buffer)) < 0 || (rc = xenstore__check_txn_quota(request, 1)) < 0))
 		return rc;
 	if (!request->tree->top && (flags & HAS_PATH)) /* doomed: it goes on with the store as it is now */
 		*request->tree = tree_snapshot(&request->store->tree);
 	return kinds[header->type].handle(request);
 }
 
-void store__request(struct store *store, struct store_client *client, const struct xs_message *message)
+void xenstore__handle_request(struct store *store, struct store_client *client, const struct xs_message *message)
 {
 	struct request request = {.store = store, .client = client, .message = *message, .tree = &store->tree};
-	char room[HOME_SIZE + LIMIT_XS_PATH_BYTES];
-	int rc = handle(&request, room);
+	char buffer[HOME_SIZE + LIMIT_XS_PATH_BYTES];
+	int rc = dispatch_request(&request, buffer);
 
-	if (rc != ANSWERED) {
+	if (rc != REPLIED) {
 		size_t start = client->out.len;
 
 		xs_append_result(&client->out, message->header, rc);
-		store__send(store, client, start);
+		xenstore__send(store, client, start);
 	}
-	store__limit_snapshots(store);
+	xenstore__limit_snapshots(store);
 }

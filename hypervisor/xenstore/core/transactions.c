@@ -14,7 +14,7 @@ struct entry {
 	uint16_t path_len, size;
 };
 
-struct transaction *store__transaction(const struct store_client *client, uint32_t id)
+struct transaction *xenstore__find_transaction(const struct store_client *client, uint32_t id)
 {
 	struct transaction *transaction = client->transactions;
 
@@ -23,7 +23,7 @@ struct transaction *store__transaction(const struct store_client *client, uint32
 	return transaction;
 }
 
-int store__transaction_start(struct request *request)
+int xenstore__transaction_start(struct request *request)
 {
 	struct store_client *client = request->client;
 	struct transaction *transaction;
@@ -37,7 +37,7 @@ int store__transaction_start(struct request *request)
 	transaction = mem_alloc(sizeof(*transaction));
 	do
 		transaction->id = ++client->last_transaction;
-	while (!transaction->id || store__transaction(client, transaction->id));
+	while (!transaction->id || xenstore__find_transaction(client, transaction->id));
 	transaction->base = tree_snapshot(&request->store->tree);
 	transaction->view = tree_snapshot(&request->store->tree);
 	transaction->since = request->store->forest.generation;
@@ -46,7 +46,7 @@ int store__transaction_start(struct request *request)
 	client->n_transactions++;
 	request->store->n_transactions++;
 	snprintf(id, sizeof(id), "%u", transaction->id);
-	return store__answer_text(request, id);
+	return xenstore__reply_text(request, id);
 }
 
 static void drop_snapshot(struct transaction *transaction)
@@ -55,7 +55,7 @@ static void drop_snapshot(struct transaction *transaction)
 	tree_drop(&transaction->view);
 }
 
-static void end(struct store *store, struct store_client *client, struct transaction *transaction)
+static void end_transaction(struct store *store, struct store_client *client, struct transaction *transaction)
 {
 	struct transaction **link = &client->transactions;
 
@@ -69,13 +69,13 @@ static void end(struct store *store, struct store_client *client, struct transac
 	free(transaction);
 }
 
-void store__end_transactions(struct store *store, struct store_client *client)
+void xenstore__end_transactions(struct store *store, struct store_client *client)
 {
 	while (client->transactions)
-		end(store, client, client->transactions);
+		end_transaction(store, client, client->transactions);
 }
 
-int store__touch(struct request *request, size_t nodes)
+int xenstore__check_txn_quota(struct request *request, size_t nodes)
 {
 	struct transaction *transaction = request->transaction;
 	size_t logged = 0;
@@ -90,7 +90,7 @@ int store__touch(struct request *request, size_t nodes)
 	return 0;
 }
 
-static void log_entry(struct request *request, struct entry entry, const void *data)
+static void append_txn_log_entry(struct request *request, struct entry entry, const void *data)
 {
 	struct transaction *transaction = request->transaction;
 
@@ -101,15 +101,16 @@ static void log_entry(struct request *request, struct entry entry, const void *d
 	buf_append(&transaction->log, data, entry.size);
 }
 
-void store__rely(struct request *request, size_t path_len, enum reliance reliance)
+void xenstore__log_read_dependency(struct request *request, size_t path_len, enum reliance reliance)
 {
-	log_entry(request, (struct entry){false, reliance, (uint16_t)path_len, 0}, NULL);
+	append_txn_log_entry(request, (struct entry){false, reliance, (uint16_t)path_len, 0}, NULL);
 }
 
-void store__log_change(struct request *request, const struct change *change)
+void xenstore__log_change(struct request *request, const struct change *change)
 {
-	log_entry(request, (struct entry){true, change->type, (uint16_t)change->path.len, (uint16_t)change->size},
-		  change->data);
+	append_txn_log_entry(request,
+			     (struct entry){true, change->type, (uint16_t)change->path.len, (uint16_t)change->size},
+			     change->data);
 }
 
 /* Reads the entry at *offset and moves behind it. */
@@ -124,7 +125,7 @@ static struct entry next_entry(const struct buf *log, size_t *offset, struct cha
 	return entry;
 }
 
-static bool is_unchanged(const struct tree_node *then, const struct tree_node *now, enum reliance reliance)
+static bool is_node_unchanged(const struct tree_node *then, const struct tree_node *now, enum reliance reliance)
 {
 	if (!then || !now)
 		return then == now;
@@ -145,16 +146,16 @@ static bool has_conflict(const struct store *store, const struct transaction *tr
 		struct change at;
 		struct entry entry = next_entry(&transaction->log, &offset, &at);
 
-		if (!entry.is_change &&
-		    !is_unchanged(tree_find(&transaction->base, at.path), tree_find(&store->tree, at.path), entry.kind))
+		if (!entry.is_change && !is_node_unchanged(tree_find(&transaction->base, at.path),
+							   tree_find(&store->tree, at.path), entry.kind))
 			return true;
 	}
 	return false;
 }
 
-static int commit(struct store *store, uint32_t domid, struct transaction *transaction)
+static int commit_transaction(struct store *store, uint32_t domid, struct transaction *transaction)
 {
-	const struct domain *guest = store__domain(store, domid);
+	const struct domain *guest = xenstore__find_domain(store, domid);
 
 	if (has_conflict(store, transaction))
 		return -EAGAIN;
@@ -165,23 +166,23 @@ static int commit(struct store *store, uint32_t domid, struct transaction *trans
 		struct change change;
 
 		if (next_entry(&transaction->log, &offset, &change).is_change)
-			store__apply(store, NULL, domid, &change);
+			xenstore__apply_change(store, NULL, domid, &change);
 	}
 	return 0;
 }
 
-int store__transaction_end(struct request *request)
+int xenstore__transaction_end(struct request *request)
 {
-	const char *word;
+	const char *arg;
 	int rc = 0;
 
-	if (xs_strings(&request->message, &word, 1) != 1 || (strcmp(word, "T") && strcmp(word, "F")))
+	if (xs_split_strings(&request->message, &arg, 1) != 1 || (strcmp(arg, "T") && strcmp(arg, "F")))
 		return -EINVAL;
 	if (!request->transaction)
 		return -ENOENT;
-	if (*word == 'T')
-		rc = commit(request->store, request->client->domid, request->transaction);
-	end(request->store, request->client, request->transaction);
+	if (*arg == 'T')
+		rc = commit_transaction(request->store, request->client->domid, request->transaction);
+	end_transaction(request->store, request->client, request->transaction);
 	return rc;
 }
 
@@ -196,7 +197,7 @@ static uint64_t snapshots_age(const struct store *store, const struct store_clie
 	return age;
 }
 
-void store__limit_snapshots(struct store *store)
+void xenstore__limit_snapshots(struct store *store)
 {
 	while (store->forest.cells.used - store->tree.bytes > LIMIT_XS_SNAPSHOT_BYTES) {
 		struct store_client *worst = NULL;
@@ -220,8 +221,8 @@ void store__limit_snapshots(struct store *store)
 	}
 }
 
-void store__reset(struct store *store, struct store_client *client)
+void xenstore__reset_client(struct store *store, struct store_client *client)
 {
-	store__end_watches(store, client);
-	store__end_transactions(store, client);
+	xenstore__remove_watches(store, client);
+	xenstore__end_transactions(store, client);
 }

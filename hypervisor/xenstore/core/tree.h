@@ -2,7 +2,7 @@
  *
  * Trees share their nodes. A change copies the shared nodes on the way to its place, and alters the others where they
  * are. The children of a node form a treap (Seidel and Aragon, 1996) ordered by name, so that way stays short in a
- * folder of thousands.
+ * directory of thousands.
  *
  * A path is names with slashes between them. The root's name is empty: "/" is the path of length 0, and "/a" is its
  * child. Special nodes such as "@releaseDomain" are siblings of the root. */
@@ -51,17 +51,18 @@ struct tree {
 
 typedef void tree_visitor(void *context, const struct tree_node *node);
 
-static inline const char *tree_name(const struct tree_node *node)
+static inline const char *tree_node_name(const struct tree_node *node)
 {
 	return (const char *)(node->perms + node->n_perms);
 }
 
-static inline struct tree_contents tree_contents(const struct tree_node *node)
+static inline struct tree_contents tree_node_contents(const struct tree_node *node)
 {
-	return (struct tree_contents){node->perms, node->n_perms, tree_name(node) + node->name_len, node->value_len};
+	return (struct tree_contents){node->perms, node->n_perms, tree_node_name(node) + node->name_len,
+				      node->value_len};
 }
 
-static inline uint32_t tree_owner(const struct tree_node *node)
+static inline uint32_t tree_node_owner(const struct tree_node *node)
 {
 	return node->perms[0] >> PERM_BITS;
 }
@@ -71,7 +72,7 @@ struct tree tree_snapshot(const struct tree *tree);
 /* Empties a tree. */
 void tree_drop(struct tree *tree);
 /* Returns the node at path, or else its nearest ancestor, or NULL. *found_len is the length of that node's path. */
-const struct tree_node *tree_nearest(const struct tree *tree, struct tree_path path, size_t *found_len);
+const struct tree_node *tree_find_nearest(const struct tree *tree, struct tree_path path, size_t *found_len);
 /* Returns the node at path, or NULL. */
 const struct tree_node *tree_find(const struct tree *tree, struct tree_path path);
 /* Creates or replaces a node. Missing parents get the same permissions and no value. The contents may point into the
@@ -80,9 +81,9 @@ void tree_put(struct tree *tree, struct tree_path path, struct tree_contents con
 /* Removes a node, which must exist, and all below it. */
 void tree_remove(struct tree *tree, struct tree_path path);
 /* Visits the children of a node in the order of their names; those of NULL are the root and the special nodes. */
-void tree_children(const struct tree *tree, const struct tree_node *node, tree_visitor *visit, void *context);
+void tree_visit_children(const struct tree *tree, const struct tree_node *node, tree_visitor *visit, void *context);
 /* Visits a node and all below it. */
 void tree_walk(const struct tree *tree, const struct tree_node *node, tree_visitor *visit, void *context);
 /* Orders texts by their bytes, as memcmp() does; a text comes before the longer ones that begin with it. Cannot
  * fail. */
-int tree_compare(struct tree_path a, struct tree_path b);
+int tree_compare_names(struct tree_path a, struct tree_path b);

@@ -14,28 +14,28 @@ struct watch {
 	char text[];	  /* the path, then the token with its NUL */
 };
 
-static struct watch **all(const struct store *store)
+static struct watch **all_watches(const struct store *store)
 {
 	return (struct watch **)store->watches.data;
 }
 
-static size_t count(const struct buf *watches)
+static size_t watch_count(const struct buf *watches)
 {
 	return watches->len / sizeof(struct watch *);
 }
 
-static struct tree_path path_of(const struct watch *watch)
+static struct tree_path watch_path(const struct watch *watch)
 {
 	return (struct tree_path){watch->text, watch->path_len};
 }
 
 /* Returns the first position from low on whose path does not come before this one. */
-static size_t position(const struct store *store, size_t low, struct tree_path path)
+static size_t watch_lower_bound(const struct store *store, size_t low, struct tree_path path)
 {
-	for (size_t high = count(&store->watches); low < high;) {
+	for (size_t high = watch_count(&store->watches); low < high;) {
 		size_t middle = low + (high - low) / 2;
 
-		if (tree_compare(path_of(all(store)[middle]), path) < 0)
+		if (tree_compare_names(watch_path(all_watches(store)[middle]), path) < 0)
 			low = middle + 1;
 		else
 			high = middle;
@@ -44,22 +44,22 @@ static size_t position(const struct store *store, size_t low, struct tree_path p
 }
 
 /* Returns the watch at a position if its path begins with these bytes, or NULL. */
-static struct watch *with_prefix(const struct store *store, size_t i, struct tree_path prefix)
+static struct watch *watch_at_with_prefix(const struct store *store, size_t i, struct tree_path prefix)
 {
-	struct watch *watch = i < count(&store->watches) ? all(store)[i] : NULL;
+	struct watch *watch = i < watch_count(&store->watches) ? all_watches(store)[i] : NULL;
 
 	return watch && watch->path_len >= prefix.len && !memcmp(watch->text, prefix.text, prefix.len) ? watch : NULL;
 }
 
-static struct watch *with_path(const struct store *store, size_t i, struct tree_path path)
+static struct watch *watch_at_with_path(const struct store *store, size_t i, struct tree_path path)
 {
-	struct watch *watch = with_prefix(store, i, path);
+	struct watch *watch = watch_at_with_prefix(store, i, path);
 
 	return watch && watch->path_len == path.len ? watch : NULL;
 }
 
 /* The path as the watch's client knows it. */
-static struct tree_path shown(size_t home_len, struct tree_path path)
+static struct tree_path client_relative_path(size_t home_len, struct tree_path path)
 {
 	return path.len ? (struct tree_path){path.text + home_len, path.len - home_len} : PATH_OF("/");
 }
@@ -76,38 +76,38 @@ static void send_event(struct store *store, struct watch *watch, struct tree_pat
 	}
 	if (!client->domid && start > LIMIT_XS_GUEST_BACKLOG_BYTES)
 		store->host_lags = true;
-	path = shown(watch->home_len, path);
-	/* A long token leaves no room for a long path. The watch's own path fitted into its request. */
+	path = client_relative_path(watch->home_len, path);
+	/* A long token leaves no space for a long path. The watch's own path fitted into its request. */
 	if (path.len + 1 + watch->token_size > XS_PAYLOAD_MAX)
-		path = shown(watch->home_len, path_of(watch));
+		path = client_relative_path(watch->home_len, watch_path(watch));
 	header.len = (uint32_t)path.len + 1 + watch->token_size;
 	buf_append(&client->out, &header, sizeof(header));
 	buf_append(&client->out, path.text, path.len);
 	buf_append(&client->out, "", 1);
 	buf_append(&client->out, watch->text + watch->path_len, watch->token_size);
-	store__send(store, client, start);
+	xenstore__send(store, client, start);
 }
 
 /* Looks for the watch that a request names. Returns 0, -ENOENT with the position for it, or -EINVAL. */
-static int find(const struct request *request, size_t *ret)
+static int find_watch(const struct request *request, size_t *ret)
 {
 	const struct watch *watch;
 
-	if (xs_strings(&request->message, NULL, 0) != 2)
+	if (xs_split_strings(&request->message, NULL, 0) != 2)
 		return -EINVAL;
-	*ret = position(request->store, 0, request->path);
-	for (; (watch = with_path(request->store, *ret, request->path)); ++*ret)
+	*ret = watch_lower_bound(request->store, 0, request->path);
+	for (; (watch = watch_at_with_path(request->store, *ret, request->path)); ++*ret)
 		if (watch->client == request->client && !strcmp(watch->text + watch->path_len, request->rest))
 			return 0;
 	return -ENOENT;
 }
 
-int store__watch(struct request *request)
+int xenstore__watch(struct request *request)
 {
 	struct store *store = request->store;
 	struct watch *watch;
 	size_t i;
-	int rc = find(request, &i);
+	int rc = find_watch(request, &i);
 
 	if (rc != -ENOENT)
 		return rc < 0 ? rc : -EEXIST;
@@ -121,51 +121,54 @@ int store__watch(struct request *request)
 	watch->home_len = (uint8_t)request->home_len;
 	memcpy(mempcpy(watch->text, request->path.text, request->path.len), request->rest, request->rest_len);
 	buf_append(&store->watches, &watch, sizeof(watch));
-	memmove(all(store) + i + 1, all(store) + i, (count(&store->watches) - 1 - i) * sizeof(watch));
-	all(store)[i] = watch;
+	memmove(all_watches(store) + i + 1, all_watches(store) + i,
+		(watch_count(&store->watches) - 1 - i) * sizeof(watch));
+	all_watches(store)[i] = watch;
 	request->client->n_watches++;
-	store__answer_text(request, "OK");
+	xenstore__reply_text(request, "OK");
 	send_event(store, watch, request->path);
-	return ANSWERED;
+	return REPLIED;
 }
 
-int store__unwatch(struct request *request)
+int xenstore__unwatch(struct request *request)
 {
 	struct store *store = request->store;
 	size_t i;
-	int rc = find(request, &i);
+	int rc = find_watch(request, &i);
 
 	if (rc < 0)
 		return rc;
-	free(all(store)[i]);
+	free(all_watches(store)[i]);
 	store->watches.len -= sizeof(struct watch *);
-	memmove(all(store) + i, all(store) + i + 1, (count(&store->watches) - i) * sizeof(struct watch *));
+	memmove(all_watches(store) + i, all_watches(store) + i + 1,
+		(watch_count(&store->watches) - i) * sizeof(struct watch *));
 	request->client->n_watches--;
 	return 0;
 }
 
-void store__end_watches(struct store *store, struct store_client *client)
+void xenstore__remove_watches(struct store *store, struct store_client *client)
 {
 	size_t kept = 0;
 
 	if (!client->n_watches)
 		return;
-	for (size_t i = 0; i < count(&store->watches); i++) {
-		if (all(store)[i]->client == client)
-			free(all(store)[i]);
+	for (size_t i = 0; i < watch_count(&store->watches); i++) {
+		if (all_watches(store)[i]->client == client)
+			free(all_watches(store)[i]);
 		else
-			all(store)[kept++] = all(store)[i];
+			all_watches(store)[kept++] = all_watches(store)[i];
 	}
 	store->watches.len = kept * sizeof(struct watch *);
 	client->n_watches = 0;
 }
 
-static int by_number(const void *a, const void *b)
+static int compare_by_number(const void *a, const void *b)
 {
 	return (*(struct watch *const *)a)->number < (*(struct watch *const *)b)->number ? -1 : 1;
 }
 
-void store__fire(struct store *store, struct tree_path path, struct tree_contents before, struct tree_contents after)
+void xenstore__fire_watches(struct store *store, struct tree_path path, struct tree_contents before,
+			    struct tree_contents after)
 {
 	struct buf found = {0};
 	struct watch *watch;
@@ -174,49 +177,49 @@ void store__fire(struct store *store, struct tree_path path, struct tree_content
 	for (struct tree_path above = {path.text, 0}; above.len <= path.len; above.len++) {
 		if (above.len < path.len && path.text[above.len] != '/')
 			continue;
-		i = position(store, i, above);
-		for (; (watch = with_path(store, i, above)); i++)
-			if (store__may(store, watch->client->domid, before, PERM_READ) ||
-			    store__may(store, watch->client->domid, after, PERM_READ))
+		i = watch_lower_bound(store, i, above);
+		for (; (watch = watch_at_with_path(store, i, above)); i++)
+			if (xenstore__has_permission(store, watch->client->domid, before, PERM_READ) ||
+			    xenstore__has_permission(store, watch->client->domid, after, PERM_READ))
 				buf_append(&found, &watch, sizeof(watch));
-		if (!with_prefix(store, i, above))
+		if (!watch_at_with_prefix(store, i, above))
 			break;
 	}
-	if (count(&found) > 1)
-		qsort(found.data, count(&found), sizeof(watch), by_number);
-	for (i = 0; i < count(&found); i++)
+	if (watch_count(&found) > 1)
+		qsort(found.data, watch_count(&found), sizeof(watch), compare_by_number);
+	for (i = 0; i < watch_count(&found); i++)
 		send_event(store, ((struct watch **)found.data)[i], path);
 	buf_free(&found);
 }
 
-void store__fire_below(struct store *store, struct tree_path path)
+void xenstore__fire_subtree_watches(struct store *store, struct tree_path path)
 {
 	char text[HOME_SIZE + LIMIT_XS_PATH_BYTES + 1];
 	struct tree_path prefix = {text, path.len + 1};
 	size_t first, end;
 
 	*(char *)mempcpy(text, path.text, path.len) = '/';
-	first = position(store, 0, prefix);
-	for (end = first; with_prefix(store, end, prefix);)
+	first = watch_lower_bound(store, 0, prefix);
+	for (end = first; watch_at_with_prefix(store, end, prefix);)
 		end++;
 	while (end-- > first) { /* children before their parents */
-		struct watch *watch = all(store)[end];
-		const struct tree_node *node = tree_find(&store->tree, path_of(watch));
+		struct watch *watch = all_watches(store)[end];
+		const struct tree_node *node = tree_find(&store->tree, watch_path(watch));
 
-		if (node && store__may(store, watch->client->domid, tree_contents(node), PERM_READ))
-			send_event(store, watch, path_of(watch));
+		if (node && xenstore__has_permission(store, watch->client->domid, tree_node_contents(node), PERM_READ))
+			send_event(store, watch, watch_path(watch));
 	}
 }
 
-void store__fire_missed(struct store *store, struct store_client *client)
+void xenstore__fire_missed_watches(struct store *store, struct store_client *client)
 {
 	client->missed_events = false;
-	for (size_t i = 0; i < count(&store->watches); i++) {
-		struct watch *watch = all(store)[i];
+	for (size_t i = 0; i < watch_count(&store->watches); i++) {
+		struct watch *watch = all_watches(store)[i];
 
 		if (watch->client == client && watch->missed) {
 			watch->missed = false;
-			send_event(store, watch, path_of(watch));
+			send_event(store, watch, watch_path(watch));
 		}
 	}
 }

@@ -28,7 +28,7 @@ void xenstore_free(struct store *store)
 {
 	assert(!store->clients && store->forest.cells.used == store->tree.bytes);
 	tree_drop(&store->tree);
-	cells_free(&store->forest.cells);
+	cells_destroy(&store->forest.cells);
 	buf_free(&store->domains);
 	buf_free(&store->watches);
 	buf_free(&store->actions);
@@ -40,9 +40,9 @@ size_t xenstore_node_bytes(const struct store *store)
 	return store->forest.cells.used;
 }
 
-struct store_client *xenstore_open(struct store *store, uint32_t domid, void *owner)
+struct store_client *xenstore_open_client(struct store *store, uint32_t domid, void *owner)
 {
-	const struct domain *domain = store__domain(store, domid);
+	const struct domain *domain = xenstore__find_domain(store, domid);
 	struct store_client *client;
 
 	if (domid && !(domain && domain->introduced))
@@ -59,7 +59,7 @@ struct store_client *xenstore_open(struct store *store, uint32_t domid, void *ow
 
 static void close_client(struct store *store, struct store_client *client)
 {
-	store__reset(store, client);
+	xenstore__reset_client(store, client);
 	if (client->to_serve) {
 		struct store_client **link = &store->first_to_serve, *before = NULL;
 
@@ -77,16 +77,16 @@ static void close_client(struct store *store, struct store_client *client)
 	free(client);
 }
 
-static void send_signal(struct store *store, struct store_client *client, uint32_t type, uint32_t session)
+static void send_control_message(struct store *store, struct store_client *client, uint32_t type, uint32_t session)
 {
 	size_t start = client->out.len;
 
 	xs_append(&client->out, (struct xs_header){.type = type, .tx_id = client->domid}, NULL);
 	envelope_wrap(&client->out, start, session);
-	store__serve_later(store, client);
+	xenstore__schedule_client(store, client);
 }
 
-static size_t take_envelope(struct store *store, struct store_client *client, const uint8_t *data, size_t size)
+static size_t handle_envelope(struct store *store, struct store_client *client, const uint8_t *data, size_t size)
 {
 	struct envelope envelope;
 	size_t taken = envelope_parse(data, size, &envelope);
@@ -95,50 +95,50 @@ static size_t take_envelope(struct store *store, struct store_client *client, co
 		return taken;
 	if (envelope.message.header.type == ENVELOPE_HELLO) {
 		if (envelope.session != client->session)
-			store__reset(store, client);
+			xenstore__reset_client(store, client);
 		client->session = envelope.session;
-		send_signal(store, client, ENVELOPE_HELLO, envelope.session);
+		send_control_message(store, client, ENVELOPE_HELLO, envelope.session);
 	} else if (envelope.session != client->session) {
-		send_signal(store, client, ENVELOPE_UNKNOWN, envelope.session);
+		send_control_message(store, client, ENVELOPE_UNKNOWN, envelope.session);
 	} else if (envelope.message.header.type != ENVELOPE_PING) {
-		store__request(store, client, &envelope.message);
+		xenstore__handle_request(store, client, &envelope.message);
 	}
 	return taken;
 }
 
 static void change_framing(struct store *store, struct store_client *client, bool in_envelopes)
 {
-	store__reset(store, client);
+	xenstore__reset_client(store, client);
 	client->in_envelopes = in_envelopes;
 	client->session = 0;
 }
 
 /* Handles what is at the start of the input. Returns the bytes taken, 0 if it needs more. A guest's port carries plain
  * messages or envelopes, depending on the program that has opened it. */
-static size_t take(struct store *store, struct store_client *client, const uint8_t *data, size_t size)
+static size_t handle_input(struct store *store, struct store_client *client, const uint8_t *data, size_t size)
 {
 	struct xs_message message;
 	int taken;
 
-	if (client->in_envelopes && !envelope_has_byte(data[0]))
+	if (client->in_envelopes && !envelope_is_valid_byte(data[0]))
 		change_framing(store, client, false);
-	else if (!client->in_envelopes && client->domid && size >= 2 && envelope_has_byte(data[0]) &&
-		 envelope_has_byte(data[1]))
+	else if (!client->in_envelopes && client->domid && size >= 2 && envelope_is_valid_byte(data[0]) &&
+		 envelope_is_valid_byte(data[1]))
 		change_framing(store, client, true);
 	if (client->in_envelopes)
-		return take_envelope(store, client, data, size);
+		return handle_envelope(store, client, data, size);
 	taken = xs_parse(data, size, &message);
 	if (taken < 0) {
 		client->need = STORE_NEEDS_CLOSE;
 		return 0;
 	}
 	if (taken)
-		store__request(store, client, &message);
+		xenstore__handle_request(store, client, &message);
 	return (size_t)taken;
 }
 
 /* Carries out the requests of one turn, and returns the bytes taken. */
-static size_t run(struct store *store, struct store_client *client, const uint8_t *data, size_t size)
+static size_t process_requests(struct store *store, struct store_client *client, const uint8_t *data, size_t size)
 {
 	/* Programs of the host may send many requests before they read an answer. */
 	size_t backlog = client->domid ? LIMIT_XS_GUEST_BACKLOG_BYTES / 4 : LIMIT_XS_HOST_BACKLOG_BYTES / 2;
@@ -152,18 +152,18 @@ static size_t run(struct store *store, struct store_client *client, const uint8_
 		} else if (!left) {
 			client->need = STORE_NEEDS_TURN;
 		} else {
-			taken = take(store, client, data + done, size - done);
+			taken = handle_input(store, client, data + done, size - done);
 			done += taken;
 			if (client->domid && store->host_lags)
 				client->need = STORE_NEEDS_PAUSE;
 		}
 	}
-	store__serve_later(store, client);
+	xenstore__schedule_client(store, client);
 	return done;
 }
 
 /* An idle client has no buffers. */
-static void consume(struct buf *buffer, size_t size)
+static void consume_buffer(struct buf *buffer, size_t size)
 {
 	if (size == buffer->len)
 		buf_free(buffer);
@@ -171,10 +171,10 @@ static void consume(struct buf *buffer, size_t size)
 		buf_consume(buffer, size);
 }
 
-static void receive(struct store *store, struct store_client *client, const uint8_t *data, size_t size)
+static void on_data_received(struct store *store, struct store_client *client, const uint8_t *data, size_t size)
 {
 	if (!client->in.len && client->need == STORE_NEEDS_INPUT) {
-		size_t done = run(store, client, data, size);
+		size_t done = process_requests(store, client, data, size);
 
 		if (done < size)
 			buf_append(&client->in, data + done, size - done);
@@ -182,19 +182,19 @@ static void receive(struct store *store, struct store_client *client, const uint
 	}
 	buf_append(&client->in, data, size);
 	if (client->need == STORE_NEEDS_INPUT)
-		consume(&client->in, run(store, client, client->in.data, client->in.len));
+		consume_buffer(&client->in, process_requests(store, client, client->in.data, client->in.len));
 }
 
-static void sent(struct store *store, struct store_client *client, size_t size)
+static void on_data_sent(struct store *store, struct store_client *client, size_t size)
 {
-	consume(&client->out, size);
+	consume_buffer(&client->out, size);
 	if (client->out.len)
 		return;
 	if (client->missed_events)
-		store__fire_missed(store, client);
+		xenstore__fire_missed_watches(store, client);
 	if (client->need == STORE_NEEDS_READER) {
 		client->need = STORE_NEEDS_TURN;
-		store__serve_later(store, client);
+		xenstore__schedule_client(store, client);
 	}
 }
 
@@ -204,15 +204,15 @@ void xenstore_step(struct store *store, const struct store_event *event)
 
 	switch (event->kind) {
 	case STORE_RECEIVED:
-		receive(store, client, event->data, event->size);
+		on_data_received(store, client, event->data, event->size);
 		break;
 	case STORE_SENT:
-		sent(store, client, event->size);
+		on_data_sent(store, client, event->size);
 		break;
 	case STORE_TURN:
 		if (client->need == STORE_NEEDS_TURN || client->need == STORE_NEEDS_PAUSE)
-			consume(&client->in, run(store, client, client->in.data, client->in.len));
-		store__serve_later(store, client);
+			consume_buffer(&client->in, process_requests(store, client, client->in.data, client->in.len));
+		xenstore__schedule_client(store, client);
 		break;
 	case STORE_CLOSED:
 		close_client(store, client);
@@ -226,7 +226,7 @@ bool xenstore_next_action(struct store *store, struct store_action *ret)
 
 	if (store->actions.len) {
 		memcpy(ret, store->actions.data, sizeof(*ret));
-		consume(&store->actions, sizeof(*ret));
+		consume_buffer(&store->actions, sizeof(*ret));
 		return true;
 	}
 	if (!client)

@@ -52,7 +52,7 @@ struct store *xenstore_new(uint64_t seed);
 /* All clients have to be closed before. */
 void xenstore_free(struct store *store);
 /* Adds a connection of domain 0 or of an introduced domain; returns NULL for any other domain. */
-struct store_client *xenstore_open(struct store *store, uint32_t domid, void *owner);
+struct store_client *xenstore_open_client(struct store *store, uint32_t domid, void *owner);
 /* Handles an event. A step carries out a limited number of requests. */
 void xenstore_step(struct store *store, const struct store_event *event);
 /* Takes the next action; returns false if there is none. Steps between two calls are allowed. */

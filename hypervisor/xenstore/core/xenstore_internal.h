@@ -13,7 +13,7 @@
 enum {
 	HOME_SIZE = sizeof("/local/domain/1073741823/"),
 	PERMS_MAX = XS_PAYLOAD_MAX / 3, /* as many as fit into a message */
-	ANSWERED = 1,			/* a handler's result if it has sent its answer; 0 sends "OK" */
+	REPLIED = 1,			/* a handler's result if it has sent its answer; 0 sends "OK" */
 };
 
 /* A domain that is introduced, or owns nodes. */
@@ -94,87 +94,89 @@ struct place {
 };
 
 /* ---- requests.c */
-void store__request(struct store *store, struct store_client *client, const struct xs_message *message);
+void xenstore__handle_request(struct store *store, struct store_client *client, const struct xs_message *message);
 
 /* ---- nodes.c */
 /* The handlers of requests for nodes. -ENOENT: there is no such node; -EACCES: the client lacks the permission;
  * -EINVAL: the request is malformed; -E2BIG: the reply does not fit into a message; -ENOSPC: a guest's quota is
  * exceeded; -EPERM: a guest tries to change the owner. */
-int store__read(struct request *request);
-int store__directory(struct request *request);
-int store__directory_part(struct request *request);
-int store__get_perms(struct request *request);
-int store__write(struct request *request);
-int store__mkdir(struct request *request);
-int store__rm(struct request *request);
-int store__set_perms(struct request *request);
+int xenstore__read(struct request *request);
+int xenstore__directory(struct request *request);
+int xenstore__directory_part(struct request *request);
+int xenstore__get_perms(struct request *request);
+int xenstore__write(struct request *request);
+int xenstore__mkdir(struct request *request);
+int xenstore__rm(struct request *request);
+int xenstore__set_perms(struct request *request);
 
 /* ---- transactions.c */
 /* Starts a transaction. -EBUSY: the request is part of one; -ENOSPC: there are too many. */
-int store__transaction_start(struct request *request);
+int xenstore__transaction_start(struct request *request);
 /* Commits or aborts it. -ENOENT: there is none; -EINVAL: the request is malformed; -EAGAIN: it conflicts with another
  * change; -ENOSPC: the guest's quota is exceeded. */
-int store__transaction_end(struct request *request);
-struct transaction *store__transaction(const struct store_client *client, uint32_t id);
-void store__end_transactions(struct store *store, struct store_client *client);
+int xenstore__transaction_end(struct request *request);
+struct transaction *xenstore__find_transaction(const struct store_client *client, uint32_t id);
+void xenstore__end_transactions(struct store *store, struct store_client *client);
 /* Counts a request and the nodes that it creates. Returns -ENOSPC if a guest's transaction is too large. */
-int store__touch(struct request *request, size_t nodes);
+int xenstore__check_txn_quota(struct request *request, size_t nodes);
 /* These two do nothing outside a transaction. */
-void store__rely(struct request *request, size_t path_len, enum reliance reliance);
-void store__log_change(struct request *request, const struct change *change);
+void xenstore__log_read_dependency(struct request *request, size_t path_len, enum reliance reliance);
+void xenstore__log_change(struct request *request, const struct change *change);
 /* Takes snapshots away from guests while those hold too much memory. */
-void store__limit_snapshots(struct store *store);
+void xenstore__limit_snapshots(struct store *store);
 /* Ends the watches and transactions of a client. */
-void store__reset(struct store *store, struct store_client *client);
+void xenstore__reset_client(struct store *store, struct store_client *client);
 
 /* ---- watches.c */
 /* Adds a watch. -EINVAL: the request is malformed; -EEXIST: the client has it already; -E2BIG: a guest has too many. */
-int store__watch(struct request *request);
+int xenstore__watch(struct request *request);
 /* Removes a watch. -EINVAL: the request is malformed; -ENOENT: there is no such watch. */
-int store__unwatch(struct request *request);
-void store__end_watches(struct store *store, struct store_client *client);
+int xenstore__unwatch(struct request *request);
+void xenstore__remove_watches(struct store *store, struct store_client *client);
 /* Reports a change to the watches at and above path whose domain may read by either list of permissions. */
-void store__fire(struct store *store, struct tree_path path, struct tree_contents before, struct tree_contents after);
+void xenstore__fire_watches(struct store *store, struct tree_path path, struct tree_contents before,
+			    struct tree_contents after);
 /* Reports to the watches below path that their nodes are about to be removed. */
-void store__fire_below(struct store *store, struct tree_path path);
+void xenstore__fire_subtree_watches(struct store *store, struct tree_path path);
 /* Gives one event to each watch of the client that has missed some. */
-void store__fire_missed(struct store *store, struct store_client *client);
+void xenstore__fire_missed_watches(struct store *store, struct store_client *client);
 
 /* ---- domains.c */
 /* The handlers of requests about domains. -EINVAL: the request is malformed; -ENOENT: it needs a domain that is not
  * introduced. */
-int store__introduce(struct request *request);
-int store__release(struct request *request);
-int store__resume(struct request *request);
-int store__set_target(struct request *request);
-int store__is_introduced(struct request *request);
-int store__domain_path(struct request *request);
-int store__control(struct request *request);
+int xenstore__introduce(struct request *request);
+int xenstore__release(struct request *request);
+int xenstore__resume(struct request *request);
+int xenstore__set_target(struct request *request);
+int xenstore__is_introduced(struct request *request);
+int xenstore__domain_path(struct request *request);
+int xenstore__control(struct request *request);
 
 /* ---- messages.c */
 /* Sends a message whose plain bytes the caller has appended to client->out from start on. */
-void store__send(struct store *store, struct store_client *client, size_t start);
-void store__serve_later(struct store *store, struct store_client *client);
+void xenstore__send(struct store *store, struct store_client *client, size_t start);
+void xenstore__schedule_client(struct store *store, struct store_client *client);
 /* Sends the reply to a request, and returns ANSWERED. Cannot fail. */
-int store__answer(struct request *request, const void *payload, size_t len);
+int xenstore__reply(struct request *request, const void *payload, size_t len);
 /* The same for a text, with its NUL. Cannot fail. */
-int store__answer_text(struct request *request, const char *text);
+int xenstore__reply_text(struct request *request, const char *text);
 /* Parses a decimal number. Returns false if it is malformed or above `most`. */
-bool store__number(const char *text, uint64_t most, uint32_t *ret);
+bool xenstore__parse_number(const char *text, uint64_t most, uint32_t *ret);
 
 /* ---- domain_table.c */
 /* Returns NULL for an unknown domain. The pointer is valid until a domain is added or removed. */
-struct domain *store__domain(const struct store *store, uint32_t id);
-void store__count_nodes(struct store *store, uint32_t owner, long change);
+struct domain *xenstore__find_domain(const struct store *store, uint32_t id);
+void xenstore__account_nodes(struct store *store, uint32_t owner, long change);
 /* Returns whether the domain may do what the owner may. */
-bool store__acts_for(const struct store *store, uint32_t domid, uint32_t owner);
+bool xenstore__is_privileged_over(const struct store *store, uint32_t domid, uint32_t owner);
 /* Returns whether a list of permissions gives a right (PERM_READ, PERM_WRITE) to the domain. */
-bool store__may(const struct store *store, uint32_t domid, struct tree_contents node, unsigned right);
-struct domain *store__domains(const struct store *store);
-size_t store__domain_count(const struct store *store);
-struct domain *store__domain_ensure(struct store *store, uint32_t id);
+bool xenstore__has_permission(const struct store *store, uint32_t domid, struct tree_contents node, unsigned right);
+struct domain *xenstore__domains(const struct store *store);
+size_t xenstore__domain_count(const struct store *store);
+struct domain *xenstore__domain_ensure(struct store *store, uint32_t id);
 
 /* ---- changes.c */
 /* Carries out a change by a domain: in a transaction's view, or else in the store, with its events. */
-void store__apply(struct store *store, struct transaction *transaction, uint32_t domid, const struct change *change);
-struct place store__find_place(const struct tree *tree, struct tree_path path);
+void xenstore__apply_change(struct store *store, struct transaction *transaction, uint32_t domid,
+			    const struct change *change);
+struct place xenstore__find_nearest_node(const struct tree *tree, struct tree_path path);

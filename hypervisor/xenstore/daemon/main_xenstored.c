@@ -24,9 +24,9 @@ static void raise_file_limit(void)
 	setrlimit(RLIMIT_NOFILE, &limit);
 }
 
-static int serve(const char *path)
+static int run_xenstored(const char *path)
 {
-	int signals = service_signals(), rc = service_listen("gantry-xenstored", path);
+	int signals = service_open_signalfd(), rc = service_listen("gantry-xenstored", path);
 
 	if (rc < 0)
 		return 1;
@@ -52,7 +52,7 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	path = service_socket_path();
-	status = serve(path);
+	status = run_xenstored(path);
 	free(path);
 	return status;
 }

@@ -46,13 +46,14 @@ struct server {
 	bool in_demand; /* the last request came from the host, within POLL_US */
 };
 
-static void step(struct server *server, struct link *link, enum store_event_kind kind, const void *data, size_t size)
+static void feed_xenstore_event(struct server *server, struct link *link, enum store_event_kind kind, const void *data,
+				size_t size)
 {
 	xenstore_step(server->store, &(struct store_event){kind, link->client, data, size});
 }
 
 /* A link that waits for nothing is not in epoll, which would report a hangup again and again. */
-static void poll_for(struct server *server, struct link *link, uint32_t events)
+static void set_epoll_events(struct server *server, struct link *link, uint32_t events)
 {
 	struct epoll_event event = {.events = events, .data.ptr = link};
 
@@ -66,7 +67,7 @@ static void poll_for(struct server *server, struct link *link, uint32_t events)
 	link->polled = events;
 }
 
-static void wake_after(struct server *server, struct link *link, unsigned ms)
+static void schedule_wakeup(struct server *server, struct link *link, unsigned ms)
 {
 	if (link->waiting)
 		return;
@@ -76,7 +77,7 @@ static void wake_after(struct server *server, struct link *link, unsigned ms)
 	server->waiting = link;
 }
 
-static struct link *add_link(struct server *server)
+static struct link *add_connection(struct server *server)
 {
 	struct link *link = mem_alloc(sizeof(*link));
 
@@ -89,35 +90,35 @@ static void disconnect(struct server *server, struct link *link)
 {
 	if (!link->client)
 		return;
-	step(server, link, STORE_CLOSED, NULL, 0);
+	feed_xenstore_event(server, link, STORE_CLOSED, NULL, 0);
 	close(link->fd);
 	link->client = NULL;
 	link->polled = 0;
 }
 
-static void remove_link(struct server *server, struct link *link)
+static void remove_connection(struct server *server, struct link *link)
 {
 	disconnect(server, link);
 	link->gone = server->some_gone = true;
 }
 
-static void lose_connection(struct server *server, struct link *link)
+static void on_connection_lost(struct server *server, struct link *link)
 {
 	if (!link->path) {
-		remove_link(server, link);
+		remove_connection(server, link);
 		return;
 	}
 	disconnect(server, link);
 	link->retry_ms = PAUSE_MS;
-	wake_after(server, link, PAUSE_MS);
+	schedule_wakeup(server, link, PAUSE_MS);
 }
 
 static void begin_connection(struct server *server, struct link *link, int fd)
 {
 	link->fd = fd;
-	link->client = xenstore_open(server->store, link->domid, link);
+	link->client = xenstore_open_client(server->store, link->domid, link);
 	if (link->client)
-		poll_for(server, link, EPOLLIN);
+		set_epoll_events(server, link, EPOLLIN);
 	else
 		close(fd); /* released meanwhile: STORE_DETACH follows */
 }
@@ -131,11 +132,11 @@ static void connect_port(struct server *server, struct link *link)
 		return;
 	}
 	link->retry_ms = link->retry_ms < RETRY_MAX_MS - PAUSE_MS ? link->retry_ms + PAUSE_MS : RETRY_MAX_MS;
-	wake_after(server, link, link->retry_ms);
+	schedule_wakeup(server, link, link->retry_ms);
 }
 
 /* A domain has one port, and a port one domain. An empty path only removes the domain's port. */
-static void set_port(struct server *server, uint32_t domid, const char *path)
+static void set_domain_port(struct server *server, uint32_t domid, const char *path)
 {
 	struct link *port = NULL;
 
@@ -145,10 +146,10 @@ static void set_port(struct server *server, uint32_t domid, const char *path)
 		if (link->domid == domid && !strcmp(link->path, path))
 			port = link;
 		else if (link->domid == domid || !strcmp(link->path, path))
-			remove_link(server, link);
+			remove_connection(server, link);
 	}
 	if (!port && *path) {
-		port = add_link(server);
+		port = add_connection(server);
 		port->domid = domid;
 		port->path = str_dup(path);
 	}
@@ -156,7 +157,7 @@ static void set_port(struct server *server, uint32_t domid, const char *path)
 		connect_port(server, port);
 }
 
-static void serve(struct server *server, const struct store_action *action)
+static void serve_connection(struct server *server, const struct store_action *action)
 {
 	struct link *link = action->owner;
 	size_t left = action->output->len;
@@ -169,17 +170,17 @@ static void serve(struct server *server, const struct store_action *action)
 			sent = errno == EPIPE || errno == ECONNRESET ? (ssize_t)left : 0;
 		left -= (size_t)sent;
 		if (sent)
-			step(server, link, STORE_SENT, NULL, (size_t)sent);
+			feed_xenstore_event(server, link, STORE_SENT, NULL, (size_t)sent);
 	}
 	if (action->need == STORE_NEEDS_CLOSE) {
-		lose_connection(server, link);
+		on_connection_lost(server, link);
 		return;
 	}
 	if (action->need == STORE_NEEDS_TURN || action->need == STORE_NEEDS_PAUSE)
-		wake_after(server, link, action->need == STORE_NEEDS_PAUSE ? PAUSE_MS : 0);
-	poll_for(server, link,
-		 (action->need == STORE_NEEDS_INPUT ? EPOLLIN : 0) |
-			 (left && action->need != STORE_NEEDS_PAUSE ? EPOLLOUT : 0));
+		schedule_wakeup(server, link, action->need == STORE_NEEDS_PAUSE ? PAUSE_MS : 0);
+	set_epoll_events(server, link,
+			 (action->need == STORE_NEEDS_INPUT ? EPOLLIN : 0) |
+				 (left && action->need != STORE_NEEDS_PAUSE ? EPOLLOUT : 0));
 }
 
 static void carry_out_actions(struct server *server)
@@ -188,9 +189,9 @@ static void carry_out_actions(struct server *server)
 
 	while (xenstore_next_action(server->store, &action)) {
 		if (action.kind == STORE_SERVE)
-			serve(server, &action);
+			serve_connection(server, &action);
 		else
-			set_port(server, action.domid, action.path);
+			set_domain_port(server, action.domid, action.path);
 	}
 }
 
@@ -199,10 +200,10 @@ static void accept_client(struct server *server)
 	int fd = accept4(server->listener.fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 
 	if (fd >= 0) {
-		begin_connection(server, add_link(server), fd);
+		begin_connection(server, add_connection(server), fd);
 	} else if (errno != EAGAIN) { /* no descriptors: the client stays in the queue */
-		poll_for(server, &server->listener, 0);
-		wake_after(server, &server->listener, PAUSE_MS);
+		set_epoll_events(server, &server->listener, 0);
+		schedule_wakeup(server, &server->listener, PAUSE_MS);
 	}
 }
 
@@ -212,29 +213,29 @@ static void handle_event(struct server *server, struct link *link, uint32_t even
 	ssize_t got;
 
 	if (!(link->polled & EPOLLIN) || events == EPOLLOUT) {
-		step(server, link, STORE_TURN, NULL, 0);
+		feed_xenstore_event(server, link, STORE_TURN, NULL, 0);
 		return;
 	}
 	got = recv(link->fd, data, link->domid ? GUEST_READ_BYTES : HOST_READ_BYTES, 0);
 	if (got > 0)
-		step(server, link, STORE_RECEIVED, data, (size_t)got);
+		feed_xenstore_event(server, link, STORE_RECEIVED, data, (size_t)got);
 	else if (got == 0 || errno != EAGAIN)
-		lose_connection(server, link);
+		on_connection_lost(server, link);
 }
 
-static void wake(struct server *server, struct link *link)
+static void wake_connection(struct server *server, struct link *link)
 {
 	if (link == &server->listener)
-		poll_for(server, link, EPOLLIN);
+		set_epoll_events(server, link, EPOLLIN);
 	else if (link->client)
-		step(server, link, STORE_TURN, NULL, 0);
+		feed_xenstore_event(server, link, STORE_TURN, NULL, 0);
 	else if (!link->gone)
 		connect_port(server, link);
 	carry_out_actions(server);
 }
 
 /* Wakes the links that are due. Returns the time until the next one is, or -1. */
-static int wake_due(struct server *server)
+static int wake_due_connections(struct server *server)
 {
 	struct link *round = server->waiting;
 	uint64_t now = round ? clock_monotonic_ms() : 0, first = UINT64_MAX;
@@ -249,7 +250,7 @@ static int wake_due(struct server *server)
 			server->waiting = link;
 		} else {
 			link->waiting = false;
-			wake(server, link);
+			wake_connection(server, link);
 		}
 	}
 	for (const struct link *link = server->waiting; link; link = link->next_waiting)
@@ -257,7 +258,7 @@ static int wake_due(struct server *server)
 	return first == UINT64_MAX ? -1 : first > now ? (int)(first - now) : 0;
 }
 
-static void free_gone(struct server *server)
+static void free_closed_connections(struct server *server)
 {
 	server->some_gone = false;
 	for (struct link **at = &server->links; *at;) {
@@ -294,14 +295,14 @@ static int wait_for_events(struct server *server, struct epoll_event *events, in
 	return n;
 }
 
-static int run(struct server *server)
+static int run_event_loop(struct server *server)
 {
 	for (;;) {
 		struct epoll_event events[EVENTS_AT_ONCE];
-		int timeout_ms = wake_due(server), n;
+		int timeout_ms = wake_due_connections(server), n;
 
 		if (server->some_gone)
-			free_gone(server);
+			free_closed_connections(server);
 		n = wait_for_events(server, events, timeout_ms);
 		if (n < 0 && errno != EINTR)
 			return -errno;
@@ -327,14 +328,14 @@ int xenstored_serve(int listener, int signals)
 	if (server.epoll < 0)
 		return -errno;
 	server.store = xenstore_new(service_random());
-	poll_for(&server, &server.listener, EPOLLIN);
-	poll_for(&server, &server.signals, EPOLLIN);
-	rc = run(&server);
+	set_epoll_events(&server, &server.listener, EPOLLIN);
+	set_epoll_events(&server, &server.signals, EPOLLIN);
+	rc = run_event_loop(&server);
 	for (struct link *link = server.links; link; link = link->next) {
-		remove_link(&server, link);
+		remove_connection(&server, link);
 		link->waiting = false;
 	}
-	free_gone(&server);
+	free_closed_connections(&server);
 	xenstore_free(server.store);
 	close(server.epoll);
 	return rc;

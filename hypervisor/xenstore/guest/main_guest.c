@@ -1,5 +1,5 @@
 /* gantry-guest: options, the port and the sockets. */
-#include "hypervisor/xenstore/guest/duties.h"
+#include "hypervisor/xenstore/guest/guest_tools.h"
 #include "hypervisor/xenstore/service.h"
 #include "hypervisor/xenstore/wire.h"
 #include "hypervisor/xenstore/xenstore_limits.h"
@@ -41,7 +41,7 @@ struct guest {
 	/* A virtio port without a host is always readable, so it is left alone for a while. */
 	uint64_t rests_until_ms;
 	unsigned rest_ms;
-	bool said_missing;
+	bool missing_logged;
 };
 
 /* It asks the kernel, so it works without udev. */
@@ -79,7 +79,7 @@ static int open_port(const char *path)
 	return fd >= 0 ? fd : errno == ENXIO ? service_connect(path) : -errno;
 }
 
-static void rest(struct guest *guest)
+static void delay_port_retry(struct guest *guest)
 {
 	guest->rest_ms += guest->rest_ms < REST_MAX_MS ? REST_STEP_MS : 0;
 	guest->rests_until_ms = clock_monotonic_ms() + guest->rest_ms;
@@ -90,15 +90,15 @@ static void find_port(struct guest *guest)
 	guest->port = open_port(guest->port_path);
 	if (guest->port >= 0)
 		return;
-	rest(guest);
-	if (!guest->said_missing)
+	delay_port_retry(guest);
+	if (!guest->missing_logged)
 		fprintf(stderr, "gantry-guest: cannot open the port %s: %s; waiting for it\n",
 			guest->port_path ?: XS_PORT_NAME, strerror(-guest->port));
-	guest->said_missing = true;
+	guest->missing_logged = true;
 }
 
 /* Returns false at the end of the stream. */
-static bool read_into(int fd, struct buf *to)
+static bool read_to_buffer(int fd, struct buf *to)
 {
 	ssize_t got = read(fd, buf_reserve(to, READ_BYTES), READ_BYTES);
 
@@ -107,7 +107,7 @@ static bool read_into(int fd, struct buf *to)
 }
 
 /* What cannot be written any more is dropped; reading then finds the end. */
-static void write_from(int fd, struct buf *from)
+static void write_from_buffer(int fd, struct buf *from)
 {
 	ssize_t sent = fd >= 0 && from->len ? write(fd, from->data, from->len) : 0;
 
@@ -117,18 +117,18 @@ static void write_from(int fd, struct buf *from)
 
 static void read_port(struct guest *guest)
 {
-	if (read_into(guest->port, &guest->relay.from_host)) {
+	if (read_to_buffer(guest->port, &guest->relay.from_host)) {
 		guest->rest_ms = 0;
 		return;
 	}
 	close(guest->port);
 	guest->port = -1;
 	relay_port_lost(&guest->relay);
-	rest(guest);
+	delay_port_retry(guest);
 }
 
 /* Returns the number of entries. A client with a request that waits for a host is watched only for its end. */
-static nfds_t fill_polls(const struct guest *guest, struct pollfd *polls)
+static nfds_t fill_pollfds(const struct guest *guest, struct pollfd *polls)
 {
 	nfds_t n = POLL_CLIENTS;
 
@@ -148,10 +148,10 @@ static nfds_t fill_polls(const struct guest *guest, struct pollfd *polls)
 static void close_client(struct guest *guest, struct relay_client *client)
 {
 	close(client->fd);
-	relay_close(&guest->relay, client);
+	relay_close_client(&guest->relay, client);
 }
 
-static void handle_polls(struct guest *guest, const struct pollfd *polls)
+static void handle_poll_events(struct guest *guest, const struct pollfd *polls)
 {
 	const struct pollfd *polled = polls + POLL_CLIENTS;
 	int fd;
@@ -159,20 +159,20 @@ static void handle_polls(struct guest *guest, const struct pollfd *polls)
 	for (struct relay_client *client = guest->relay.clients, *next; client; client = next, polled++) {
 		next = client->next;
 		if (polled->revents & POLLOUT)
-			write_from(client->fd, &client->out);
+			write_from_buffer(client->fd, &client->out);
 		if (polled->revents & ~POLLOUT &&
-		    (polled->events & POLLIN ? !read_into(client->fd, &client->in) : !polled->events))
+		    (polled->events & POLLIN ? !read_to_buffer(client->fd, &client->in) : !polled->events))
 			close_client(guest, client);
 	}
 	if (polls[POLL_PORT].revents & ~POLLOUT)
 		read_port(guest);
 	if (polls[POLL_LISTENER].revents &&
 	    (fd = accept4(guest->listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC)) >= 0)
-		relay_open(&guest->relay, fd);
+		relay_add_client(&guest->relay, fd);
 }
 
 /* Returns how long to wait for the descriptors. */
-static int work(struct guest *guest)
+static int step_relay(struct guest *guest)
 {
 	uint64_t now_ms = clock_monotonic_ms();
 	int wait_ms;
@@ -181,13 +181,13 @@ static int work(struct guest *guest)
 		find_port(guest);
 	do
 		wait_ms = relay_step(&guest->relay, now_ms);
-	while (guest->duties.client && duties_step(&guest->duties, now_ms));
-	write_from(guest->port, &guest->relay.to_host);
+	while (guest->duties.client && guest_tools_step(&guest->duties, now_ms));
+	write_from_buffer(guest->port, &guest->relay.to_host);
 	for (struct relay_client *client = guest->relay.clients, *next; client; client = next) {
 		bool full = client->out.len >= LIMIT_XS_GUEST_BACKLOG_BYTES;
 
 		next = client->next;
-		write_from(client->fd, &client->out);
+		write_from_buffer(client->fd, &client->out);
 		if (client->broken)
 			close_client(guest, client);
 		else if (full && client->out.len < LIMIT_XS_GUEST_BACKLOG_BYTES)
@@ -196,34 +196,34 @@ static int work(struct guest *guest)
 	return guest->port < 0 ? (int)guest->rest_ms : wait_ms;
 }
 
-static void serve(struct guest *guest)
+static void run_poll_loop(struct guest *guest)
 {
 	struct pollfd polls[POLL_CLIENTS + CLIENTS_MAX];
 
 	for (;;) {
-		int wait_ms = work(guest);
+		int wait_ms = step_relay(guest);
 
-		if (poll(polls, fill_polls(guest, polls), wait_ms) <= 0)
+		if (poll(polls, fill_pollfds(guest, polls), wait_ms) <= 0)
 			continue;
 		if (polls[POLL_SIGNALS].revents)
 			return;
-		handle_polls(guest, polls);
+		handle_poll_events(guest, polls);
 	}
 }
 
-static int run(const char *port_path, bool duties)
+static int run_guest_daemon(const char *port_path, bool duties)
 {
-	struct guest guest = {.port_path = port_path, .port = -1, .signals = service_signals()};
+	struct guest guest = {.port_path = port_path, .port = -1, .signals = service_open_signalfd()};
 	char *path = service_socket_path();
 
 	guest.listener = service_listen("gantry-guest", path);
 	if (guest.listener >= 0) {
 		guest.relay.session = (uint32_t)service_random();
 		if (duties)
-			duties_begin(&guest.duties, &guest.relay);
-		serve(&guest);
+			guest_tools_begin(&guest.duties, &guest.relay);
+		run_poll_loop(&guest);
 		unlink(path);
-		duties_free(&guest.duties);
+		guest_tools_free(&guest.duties);
 		relay_free(&guest.relay);
 	}
 	free(path);
@@ -248,7 +248,7 @@ int main(int argc, char **argv)
 	if (option == 'h' || option == 'V')
 		return fputs(option == 'h' ? usage : "gantry-guest " GANTRY_VERSION "\n", stdout) < 0;
 	if (option == -1 && optind == argc)
-		return run(port_path, duties || !port_path);
+		return run_guest_daemon(port_path, duties || !port_path);
 	if (option == -1)
 		fprintf(stderr, "gantry-guest: unexpected argument '%s'\n", argv[optind]);
 	fputs("Try 'gantry-guest --help'.\n", stderr);

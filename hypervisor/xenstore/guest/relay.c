@@ -38,7 +38,7 @@ struct relay_transaction {
 	bool lost;
 };
 
-struct relay_client *relay_open(struct relay *relay, int fd)
+struct relay_client *relay_add_client(struct relay *relay, int fd)
 {
 	struct relay_client *client = mem_alloc(sizeof(*client));
 
@@ -49,7 +49,7 @@ struct relay_client *relay_open(struct relay *relay, int fd)
 	return client;
 }
 
-static void abandon(struct relay *relay, const struct relay_client *client)
+static void abandon_client_state(struct relay *relay, const struct relay_client *client)
 {
 	for (struct relay_watch *watch = relay->watches; watch; watch = watch->next)
 		if (watch->client == client)
@@ -59,13 +59,13 @@ static void abandon(struct relay *relay, const struct relay_client *client)
 			open->client = NULL;
 }
 
-void relay_close(struct relay *relay, struct relay_client *client)
+void relay_close_client(struct relay *relay, struct relay_client *client)
 {
 	struct relay_client **link = &relay->clients;
 
-	abandon(relay, client);
-	if (relay->asked.client == client)
-		relay->asked.client = NULL;
+	abandon_client_state(relay, client);
+	if (relay->requested.client == client)
+		relay->requested.client = NULL;
 	while (*link != client)
 		link = &(*link)->next;
 	*link = client->next;
@@ -83,10 +83,10 @@ bool relay_wants_input(const struct relay_client *client)
 }
 
 /* Frees the watches and transactions that neither a client nor the host has. */
-static void collect(struct relay *relay)
+static void free_unreferenced(struct relay *relay)
 {
 	for (struct relay_watch **link = &relay->watches, *watch; (watch = *link);) {
-		if (watch->client || watch->host_path || watch == relay->asked.watch) {
+		if (watch->client || watch->host_path || watch == relay->requested.watch) {
 			link = &watch->next;
 			continue;
 		}
@@ -96,7 +96,7 @@ static void collect(struct relay *relay)
 		free(watch);
 	}
 	for (struct relay_transaction **link = &relay->transactions, *open; (open = *link);) {
-		if (open->client || open->host_id || open == relay->asked.transaction) {
+		if (open->client || open->host_id || open == relay->requested.transaction) {
 			link = &open->next;
 			continue;
 		}
@@ -111,7 +111,7 @@ static void drop_request(struct relay_client *client, const struct xs_header *re
 	client->held_until_ms = 0;
 }
 
-static struct xs_header request_of(const struct relay_client *client)
+static struct xs_header pending_request(const struct relay_client *client)
 {
 	struct xs_header request;
 
@@ -119,17 +119,17 @@ static struct xs_header request_of(const struct relay_client *client)
 	return request;
 }
 
-static void answer_result(struct relay_client *client, int rc)
+static void reply_with_status(struct relay_client *client, int rc)
 {
-	struct xs_header request = request_of(client);
+	struct xs_header request = pending_request(client);
 
 	xs_append_result(&client->out, request, rc);
 	drop_request(client, &request);
 }
 
-static void answer(struct relay_client *client, const char *payload, size_t len)
+static void reply_to_client(struct relay_client *client, const char *payload, size_t len)
 {
-	struct xs_header request = request_of(client), header = request;
+	struct xs_header request = pending_request(client), header = request;
 
 	header.len = (uint32_t)len;
 	xs_append(&client->out, header, payload);
@@ -138,18 +138,18 @@ static void answer(struct relay_client *client, const char *payload, size_t len)
 
 void relay_port_lost(struct relay *relay)
 {
-	struct relay_transaction *asked = relay->asked.transaction;
+	struct relay_transaction *requested = relay->requested.transaction;
 
 	/* Any request but a commit can be repeated. EAGAIN would imply that it has written nothing. */
-	if (relay->asked.client && relay->asked.type == XS_TRANSACTION_END && asked->writes) {
-		answer_result(relay->asked.client, -EIO);
-		asked->client = NULL;
+	if (relay->requested.client && relay->requested.type == XS_TRANSACTION_END && requested->writes) {
+		reply_with_status(relay->requested.client, -EIO);
+		requested->client = NULL;
 	}
-	if (relay->asked.client && relay->asked.watch)
-		relay->asked.watch->client = NULL;
-	if (asked && !asked->id)
-		asked->client = NULL;
-	memset(&relay->asked, 0, sizeof(relay->asked));
+	if (relay->requested.client && relay->requested.watch)
+		relay->requested.watch->client = NULL;
+	if (requested && !requested->id)
+		requested->client = NULL;
+	memset(&relay->requested, 0, sizeof(relay->requested));
 	for (struct relay_watch *watch = relay->watches; watch; watch = watch->next)
 		str_set(&watch->host_path, NULL);
 	for (struct relay_transaction *open = relay->transactions; open; open = open->next) {
@@ -164,28 +164,28 @@ void relay_port_lost(struct relay *relay)
 void relay_free(struct relay *relay)
 {
 	while (relay->clients)
-		relay_close(relay, relay->clients);
+		relay_close_client(relay, relay->clients);
 	relay_port_lost(relay);
-	collect(relay);
+	free_unreferenced(relay);
 	buf_free(&relay->from_host);
 	buf_free(&relay->to_host);
 }
 
 /* Returns a path for the host; free it. A client may keep using a home that the domain had on another host. */
-static char *host_path_of(const struct relay *relay, const struct relay_client *client, const char *path)
+static char *to_host_path(const struct relay *relay, const struct relay_client *client, const char *path)
 {
 	const uint32_t *domids = (const uint32_t *)client->domids.data;
 	const char *rest = strncmp(path, HOMES, strlen(HOMES)) ? NULL : path + strlen(HOMES);
 	uint64_t domid;
 
-	if (rest && *rest != '0' && str_take_number(&rest, &domid) && (!*rest || *rest == '/'))
+	if (rest && *rest != '0' && str_parse_number(&rest, &domid) && (!*rest || *rest == '/'))
 		for (size_t i = 0; i < client->domids.len / sizeof(*domids); i++)
 			if (domids[i] == domid)
 				return str_printf(HOMES "%u%s", relay->domid, rest);
 	return str_dup(path);
 }
 
-static void note_domid(const struct relay *relay, struct relay_client *client)
+static void record_domid(const struct relay *relay, struct relay_client *client)
 {
 	size_t size = sizeof(relay->domid);
 
@@ -194,7 +194,8 @@ static void note_domid(const struct relay *relay, struct relay_client *client)
 }
 
 /* Sends a request whose payload is text with its NUL, and rest. Returns 0 or -E2BIG. */
-static int ask(struct relay *relay, uint32_t type, uint32_t tx_id, const char *text, const void *rest, size_t rest_len)
+static int send_host_request(struct relay *relay, uint32_t type, uint32_t tx_id, const char *text, const void *rest,
+			     size_t rest_len)
 {
 	struct xs_header header = {.type = type, .req_id = ++relay->last_id | 1u << 31, .tx_id = tx_id};
 	size_t start = relay->to_host.len;
@@ -202,45 +203,46 @@ static int ask(struct relay *relay, uint32_t type, uint32_t tx_id, const char *t
 	if (xs_append_text(&relay->to_host, header, text, rest, rest_len) < 0)
 		return -E2BIG;
 	envelope_wrap(&relay->to_host, start, relay->session);
-	relay->asked.id = header.req_id;
-	relay->asked.type = type;
+	relay->requested.id = header.req_id;
+	relay->requested.type = type;
 	return 0;
 }
 
-static int ask_watch(struct relay *relay, uint32_t type, struct relay_watch *watch)
+static int send_watch_request(struct relay *relay, uint32_t type, struct relay_watch *watch)
 {
 	char token[NUMBER_SIZE];
 	size_t size = (size_t)snprintf(token, sizeof(token), "%u", watch->id) + 1;
 	int rc;
 
 	if (type == XS_WATCH)
-		watch->host_path = host_path_of(relay, watch->client, watch->path);
-	rc = ask(relay, type, 0, watch->host_path, token, size);
+		watch->host_path = to_host_path(relay, watch->client, watch->path);
+	rc = send_host_request(relay, type, 0, watch->host_path, token, size);
 	if (rc < 0 || type == XS_UNWATCH) {
 		str_set(&watch->host_path, NULL);
 		watch->client = NULL;
 	} else {
-		relay->asked.watch = watch;
+		relay->requested.watch = watch;
 	}
 	return rc;
 }
 
-static void ask_transaction(struct relay *relay, uint32_t type, struct relay_transaction *open, const char *word)
+static void send_transaction_request(struct relay *relay, uint32_t type, struct relay_transaction *open,
+				     const char *arg)
 {
-	ask(relay, type, open->host_id, word, NULL, 0);
-	relay->asked.transaction = open;
+	send_host_request(relay, type, open->host_id, arg, NULL, 0);
+	relay->requested.transaction = open;
 }
 
 /* Makes the host's watches and transactions those of the clients. Returns whether it has sent a request for that. */
-static bool do_chore(struct relay *relay)
+static bool sync_watches_and_txns(struct relay *relay)
 {
 	for (struct relay_watch *watch = relay->watches; watch; watch = watch->next)
 		if (!watch->client != !watch->host_path &&
-		    ask_watch(relay, watch->client ? XS_WATCH : XS_UNWATCH, watch) == 0)
+		    send_watch_request(relay, watch->client ? XS_WATCH : XS_UNWATCH, watch) == 0)
 			return true;
 	for (struct relay_transaction *open = relay->transactions; open; open = open->next) {
 		if (!open->client && open->host_id) {
-			ask_transaction(relay, XS_TRANSACTION_END, open, "F");
+			send_transaction_request(relay, XS_TRANSACTION_END, open, "F");
 			return true;
 		}
 	}
@@ -248,14 +250,14 @@ static bool do_chore(struct relay *relay)
 }
 
 /* The serve_*() functions return 0 for "OK", a negative errno, or ASKED if the host's answer decides. */
-enum { ASKED = 1 };
+enum { REQUESTED = 1 };
 
 static int serve_watch(struct relay *relay, struct relay_client *client, const struct xs_message *request)
 {
 	struct relay_watch **link = &relay->watches, *watch;
 	const char *strings[2];
 
-	if (xs_strings(request, strings, 2) != 2)
+	if (xs_split_strings(request, strings, 2) != 2)
 		return -EINVAL;
 	while ((watch = *link) &&
 	       (watch->client != client || strcmp(watch->path, strings[0]) || strcmp(watch->token, strings[1])))
@@ -270,38 +272,38 @@ static int serve_watch(struct relay *relay, struct relay_client *client, const s
 	*link = watch = mem_alloc(sizeof(*watch));
 	*watch = (struct relay_watch){
 		.client = client, .id = ++relay->last_id, .path = str_dup(strings[0]), .token = str_dup(strings[1])};
-	return ask_watch(relay, XS_WATCH, watch) < 0 ? -EINVAL : ASKED;
+	return send_watch_request(relay, XS_WATCH, watch) < 0 ? -EINVAL : REQUESTED;
 }
 
-static int serve_start(struct relay *relay, struct relay_client *client)
+static int serve_transaction_start(struct relay *relay, struct relay_client *client)
 {
 	struct relay_transaction *open = mem_alloc(sizeof(*open));
 
 	open->client = client;
 	open->next = relay->transactions;
 	relay->transactions = open;
-	ask_transaction(relay, XS_TRANSACTION_START, open, "");
-	return ASKED;
+	send_transaction_request(relay, XS_TRANSACTION_START, open, "");
+	return REQUESTED;
 }
 
-static int serve_end(struct relay *relay, const struct xs_message *request, struct relay_transaction *open)
+static int serve_transaction_end(struct relay *relay, const struct xs_message *request, struct relay_transaction *open)
 {
-	const char *word;
+	const char *arg;
 
-	if (xs_strings(request, &word, 1) != 1 || (strcmp(word, "T") && strcmp(word, "F")))
+	if (xs_split_strings(request, &arg, 1) != 1 || (strcmp(arg, "T") && strcmp(arg, "F")))
 		return -EINVAL;
 	if (!open)
 		return -ENOENT;
-	if (open->lost || *word == 'F') {
+	if (open->lost || *arg == 'F') {
 		open->client = NULL;
-		return *word == 'T' ? -EAGAIN : 0;
+		return *arg == 'T' ? -EAGAIN : 0;
 	}
-	ask_transaction(relay, XS_TRANSACTION_END, open, word);
-	return ASKED;
+	send_transaction_request(relay, XS_TRANSACTION_END, open, arg);
+	return REQUESTED;
 }
 
-static int serve_other(struct relay *relay, struct relay_client *client, const struct xs_message *request,
-		       struct relay_transaction *open)
+static int forward_request(struct relay *relay, struct relay_client *client, const struct xs_message *request,
+			   struct relay_transaction *open)
 {
 	uint32_t type = request->header.type, len = request->header.len;
 	size_t size = strnlen(request->payload, len) + 1;
@@ -311,30 +313,30 @@ static int serve_other(struct relay *relay, struct relay_client *client, const s
 	if (type > XS_DIRECTORY_PART)
 		return -ENOSYS;
 	if (open && !open->host_id) {
-		ask_transaction(relay, XS_TRANSACTION_START, open, "");
-		return ASKED;
+		send_transaction_request(relay, XS_TRANSACTION_START, open, "");
+		return REQUESTED;
 	}
 	if (len && size > len)
 		return -EINVAL;
 	if (open && type >= XS_WRITE && type <= XS_SET_PERMS)
 		open->writes = true;
-	path = host_path_of(relay, client, len ? request->payload : "");
-	rc = ask(relay, type, open ? open->host_id : 0, path, request->payload + (len ? size : 0),
-		 len ? len - size : 0);
+	path = to_host_path(relay, client, len ? request->payload : "");
+	rc = send_host_request(relay, type, open ? open->host_id : 0, path, request->payload + (len ? size : 0),
+			       len ? len - size : 0);
 	free(path);
-	return rc < 0 ? rc : ASKED;
+	return rc < 0 ? rc : REQUESTED;
 }
 
-static int serve(struct relay *relay, struct relay_client *client, const struct xs_message *request)
+static int serve_request(struct relay *relay, struct relay_client *client, const struct xs_message *request)
 {
 	struct relay_transaction *open = request->header.tx_id ? relay->transactions : NULL;
 	uint32_t type = request->header.type;
 
-	note_domid(relay, client);
+	record_domid(relay, client);
 	if (type == XS_WATCH || type == XS_UNWATCH)
 		return serve_watch(relay, client, request);
 	if (type == XS_RESET_WATCHES) {
-		abandon(relay, client);
+		abandon_client_state(relay, client);
 		return 0;
 	}
 	while (open && (open->client != client || open->id != request->header.tx_id))
@@ -342,14 +344,14 @@ static int serve(struct relay *relay, struct relay_client *client, const struct 
 	if (request->header.tx_id && !open)
 		return -ENOENT;
 	if (type == XS_TRANSACTION_START)
-		return open ? -EBUSY : serve_start(relay, client);
+		return open ? -EBUSY : serve_transaction_start(relay, client);
 	if (type == XS_TRANSACTION_END)
-		return serve_end(relay, request, open);
-	return serve_other(relay, client, request, open);
+		return serve_transaction_end(relay, request, open);
+	return forward_request(relay, client, request, open);
 }
 
 /* The domain's few transactions are for all its programs. One that has none waits a while for its own. */
-static bool is_held(const struct relay *relay, struct relay_client *client, uint64_t now_ms)
+static bool must_wait_for_transaction(const struct relay *relay, struct relay_client *client, uint64_t now_ms)
 {
 	size_t others = 0;
 
@@ -366,7 +368,7 @@ static bool is_held(const struct relay *relay, struct relay_client *client, uint
 }
 
 /* Serves the client that has waited longest. Returns false if none has a request. */
-static bool serve_next(struct relay *relay, uint64_t now_ms)
+static bool serve_next_client(struct relay *relay, uint64_t now_ms)
 {
 	struct relay_client *chosen = NULL;
 	struct xs_message request;
@@ -376,7 +378,8 @@ static bool serve_next(struct relay *relay, uint64_t now_ms)
 		rc = xs_parse(client->in.data, client->in.len, &request);
 		client->broken = rc < 0;
 		if (rc > 0 && client->out.len < LIMIT_XS_GUEST_BACKLOG_BYTES &&
-		    (request.header.type != XS_TRANSACTION_START || !is_held(relay, client, now_ms)) &&
+		    (request.header.type != XS_TRANSACTION_START ||
+		     !must_wait_for_transaction(relay, client, now_ms)) &&
 		    (!chosen || client->turn <= chosen->turn))
 			chosen = client;
 	}
@@ -384,11 +387,11 @@ static bool serve_next(struct relay *relay, uint64_t now_ms)
 		return false;
 	chosen->turn = ++relay->turn;
 	xs_parse(chosen->in.data, chosen->in.len, &request);
-	rc = serve(relay, chosen, &request);
-	if (rc == ASKED)
-		relay->asked.client = chosen;
+	rc = serve_request(relay, chosen, &request);
+	if (rc == REQUESTED)
+		relay->requested.client = chosen;
 	else
-		answer_result(chosen, rc);
+		reply_with_status(chosen, rc);
 	return true;
 }
 
@@ -409,59 +412,59 @@ static void send_event(struct relay_watch *watch, const char *below)
 	free(path);
 }
 
-static void take_event(struct relay *relay, const struct xs_message *event)
+static void handle_watch_event(struct relay *relay, const struct xs_message *event)
 {
 	const char *strings[2];
 	uint64_t id;
 
-	if (xs_strings(event, strings, 2) != 2 || !str_take_number(&strings[1], &id))
+	if (xs_split_strings(event, strings, 2) != 2 || !str_parse_number(&strings[1], &id))
 		return;
 	for (struct relay_watch *watch = relay->watches; watch; watch = watch->next)
 		if (watch->id == id && watch->client && watch->host_path && !watch->missed)
 			send_event(watch, strings[0] + strnlen(strings[0], strlen(watch->host_path)));
 }
 
-static void take_transaction_id(struct relay_client *client, struct relay_transaction *open,
-				const struct xs_message *message)
+static void handle_transaction_id(struct relay_client *client, struct relay_transaction *open,
+				  const struct xs_message *message)
 {
 	char id[NUMBER_SIZE];
 	const char *text;
 	uint64_t host_id;
 
-	if (xs_strings(message, &text, 1) == 1 && str_take_number(&text, &host_id))
+	if (xs_split_strings(message, &text, 1) == 1 && str_parse_number(&text, &host_id))
 		open->host_id = (uint32_t)host_id;
 	if (open->id || !client) /* a substitute: the client's request still waits */
 		return;
 	if (!++client->last_transaction)
 		client->last_transaction++;
 	open->id = client->last_transaction;
-	answer(client, id, (size_t)snprintf(id, sizeof(id), "%u", open->id) + 1);
+	reply_to_client(client, id, (size_t)snprintf(id, sizeof(id), "%u", open->id) + 1);
 }
 
-static void take_answer(struct relay *relay, const struct xs_message *message)
+static void handle_host_reply(struct relay *relay, const struct xs_message *message)
 {
-	struct relay_transaction *open = relay->asked.transaction;
-	struct relay_client *client = relay->asked.client;
-	int rc = xs_error(message);
+	struct relay_transaction *open = relay->requested.transaction;
+	struct relay_client *client = relay->requested.client;
+	int rc = xs_message_errno(message);
 
-	if (relay->asked.watch && rc < 0) {
-		relay->asked.watch->client = NULL;
-		str_set(&relay->asked.watch->host_path, NULL);
+	if (relay->requested.watch && rc < 0) {
+		relay->requested.watch->client = NULL;
+		str_set(&relay->requested.watch->host_path, NULL);
 	}
-	if (relay->asked.type == XS_TRANSACTION_END || (open && rc < 0 && !open->id)) {
+	if (relay->requested.type == XS_TRANSACTION_END || (open && rc < 0 && !open->id)) {
 		open->client = NULL;
 		open->host_id = 0;
 	}
-	if (relay->asked.type == XS_TRANSACTION_START && rc == 0)
-		take_transaction_id(client, open, message);
+	if (relay->requested.type == XS_TRANSACTION_START && rc == 0)
+		handle_transaction_id(client, open, message);
 	else if (client && rc < 0)
-		answer_result(client, rc);
+		reply_with_status(client, rc);
 	else if (client)
-		answer(client, message->payload, message->header.len);
-	memset(&relay->asked, 0, sizeof(relay->asked));
+		reply_to_client(client, message->payload, message->header.len);
+	memset(&relay->requested, 0, sizeof(relay->requested));
 }
 
-static void take_message(struct relay *relay, const struct xs_message *message)
+static void handle_host_message(struct relay *relay, const struct xs_message *message)
 {
 	const struct xs_header *header = &message->header;
 
@@ -472,9 +475,9 @@ static void take_message(struct relay *relay, const struct xs_message *message)
 		relay->greeted = true;
 		relay->domid = header->tx_id;
 	} else if (header->type == XS_WATCH_EVENT) {
-		take_event(relay, message);
-	} else if (relay->asked.id && header->req_id == relay->asked.id) {
-		take_answer(relay, message);
+		handle_watch_event(relay, message);
+	} else if (relay->requested.id && header->req_id == relay->requested.id) {
+		handle_host_reply(relay, message);
 	}
 }
 
@@ -487,13 +490,13 @@ static void read_port(struct relay *relay)
 	while (done < in->len && (taken = envelope_parse(in->data + done, in->len - done, &envelope))) {
 		done += taken;
 		if (envelope.session && envelope.session == relay->session)
-			take_message(relay, &envelope.message);
+			handle_host_message(relay, &envelope.message);
 	}
 	if (done)
 		buf_consume(in, done);
 }
 
-static void send_signal(struct relay *relay)
+static void send_control_message(struct relay *relay)
 {
 	size_t padding = sizeof(struct xs_header) + XS_PAYLOAD_MAX, start;
 
@@ -518,12 +521,13 @@ int relay_step(struct relay *relay, uint64_t now_ms)
 	for (struct relay_watch *watch = relay->watches; watch; watch = watch->next)
 		if (watch->missed && watch->client && !watch->client->out.len)
 			send_event(watch, "");
-	while (relay->greeted && !relay->asked.id && !do_chore(relay) && serve_next(relay, now_ms))
+	while (relay->greeted && !relay->requested.id && !sync_watches_and_txns(relay) &&
+	       serve_next_client(relay, now_ms))
 		;
-	collect(relay);
-	pause_ms = relay->greeted && !relay->asked.id ? IDLE_PING_MS : BUSY_PING_MS;
+	free_unreferenced(relay);
+	pause_ms = relay->greeted && !relay->requested.id ? IDLE_PING_MS : BUSY_PING_MS;
 	if (!relay->to_host.len && (!relay->hello_sent || now_ms - relay->last_sent_ms >= pause_ms))
-		send_signal(relay);
+		send_control_message(relay);
 	if (relay->to_host.len)
 		relay->last_sent_ms = now_ms;
 	return (int)(relay->last_sent_ms + pause_ms - now_ms);

@@ -33,15 +33,15 @@ struct relay {
 		struct relay_client *client;
 		struct relay_watch *watch;
 		struct relay_transaction *transaction;
-	} asked;
+	} requested;
 	uint64_t turn, last_sent_ms;
 	uint32_t domid, last_id;
 	bool hello_sent;
 };
 
-struct relay_client *relay_open(struct relay *relay, int fd);
+struct relay_client *relay_add_client(struct relay *relay, int fd);
 /* Frees a client, and ends its watches and transactions. A request of it that is under way may still take effect. */
-void relay_close(struct relay *relay, struct relay_client *client);
+void relay_close_client(struct relay *relay, struct relay_client *client);
 /* Returns whether to read from a client: not while it has a whole request waiting. */
 bool relay_wants_input(const struct relay_client *client);
 /* Begins a new session, because the port has lost its connection. The relay also finds that out by itself. */

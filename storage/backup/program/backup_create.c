@@ -10,19 +10,19 @@
 
 #include "storage/backup/disk_index.h"
 #include "storage/backup/name_set.h"
-#include "storage/backup/program/crew.h"
+#include "storage/backup/program/thread_pool.h"
 #include "storage/backup/program/disk_source.h"
 #include "storage/backup/program/verbs.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 
 struct disk {
-	struct crew *crew;
+	struct thread_pool *thread_pool;
 	const Gantry__BackupSource *source;
 	uint64_t size;
 	uint32_t chunk_bytes;
 	uint8_t *chunks; /* [chunk]: CHUNK_DATA, CHUNK_DIRTY */
-	struct nbd_handle *nbd[CREW_HANDS];
+	struct nbd_handle *nbd[THREAD_POOL_WORKERS];
 	struct disk_index *index;
 	pthread_mutex_t lock; /* of index */
 	atomic_uint_fast64_t stored;
@@ -36,20 +36,20 @@ static uint64_t chunk_len(const struct disk *d, uint64_t chunk)
 	return left < d->chunk_bytes ? left : d->chunk_bytes;
 }
 
-static bool must_read(const struct disk *d, uint64_t chunk)
+static bool must_read_chunk(const struct disk *d, uint64_t chunk)
 {
 	return d->chunks[chunk] == (CHUNK_DATA | CHUNK_DIRTY);
 }
 
-static void count_reads(struct disk *d)
+static void count_bytes_to_read(struct disk *d)
 {
 	int64_t before = (int64_t)d->read;
 
 	d->read = 0;
 	for (uint64_t c = 0; c * d->chunk_bytes < d->size; c++)
-		if (must_read(d, c))
+		if (must_read_chunk(d, c))
 			d->read += chunk_len(d, c);
-	crew_expect(d->crew, (int64_t)d->read - before);
+	thread_pool_add_total_bytes(d->thread_pool, (int64_t)d->read - before);
 }
 
 /* Finds out what there is to read. */
@@ -61,15 +61,15 @@ static int open_disk(struct disk *d, Gantry__BackupDisk *disk, struct err *err)
 		return rc;
 	disk->size_bytes = d->size;
 	d->chunks = mem_alloc(d->size / d->chunk_bytes + 1);
-	rc = disk_source_map(d->source, d->size, d->chunk_bytes, d->chunks, err);
+	rc = disk_source_map_chunks(d->source, d->size, d->chunk_bytes, d->chunks, err);
 	if (!rc)
-		count_reads(d);
+		count_bytes_to_read(d);
 	return rc;
 }
 
 static void close_disk(struct disk *d)
 {
-	for (unsigned i = 0; i < CREW_HANDS; i++)
+	for (unsigned i = 0; i < THREAD_POOL_WORKERS; i++)
 		disk_source_close(d->nbd[i]);
 	disk_index_free(d->index);
 	free(d->chunks);
@@ -79,7 +79,7 @@ static void close_disk(struct disk *d)
 /* Returns the same disk in the base backup, with the same size. Its volume may be another one, if it has migrated with
  * the guest: the bitmap, without which everything is read, belongs to the disk that the guest had then. A file of a
  * host has no identity: it may be another one than before. */
-static const Gantry__BackupDisk *base_disk(const Gantry__Backup *base, const Gantry__BackupDisk *disk)
+static const Gantry__BackupDisk *find_disk_in_base_backup(const Gantry__Backup *base, const Gantry__BackupDisk *disk)
 {
 	for (size_t i = 0; base && disk->volume[0] && i < base->n_disks; i++)
 		if (base->disks[i]->volume[0] && !strcmp(base->disks[i]->vdev, disk->vdev) &&
@@ -90,9 +90,9 @@ static const Gantry__BackupDisk *base_disk(const Gantry__Backup *base, const Gan
 
 /* Takes what has not changed from the base backup's list. If there is none, or if it cannot be read, the whole disk
  * will be read. Returns whether anything was taken. */
-static bool reuse(struct disk *d, struct repo *repo, const Gantry__BackupDisk *base)
+static bool reuse_unchanged_chunks(struct disk *d, struct repo *repo, const Gantry__BackupDisk *base)
 {
-	uint64_t n = disk_index_chunks(d->index), taken = 0;
+	uint64_t n = disk_index_chunk_count(d->index), taken = 0;
 	struct disk_index *old = NULL;
 	bool good = base && disk_index_open(repo, base, &old, NULL) == 0;
 
@@ -102,7 +102,7 @@ static bool reuse(struct disk *d, struct repo *repo, const Gantry__BackupDisk *b
 		if (d->chunks[c] != CHUNK_DATA)
 			continue;
 		good = disk_index_get(old, repo, c, &name, NULL) == 0;
-		if (good && (chunk_name_is_zero(&name) || repo_may_reuse(repo, &name))) {
+		if (good && (chunk_name_is_zero(&name) || repo_can_reuse_chunk(repo, &name))) {
 			disk_index_set(d->index, c, &name);
 			taken++;
 		} else {
@@ -115,42 +115,42 @@ static bool reuse(struct disk *d, struct repo *repo, const Gantry__BackupDisk *b
 	return good && taken;
 }
 
-static int copy_chunk(void *data, struct crew_hand *hand, uint64_t chunk, struct err *err)
+static int back_up_chunk(void *data, struct pool_worker *worker, uint64_t chunk, struct err *err)
 {
 	struct disk *d = data;
 	uint64_t len = chunk_len(d, chunk), stored = 0;
 	struct chunk_name name;
 	int rc;
 
-	if (!must_read(d, chunk))
+	if (!must_read_chunk(d, chunk))
 		return 0;
-	crew_pace(d->crew, len);
-	rc = d->nbd[hand->number] ? 0 : disk_source_open(d->source, &d->nbd[hand->number], err);
+	thread_pool_throttle_io(d->thread_pool, len);
+	rc = d->nbd[worker->number] ? 0 : disk_source_open(d->source, &d->nbd[worker->number], err);
 	if (!rc)
-		rc = disk_source_read(d->nbd[hand->number], hand->buffer, len, chunk * d->chunk_bytes, err);
+		rc = disk_source_read(d->nbd[worker->number], worker->buffer, len, chunk * d->chunk_bytes, err);
 	if (!rc)
-		rc = repo_put(hand->repo, hand->buffer, len, &name, &stored, err);
+		rc = repo_put_chunk(worker->repo, worker->buffer, len, &name, &stored, err);
 	if (rc)
 		return rc;
 	pthread_mutex_lock(&d->lock);
 	disk_index_set(d->index, chunk, &name);
 	pthread_mutex_unlock(&d->lock);
 	atomic_fetch_add(&d->stored, stored);
-	crew_done(d->crew, len);
+	thread_pool_add_done_bytes(d->thread_pool, len);
 	return 0;
 }
 
-static int copy_disk(struct disk *d, struct repo *repo, const Gantry__Backup *base, Gantry__Backup *b,
-		     Gantry__BackupDisk *disk, struct err *err)
+static int back_up_disk(struct disk *d, struct repo *repo, const Gantry__Backup *base, Gantry__Backup *b,
+			Gantry__BackupDisk *disk, struct err *err)
 {
 	uint64_t stored = 0;
 	int rc;
 
 	d->index = disk_index_new(repo, d->size);
-	if (reuse(d, repo, base_disk(base, disk)))
+	if (reuse_unchanged_chunks(d, repo, find_disk_in_base_backup(base, disk)))
 		b->base_ms = base->time_ms;
-	count_reads(d);
-	rc = crew_run(d->crew, disk_index_chunks(d->index), copy_chunk, d, err);
+	count_bytes_to_read(d);
+	rc = thread_pool_run(d->thread_pool, disk_index_chunk_count(d->index), back_up_chunk, d, err);
 	if (!rc)
 		rc = disk_index_store(d->index, repo, disk, &stored, err);
 	b->read_bytes += d->read;
@@ -158,15 +158,15 @@ static int copy_disk(struct disk *d, struct repo *repo, const Gantry__Backup *ba
 	return rc;
 }
 
-static int copy_disks(const Gantry__BackupJob *job, struct repo *repo, struct crew *crew, Gantry__Backup *b,
-		      struct err *err)
+static int back_up_disks(const Gantry__BackupJob *job, struct repo *repo, struct thread_pool *thread_pool,
+			 Gantry__Backup *b, struct err *err)
 {
-	_cleanup_free_ struct disk *disks = mem_alloc(mem_room(b->n_disks + 1) * sizeof(*disks));
+	_cleanup_free_ struct disk *disks = mem_alloc(mem_grow_array(b->n_disks + 1) * sizeof(*disks));
 	Gantry__Backup *base = NULL;
 	int rc = 0;
 
 	/* Without the base everything is read: that it is missing or damaged is no reason to fail. */
-	if (job->base_ms && repo_backup(repo, b->domain_uuid, job->base_ms, &base, NULL) != 0)
+	if (job->base_ms && repo_read_manifest(repo, b->domain_uuid, job->base_ms, &base, NULL) != 0)
 		base = NULL;
 	/* Its chunks are locked for a shorter time than this backup. */
 	b->locked_until_ms = repo_locked_until(repo);
@@ -176,16 +176,16 @@ static int copy_disks(const Gantry__BackupJob *job, struct repo *repo, struct cr
 	}
 	b->base_ms = 0;
 	for (size_t i = 0; i < b->n_disks && !rc; i++) {
-		disks[i] = (struct disk){.crew = crew,
+		disks[i] = (struct disk){.thread_pool = thread_pool,
 					 .source = job->sources[i],
-					 .chunk_bytes = repo_mark(repo)->chunk_bytes,
+					 .chunk_bytes = repo_get_header(repo)->chunk_bytes,
 					 .lock = PTHREAD_MUTEX_INITIALIZER};
 		rc = open_disk(&disks[i], b->disks[i], err);
 		if (rc)
 			err_prefix(err, rc, "disk %s", b->disks[i]->vdev);
 	}
 	for (size_t i = 0; i < b->n_disks && !rc; i++) {
-		rc = copy_disk(&disks[i], repo, base, b, b->disks[i], err);
+		rc = back_up_disk(&disks[i], repo, base, b, b->disks[i], err);
 		close_disk(&disks[i]); /* a domain may have more disks than QEMU accepts connections */
 	}
 	for (size_t i = 0; i < b->n_disks; i++)
@@ -198,18 +198,18 @@ int backup_create(const Gantry__BackupJob *job, struct repo *repo, Gantry__Backu
 {
 	Gantry__Backup *b = last->backup = pb_clone(job->backup);
 	time_t begin = time(NULL);
-	struct crew *crew;
+	struct thread_pool *thread_pool;
 	int rc;
 
 	/* The guests of this host come first. */
 	(void)sched_setscheduler(0, SCHED_IDLE, &(struct sched_param){0});
-	rc = crew_new(repo, NULL, job->bandwidth_bytes_per_s, &crew, err);
+	rc = thread_pool_new(repo, NULL, job->bandwidth_bytes_per_s, &thread_pool, err);
 	if (rc)
 		return rc;
-	crew_share_processors(crew);
+	thread_pool_throttle_cpu(thread_pool);
 	b->read_bytes = b->stored_bytes = 0;
-	rc = copy_disks(job, repo, crew, b, err);
+	rc = back_up_disks(job, repo, thread_pool, b, err);
 	b->duration_s = (uint32_t)(time(NULL) - begin);
-	crew_free(crew);
-	return rc ?: repo_publish(repo, b, err);
+	thread_pool_free(thread_pool);
+	return rc ?: repo_publish_backup(repo, b, err);
 }

@@ -15,7 +15,7 @@
 #include "lib/rpc/frame.h"
 #include "lib/pb/pb.h"
 
-#define WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})
+#define ARGV(...) ((const char *const[]){__VA_ARGS__, NULL})
 
 struct server {
 	pid_t pid;
@@ -27,7 +27,7 @@ struct server {
 struct files {
 	const Gantry__BackupJob *job;
 	Gantry__Backup *backup;
-	char folder[32];
+	char directory[32];
 	struct server servers[LIMIT_DOMAIN_DISKS]; /* [i]: backup->disks[i] */
 	size_t n;
 	struct guestfish *fish;
@@ -36,7 +36,7 @@ struct files {
 /* ---- disks ---- */
 
 /* Reads a step of a server. Returns NULL if there is none: in a blocking pipe when the server has ended. */
-static Gantry__BackupStep *read_step(struct server *s)
+static Gantry__BackupStep *read_server_status(struct server *s)
 {
 	struct frame frame;
 
@@ -56,7 +56,7 @@ struct server_args {
 	int in, out;
 };
 
-static int server_main(void *data)
+static int nbd_server_main(void *data)
 {
 	const struct server_args *args = data;
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
@@ -71,11 +71,11 @@ static int server_main(void *data)
 	backup_serve_disk(&job, &err);
 	step.ended = true;
 	step.error = err.text;
-	job_report(&step);
+	job_report_progress(&step);
 	return 1;
 }
 
-static int start_server(struct files *f, uint32_t disk, struct err *err)
+static int start_nbd_server(struct files *f, uint32_t disk, struct err *err)
 {
 	struct server *s = &f->servers[disk];
 	int in[2], out[2], rc = 0;
@@ -90,14 +90,14 @@ static int start_server(struct files *f, uint32_t disk, struct err *err)
 		return rc;
 	}
 	f->n = disk + 1;
-	s->socket = str_printf("%s/%u", f->folder, disk);
+	s->socket = str_printf("%s/%u", f->directory, disk);
 	frame_parser_init(&s->parser, LIMIT_FRAME_BYTES, 1u << FRAME_BACKUP);
 	s->in = in[1];
 	s->out = out[0];
-	s->pid = spawn_function(server_main, &(struct server_args){f, disk, in[0], out[1]});
+	s->pid = spawn_function(nbd_server_main, &(struct server_args){f, disk, in[0], out[1]});
 	close(in[0]);
 	close(out[1]);
-	step = read_step(s);
+	step = read_server_status(s);
 	if (!step || !step->ready)
 		rc = err_set(err, EIO, "%s", step && step->error[0] ? step->error : "nbdkit has ended");
 	if (step)
@@ -106,7 +106,7 @@ static int start_server(struct files *f, uint32_t disk, struct err *err)
 }
 
 /* They end their runs in the repository, and need some time for that. */
-static void end_servers(struct files *f)
+static void stop_nbd_servers(struct files *f)
 {
 	for (size_t i = 0; i < f->n; i++)
 		close(f->servers[i].in);
@@ -123,13 +123,13 @@ static void end_servers(struct files *f)
 }
 
 /* guestfish only knows that a block could not be read: adds the reason, if a server has one. */
-static int explain(struct files *f, int rc, struct err *err)
+static int append_server_error(struct files *f, int rc, struct err *err)
 {
 	for (size_t i = 0; i < f->n && rc == -EIO; i++) {
 		Gantry__BackupStep *step;
 
 		fcntl(f->servers[i].out, F_SETFL, O_NONBLOCK);
-		step = read_step(&f->servers[i]);
+		step = read_server_status(&f->servers[i]);
 		if (step && step->n_damage)
 			return err_set(err, EBADMSG, "disk %s is damaged in the backup: %s", f->backup->disks[i]->vdev,
 				       step->damage[0]);
@@ -160,7 +160,7 @@ static bool is_partition(const char *name, const char *disk)
 }
 
 /* "/dev/sda1" to "xvda1", "/dev/vg/root" to "vg/root". Owner: caller. */
-static char *name_of(const struct files *f, const char *device)
+static char *device_to_fs_name(const struct files *f, const char *device)
 {
 	for (size_t i = 0; i < f->n; i++)
 		if (is_partition(device, f->servers[i].device))
@@ -169,7 +169,7 @@ static char *name_of(const struct files *f, const char *device)
 }
 
 /* The reverse. Owner: caller. */
-static char *device_of(const struct files *f, const char *name)
+static char *fs_name_to_device(const struct files *f, const char *name)
 {
 	for (size_t i = 0; i < f->n; i++)
 		if (is_partition(name, f->backup->disks[i]->vdev))
@@ -177,7 +177,7 @@ static char *device_of(const struct files *f, const char *name)
 	return strchr(name, ':') ? str_dup(name) : str_printf("/dev/%s", name); /* "btrfsvol:..." */
 }
 
-static int start(struct files *f, struct err *err)
+static int start_guestfish(struct files *f, struct err *err)
 {
 	struct buf out = {0};
 	char *rest, *line;
@@ -186,11 +186,11 @@ static int start(struct files *f, struct err *err)
 	for (size_t i = 0; i < f->n && !rc; i++) {
 		_cleanup_free_ char *server = str_printf("server:unix:%s", f->servers[i].socket);
 
-		rc = guestfish_run(f->fish, WORDS("add", "", "protocol:nbd", server, "format:raw", "readonly:true"),
+		rc = guestfish_run(f->fish, ARGV("add", "", "protocol:nbd", server, "format:raw", "readonly:true"),
 				   NULL, err);
 	}
-	rc = rc ?: guestfish_run(f->fish, WORDS("run"), NULL, err);
-	rc = rc ?: guestfish_run(f->fish, WORDS("list-devices"), &out, err);
+	rc = rc ?: guestfish_run(f->fish, ARGV("run"), NULL, err);
+	rc = rc ?: guestfish_run(f->fish, ARGV("list-devices"), &out, err);
 	rest = (char *)buf_str(&out);
 	for (size_t i = 0; i < f->n && !rc; i++) {
 		line = next_line(&rest);
@@ -203,7 +203,7 @@ static int start(struct files *f, struct err *err)
 static int list_file_systems(struct files *f, Gantry__BackupStep *last, struct err *err)
 {
 	struct buf out = {0};
-	int rc = guestfish_run(f->fish, WORDS("list-filesystems"), &out, err);
+	int rc = guestfish_run(f->fish, ARGV("list-filesystems"), &out, err);
 	char *rest = (char *)buf_str(&out), *line;
 
 	while (!rc && (line = next_line(&rest))) {
@@ -214,7 +214,7 @@ static int list_file_systems(struct files *f, Gantry__BackupStep *last, struct e
 			continue;
 		*type = '\0';
 		one = PB_NEW(Gantry__BackupFileSystem, gantry__backup_file_system__init);
-		one->name = name_of(f, line);
+		one->name = device_to_fs_name(f, line);
 		pb_set_string(&one->type, type + 2);
 		PB_APPEND(last, file_systems, one);
 	}
@@ -223,10 +223,10 @@ static int list_file_systems(struct files *f, Gantry__BackupStep *last, struct e
 }
 
 /* Mounts what the guest's /etc/fstab names. */
-static int mount_system(struct files *f, const char *root, struct err *err)
+static int mount_guest_fstab(struct files *f, const char *root, struct err *err)
 {
 	struct buf out = {0};
-	int rc = guestfish_run(f->fish, WORDS("inspect-get-mountpoints", root), &out, err);
+	int rc = guestfish_run(f->fish, ARGV("inspect-get-mountpoints", root), &out, err);
 	char *lines[LIMIT_DOMAIN_DISKS], *rest = (char *)buf_str(&out), *line;
 	size_t n = 0;
 
@@ -240,7 +240,7 @@ static int mount_system(struct files *f, const char *root, struct err *err)
 			if (!device || (size_t)(device - lines[i]) != len)
 				continue;
 			*device = '\0';
-			rc = guestfish_run(f->fish, WORDS("mount-ro", device + 2, lines[i]), NULL, err);
+			rc = guestfish_run(f->fish, ARGV("mount-ro", device + 2, lines[i]), NULL, err);
 			/* The guest runs without those, too. */
 			if (len > 1 && rc == -EIO)
 				rc = 0;
@@ -249,28 +249,28 @@ static int mount_system(struct files *f, const char *root, struct err *err)
 	return rc;
 }
 
-static int mount_one(struct files *f, const char *name, struct err *err)
+static int mount_named_fs(struct files *f, const char *name, struct err *err)
 {
-	_cleanup_free_ char *device = device_of(f, name);
-	int rc = guestfish_run(f->fish, WORDS("mount-ro", device, "/"), NULL, err);
+	_cleanup_free_ char *device = fs_name_to_device(f, name);
+	int rc = guestfish_run(f->fish, ARGV("mount-ro", device, "/"), NULL, err);
 
 	return rc ? err_prefix(err, rc, "file system '%.100s'", name) : 0;
 }
 
 /* Without a name: the system that is on the disks, or their only file system. */
-static int mount_any(struct files *f, struct err *err)
+static int mount_default_fs(struct files *f, struct err *err)
 {
 	Gantry__BackupStep found = GANTRY__BACKUP_STEP__INIT;
 	struct buf roots = {0};
-	int rc = guestfish_run(f->fish, WORDS("inspect-os"), &roots, err);
+	int rc = guestfish_run(f->fish, ARGV("inspect-os"), &roots, err);
 	char *rest = (char *)buf_str(&roots), *root = rc ? NULL : next_line(&rest);
 
 	if (root) {
-		rc = mount_system(f, root, err);
+		rc = mount_guest_fstab(f, root, err);
 	} else {
 		rc = rc ?: list_file_systems(f, &found, err);
 		if (!rc && found.n_file_systems == 1)
-			rc = mount_one(f, found.file_systems[0]->name, err);
+			rc = mount_named_fs(f, found.file_systems[0]->name, err);
 		else if (!rc)
 			rc = err_set(err, ENOENT,
 				     "the backup has %zu file systems and no system that is known: name one with --on",
@@ -286,7 +286,7 @@ static int mount_any(struct files *f, struct err *err)
 /* ---- files ---- */
 
 /* Returns the text with control characters as \xHH. no_utf8: also all that is not ASCII. Owner: caller. */
-static char *readable(const char *text, bool no_utf8)
+static char *escape_unprintable(const char *text, bool no_utf8)
 {
 	struct buf out = {0};
 	char *ret;
@@ -302,42 +302,42 @@ static char *readable(const char *text, bool no_utf8)
 }
 
 /* "-rw-r--r-- 1 0 0 45548 Dec 23 01:08 fstab", or with two numbers instead of the size for a device. */
-static Gantry__BackupFile *parse_file(char *line)
+static Gantry__BackupFile *parse_ls_line(char *line)
 {
 	Gantry__BackupFile *file = PB_NEW(Gantry__BackupFile, gantry__backup_file__init);
-	char *words[8] = {0};
+	char *fields[8] = {0};
 	size_t n = 0, wanted = *line == 'b' || *line == 'c' ? 9 : 8;
 
 	for (; n < wanted && *line; n++) {
-		char *word = line;
+		char *field = line;
 
 		line += strcspn(line, " ");
 		if (*line)
 			*line++ = '\0';
 		if (n + 1 < wanted)
 			line += strspn(line, " ");
-		words[n < 5 || wanted == 8 ? n : n - 1] = word;
+		fields[n < 5 || wanted == 8 ? n : n - 1] = field;
 	}
 	if (n == wanted) {
-		_cleanup_free_ char *changed = str_printf("%s %2s %s", words[5], words[6], words[7]);
+		_cleanup_free_ char *changed = str_printf("%s %2s %s", fields[5], fields[6], fields[7]);
 
-		pb_set_string(&file->mode, words[0]);
-		file->size_bytes = wanted == 8 ? strtoull(words[4], NULL, 10) : 0;
+		pb_set_string(&file->mode, fields[0]);
+		file->size_bytes = wanted == 8 ? strtoull(fields[4], NULL, 10) : 0;
 		pb_set_string(&file->changed, changed);
 	}
-	file->name = readable(line, false);
+	file->name = escape_unprintable(line, false);
 	if (!pb_texts_are_utf8(file)) {
 		free(file->name);
-		file->name = readable(line, true);
+		file->name = escape_unprintable(line, true);
 	}
 	return file;
 }
 
-static int list_folder(struct files *f, Gantry__BackupStep *last, struct err *err)
+static int list_directory(struct files *f, Gantry__BackupStep *last, struct err *err)
 {
-	_cleanup_free_ char *folder = str_printf("%s/", f->job->path); /* also if it is a link to one */
+	_cleanup_free_ char *directory = str_printf("%s/", f->job->path); /* also if it is a link to one */
 	struct buf out = {0};
-	int rc = guestfish_run(f->fish, WORDS("ll", folder), &out, err);
+	int rc = guestfish_run(f->fish, ARGV("ll", directory), &out, err);
 	char *rest = (char *)buf_str(&out), *line;
 
 	while (!rc && (line = next_line(&rest))) {
@@ -345,7 +345,7 @@ static int list_folder(struct files *f, Gantry__BackupStep *last, struct err *er
 
 		if (strncmp(line, "total ", 6) == 0)
 			continue;
-		file = parse_file(line);
+		file = parse_ls_line(line);
 		if (strcmp(file->name, ".") == 0 || strcmp(file->name, "..") == 0)
 			gantry__backup_file__free_unpacked(file, NULL);
 		else
@@ -355,67 +355,67 @@ static int list_folder(struct files *f, Gantry__BackupStep *last, struct err *er
 	return rc;
 }
 
-static void report_part(const void *data, size_t len)
+static void send_file_data(const void *data, size_t len)
 {
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 
 	step.data = (ProtobufCBinaryData){.data = (uint8_t *)data, .len = len};
-	job_report(&step);
+	job_report_progress(&step);
 }
 
 /* Before the data, as a file may be empty. */
 static int send_file(struct files *f, struct err *err)
 {
-	_cleanup_free_ char *fifo = str_printf("%s/file", f->folder);
+	_cleanup_free_ char *fifo = str_printf("%s/file", f->directory);
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 
 	step.ready = true;
-	job_report(&step);
-	return guestfish_stream(f->fish, WORDS("download", f->job->path, fifo), fifo, report_part, err);
+	job_report_progress(&step);
+	return guestfish_stream(f->fish, ARGV("download", f->job->path, fifo), fifo, send_file_data, err);
 }
 
-static int ask(struct files *f, const char *question, bool *ret, struct err *err)
+static int test_guest_path(struct files *f, const char *test, bool *ret, struct err *err)
 {
 	struct buf out = {0};
-	int rc = guestfish_run(f->fish, WORDS(question, f->job->path, "followsymlinks:true"), &out, err);
+	int rc = guestfish_run(f->fish, ARGV(test, f->job->path, "followsymlinks:true"), &out, err);
 
 	*ret = strncmp(buf_str(&out), "true", 4) == 0;
 	buf_free(&out);
 	return rc;
 }
 
-static int read_path(struct files *f, Gantry__BackupStep *last, struct err *err)
+static int read_guest_path(struct files *f, Gantry__BackupStep *last, struct err *err)
 {
-	bool is_folder = false, is_file = false;
-	int rc = *f->job->file_system ? mount_one(f, f->job->file_system, err) : mount_any(f, err);
+	bool is_directory = false, is_file = false;
+	int rc = *f->job->file_system ? mount_named_fs(f, f->job->file_system, err) : mount_default_fs(f, err);
 
-	rc = rc ?: ask(f, "is-dir", &is_folder, err);
-	if (!rc && is_folder)
-		return list_folder(f, last, err);
-	rc = rc ?: ask(f, "is-file", &is_file, err);
+	rc = rc ?: test_guest_path(f, "is-dir", &is_directory, err);
+	if (!rc && is_directory)
+		return list_directory(f, last, err);
+	rc = rc ?: test_guest_path(f, "is-file", &is_file, err);
 	if (!rc && !is_file)
-		rc = err_set(err, ENOENT, "the backup has no such file or folder");
+		rc = err_set(err, ENOENT, "the backup has no such file or directory");
 	return rc ?: send_file(f, err);
 }
 
-int backup_files(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+int backup_browse_files(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
-	struct files f = {.job = job, .folder = "/tmp/gantry-files-XXXXXX"};
-	int rc = repo_backup(repo, job->backup->domain_uuid, job->backup->time_ms, &f.backup, err);
+	struct files f = {.job = job, .directory = "/tmp/gantry-files-XXXXXX"};
+	int rc = repo_read_manifest(repo, job->backup->domain_uuid, job->backup->time_ms, &f.backup, err);
 
 	if (rc)
 		return rc;
-	if (!mkdtemp(f.folder))
-		rc = err_set(err, errno, "cannot create a folder in /tmp: %s", strerror(errno));
+	if (!mkdtemp(f.directory))
+		rc = err_set(err, errno, "cannot create a directory in /tmp: %s", strerror(errno));
 	for (uint32_t i = 0; i < f.backup->n_disks && i < LIMIT_DOMAIN_DISKS && !rc; i++)
-		rc = start_server(&f, i, err);
-	rc = rc ?: start(&f, err);
+		rc = start_nbd_server(&f, i, err);
+	rc = rc ?: start_guestfish(&f, err);
 	if (!rc)
-		rc = *job->path ? read_path(&f, last, err) : list_file_systems(&f, last, err);
-	rc = explain(&f, rc, err);
-	guestfish_end(f.fish);
-	end_servers(&f);
-	rmdir(f.folder);
+		rc = *job->path ? read_guest_path(&f, last, err) : list_file_systems(&f, last, err);
+	rc = append_server_error(&f, rc, err);
+	guestfish_stop(f.fish);
+	stop_nbd_servers(&f);
+	rmdir(f.directory);
 	gantry__backup__free_unpacked(f.backup, NULL);
 	return rc;
 }

@@ -14,7 +14,7 @@
 
 #define PLUGIN "gantry-backup-disk.so"
 
-/* Returns the path of the plugin: beside this program in a build folder, otherwise where it is installed. */
+/* Returns the path of the plugin: beside this program in a build directory, otherwise where it is installed. */
 static char *plugin_path(void)
 {
 	char self[PATH_MAX] = "";
@@ -25,12 +25,12 @@ static char *plugin_path(void)
 	if (access(beside, R_OK) == 0)
 		return beside;
 	free(beside);
-	return str_dup(BACKUP_PLUGIN_FOLDER "/" PLUGIN);
+	return str_dup(BACKUP_PLUGIN_DIRECTORY "/" PLUGIN);
 }
 
 int backup_serve_disk(const Gantry__BackupJob *job, struct err *err)
 {
-	_cleanup_close_ int fd = job_file(job, err);
+	_cleanup_close_ int fd = job_to_memfd(job, err);
 	if (fd < 0)
 		return fd;
 	_cleanup_free_ char *plugin = plugin_path(), *source = str_printf("job=%d", fd);
@@ -45,7 +45,7 @@ int backup_serve_disk(const Gantry__BackupJob *job, struct err *err)
 int backup_serve(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
 	Gantry__Backup *b;
-	int rc = repo_backup(repo, job->backup->domain_uuid, job->backup->time_ms, &b, err);
+	int rc = repo_read_manifest(repo, job->backup->domain_uuid, job->backup->time_ms, &b, err);
 	size_t n_disks = rc ? 0 : b->n_disks;
 
 	if (rc)

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "storage/backup/disk_index.h"
-#include "storage/backup/program/crew.h"
+#include "storage/backup/program/thread_pool.h"
 #include "storage/backup/program/job.h"
 #include "storage/backup/program/verbs.h"
 #include "lib/cluster/backup_plan.h"
@@ -32,10 +32,10 @@ struct item {
 struct sync_run {
 	const Gantry__BackupJob *job;
 	struct repo *from, *into;
-	struct crew *crew;
+	struct thread_pool *thread_pool;
 	struct item *items;
 	size_t n;
-	bool there; /* for add_item(): it is `into` that is listed */
+	bool there; /* for add_sync_item(): it is `into` that is listed */
 	uint32_t n_failed;
 	struct err why; /* the first failure */
 
@@ -49,7 +49,7 @@ struct sync_run {
 	atomic_uint_fast64_t stored;
 };
 
-static void note_failure(struct sync_run *c, const struct err *why)
+static void record_failure(struct sync_run *c, const struct err *why)
 {
 	if (!c->n_failed++)
 		c->why = *why;
@@ -57,8 +57,8 @@ static void note_failure(struct sync_run *c, const struct err *why)
 
 /* ---- what there is ---- */
 
-static int add_item(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
-		    const struct err *why)
+static int add_sync_item(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
+			 const struct err *why)
 {
 	struct sync_run *c = data;
 	struct item *it;
@@ -66,21 +66,21 @@ static int add_item(void *data, const char *domain_uuid, uint64_t time_ms, const
 	if (b && strcmp(b->cluster_uuid, c->job->cluster_uuid) != 0)
 		return 0;
 	if (!b && !c->there) {
-		note_failure(c, why);
+		record_failure(c, why);
 		return 0;
 	}
-	c->items = mem_realloc(c->items, mem_room(c->n + 1) * sizeof(*c->items));
+	c->items = mem_realloc(c->items, mem_grow_array(c->n + 1) * sizeof(*c->items));
 	it = &c->items[c->n++];
 	*it = (struct item){.time_ms = time_ms, .here = !c->there, .there = c->there && b, .broken = !b};
 	strcpy(it->domain_uuid, domain_uuid);
 	it->plan = str_dup(b ? b->plan : "");
 	for (size_t i = 0; b && i < b->n_disks; i++)
 		it->bytes += b->disks[i]->size_bytes;
-	return job_cancelled() ? -ECANCELED : 0;
+	return job_is_cancelled() ? -ECANCELED : 0;
 }
 
 /* By domain, the newest first; of two that are the same, that of this repository first. */
-static int by_domain(const void *a, const void *b)
+static int compare_by_domain(const void *a, const void *b)
 {
 	const struct item *x = a, *y = b;
 	int order = strcmp(x->domain_uuid, y->domain_uuid);
@@ -92,20 +92,20 @@ static int by_domain(const void *a, const void *b)
 	return (int)y->here - (int)x->here;
 }
 
-static bool is_same(const struct item *a, const struct item *b)
+static bool is_same_backup(const struct item *a, const struct item *b)
 {
 	return a->time_ms == b->time_ms && strcmp(a->domain_uuid, b->domain_uuid) == 0;
 }
 
 /* Makes one item of each backup that both repositories have. */
-static void merge(struct sync_run *c)
+static void merge_duplicate_items(struct sync_run *c)
 {
 	size_t n = 0;
 
 	if (c->n)
-		qsort(c->items, c->n, sizeof(*c->items), by_domain);
+		qsort(c->items, c->n, sizeof(*c->items), compare_by_domain);
 	for (size_t i = 0; i < c->n; i++) {
-		if (n && is_same(&c->items[n - 1], &c->items[i])) {
+		if (n && is_same_backup(&c->items[n - 1], &c->items[i])) {
 			c->items[n - 1].there |= c->items[i].there;
 			c->items[n - 1].broken |= c->items[i].broken;
 			free(c->items[i].plan);
@@ -116,7 +116,7 @@ static void merge(struct sync_run *c)
 	c->n = n;
 }
 
-static const Gantry__BackupKeep *keep_of(const Gantry__BackupJob *job, const char *plan)
+static const Gantry__BackupKeep *find_plan_retention(const Gantry__BackupJob *job, const char *plan)
 {
 	for (size_t i = 0; i < job->n_plans; i++)
 		if (strcmp(job->plans[i]->name, plan) == 0)
@@ -124,13 +124,13 @@ static const Gantry__BackupKeep *keep_of(const Gantry__BackupJob *job, const cha
 	return NULL;
 }
 
-static bool counts(const struct item *it, bool there)
+static bool counts_for_retention(const struct item *it, bool there)
 {
 	return it->there || (it->here && !there);
 }
 
 /* Decides on all backups of a domain that were made by the same plan as the first one. */
-static void decide(struct sync_run *c, size_t first, bool there)
+static void apply_plan_retention(struct sync_run *c, size_t first, bool there)
 {
 	_cleanup_free_ uint64_t *times = mem_alloc((c->n - first) * sizeof(*times));
 	_cleanup_free_ size_t *which = mem_alloc((c->n - first) * sizeof(*which));
@@ -139,12 +139,13 @@ static void decide(struct sync_run *c, size_t first, bool there)
 	size_t n = 0;
 
 	for (size_t i = first; i < c->n && strcmp(c->items[i].domain_uuid, one->domain_uuid) == 0; i++) {
-		if (strcmp(c->items[i].plan, one->plan) != 0 || !counts(&c->items[i], there))
+		if (strcmp(c->items[i].plan, one->plan) != 0 || !counts_for_retention(&c->items[i], there))
 			continue;
 		times[n] = c->items[i].time_ms;
 		which[n++] = i;
 	}
-	backup_plan_keeps(*one->plan ? keep_of(c->job, one->plan) : NULL, times, n, c->job->zone_s, keeps);
+	backup_plan_mark_retained(*one->plan ? find_plan_retention(c->job, one->plan) : NULL, times, n, c->job->zone_s,
+				  keeps);
 	for (size_t i = 0; i < n; i++) {
 		c->items[which[i]].decided = true;
 		c->items[which[i]].kept = keeps[i];
@@ -152,57 +153,57 @@ static void decide(struct sync_run *c, size_t first, bool there)
 }
 
 /* Lets the plans decide on the backups of both repositories, or only on those that are there. */
-static void decide_all(struct sync_run *c, bool there)
+static void apply_retention(struct sync_run *c, bool there)
 {
 	if (c->n)
-		qsort(c->items, c->n, sizeof(*c->items), by_domain);
+		qsort(c->items, c->n, sizeof(*c->items), compare_by_domain);
 	for (size_t i = 0; i < c->n; i++)
 		c->items[i].decided = false;
 	for (size_t i = 0; i < c->n; i++)
-		if (!c->items[i].decided && counts(&c->items[i], there))
-			decide(c, i, there);
+		if (!c->items[i].decided && counts_for_retention(&c->items[i], there))
+			apply_plan_retention(c, i, there);
 }
 
-static int newest_first(const void *a, const void *b)
+static int compare_newest_first(const void *a, const void *b)
 {
 	const struct item *x = a, *y = b;
 
-	return x->time_ms == y->time_ms ? by_domain(a, b) : x->time_ms > y->time_ms ? -1 : 1;
+	return x->time_ms == y->time_ms ? compare_by_domain(a, b) : x->time_ms > y->time_ms ? -1 : 1;
 }
 
-static bool is_missing(const struct item *it)
+static bool is_missing_on_target(const struct item *it)
 {
 	return it->here && !it->there && it->kept;
 }
 
-static int find_items(struct sync_run *c, struct err *err)
+static int list_sync_items(struct sync_run *c, struct err *err)
 {
-	int rc = repo_list(c->from, NULL, add_item, c, err);
+	int rc = repo_list_backups(c->from, NULL, add_sync_item, c, err);
 
 	c->there = true;
 	if (!rc)
-		rc = repo_list(c->into, NULL, add_item, c, err);
+		rc = repo_list_backups(c->into, NULL, add_sync_item, c, err);
 	if (rc)
 		return rc;
-	merge(c);
-	decide_all(c, false);
+	merge_duplicate_items(c);
+	apply_retention(c, false);
 	if (c->n)
-		qsort(c->items, c->n, sizeof(*c->items), newest_first);
+		qsort(c->items, c->n, sizeof(*c->items), compare_newest_first);
 	for (size_t i = 0; i < c->n; i++)
-		if (is_missing(&c->items[i]))
-			crew_expect(c->crew, (int64_t)c->items[i].bytes);
+		if (is_missing_on_target(&c->items[i]))
+			thread_pool_add_total_bytes(c->thread_pool, (int64_t)c->items[i].bytes);
 	return 0;
 }
 
 /* ---- copying ---- */
 
-static bool is_damage(int rc)
+static bool is_corruption_error(int rc)
 {
 	return rc == -ENOENT || rc == -EBADMSG;
 }
 
 /* name: zeros if the chunk is not known, because the list of chunks is damaged */
-static void note_damage(struct sync_run *c, const struct chunk_name *name, const struct err *why)
+static void record_damaged_chunk(struct sync_run *c, const struct chunk_name *name, const struct err *why)
 {
 	pthread_mutex_lock(&c->lock);
 	c->damage = *why;
@@ -212,46 +213,46 @@ static void note_damage(struct sync_run *c, const struct chunk_name *name, const
 
 /* Finds the name of a chunk, and the name of its copy if another backup has the same chunk at the same place. Returns 1
  * if the chunk has to be copied. */
-static int find_copy(struct sync_run *c, struct crew_hand *hand, uint64_t chunk, struct chunk_name *name,
-		     struct chunk_name *copied, struct err *err)
+static int find_synced_chunk(struct sync_run *c, struct pool_worker *worker, uint64_t chunk, struct chunk_name *name,
+			     struct chunk_name *copied, struct err *err)
 {
 	struct chunk_name old;
-	int rc = disk_index_get(c->index, hand->repo, chunk, name, err);
+	int rc = disk_index_get(c->index, worker->repo, chunk, name, err);
 
 	if (rc || chunk_name_is_zero(name))
 		return rc;
-	if (!c->old || disk_index_get(c->old, hand->repo, chunk, &old, NULL) || memcmp(&old, name, sizeof(old)) != 0 ||
-	    disk_index_get(c->old_copied, hand->other, chunk, copied, NULL))
+	if (!c->old || disk_index_get(c->old, worker->repo, chunk, &old, NULL) ||
+	    memcmp(&old, name, sizeof(old)) != 0 || disk_index_get(c->old_copied, worker->other, chunk, copied, NULL))
 		return 1;
-	return !repo_may_reuse(hand->other, copied);
+	return !repo_can_reuse_chunk(worker->other, copied);
 }
 
 /* What is damaged ends the copy of this backup (copy_disk()), and not that of the others. */
-static int copy_chunk(void *data, struct crew_hand *hand, uint64_t chunk, struct err *err)
+static int copy_chunk(void *data, struct pool_worker *worker, uint64_t chunk, struct err *err)
 {
 	struct sync_run *c = data;
-	uint64_t chunk_bytes = repo_mark(c->from)->chunk_bytes, left = c->size - chunk * chunk_bytes, stored = 0;
+	uint64_t chunk_bytes = repo_get_header(c->from)->chunk_bytes, left = c->size - chunk * chunk_bytes, stored = 0;
 	uint64_t len = left < chunk_bytes ? left : chunk_bytes;
 	struct chunk_name name = {0}, copied = {0};
 	bool is_new;
 	int rc;
 
 	pthread_mutex_lock(&c->lock);
-	rc = c->damage.text[0] ? 0 : find_copy(c, hand, chunk, &name, &copied, err);
+	rc = c->damage.text[0] ? 0 : find_synced_chunk(c, worker, chunk, &name, &copied, err);
 	pthread_mutex_unlock(&c->lock);
 	is_new = rc == 1;
 	if (is_new) {
-		crew_pace(c->crew, len);
-		rc = repo_get(hand->repo, &name, hand->buffer, len, err);
+		thread_pool_throttle_io(c->thread_pool, len);
+		rc = repo_get_chunk(worker->repo, &name, worker->buffer, len, err);
 	}
-	if (is_damage(rc)) {
-		note_damage(c, &name, err);
+	if (is_corruption_error(rc)) {
+		record_damaged_chunk(c, &name, err);
 		return 0;
 	}
 	if (!rc && is_new)
-		rc = repo_put(hand->other, hand->buffer, len, &copied, &stored, err);
+		rc = repo_put_chunk(worker->other, worker->buffer, len, &copied, &stored, err);
 	atomic_fetch_add(&c->stored, stored);
-	crew_done(c->crew, len);
+	thread_pool_add_done_bytes(c->thread_pool, len);
 	pthread_mutex_lock(&c->lock);
 	disk_index_set(c->copied, chunk, &copied);
 	pthread_mutex_unlock(&c->lock);
@@ -259,8 +260,8 @@ static int copy_chunk(void *data, struct crew_hand *hand, uint64_t chunk, struct
 }
 
 /* Opens the lists of the same disk in a backup that both repositories have. Without them everything is read. */
-static void open_old(struct sync_run *c, const Gantry__Backup *old, const Gantry__Backup *old_copied,
-		     const Gantry__BackupDisk *disk)
+static void open_base_indexes(struct sync_run *c, const Gantry__Backup *old, const Gantry__Backup *old_copied,
+			      const Gantry__BackupDisk *disk)
 {
 	for (size_t i = 0; old && old_copied && i < old->n_disks && i < old_copied->n_disks; i++) {
 		if (strcmp(old->disks[i]->vdev, disk->vdev) != 0 || old->disks[i]->size_bytes != disk->size_bytes ||
@@ -286,7 +287,7 @@ static int copy_disk(struct sync_run *c, Gantry__BackupDisk *disk, struct err *e
 		return rc;
 	c->size = disk->size_bytes;
 	c->copied = disk_index_new(c->into, c->size);
-	rc = crew_run(c->crew, disk_index_chunks(c->index), copy_chunk, c, err);
+	rc = thread_pool_run(c->thread_pool, disk_index_chunk_count(c->index), copy_chunk, c, err);
 	if (!rc && c->damage.text[0]) {
 		if (!chunk_name_is_zero(&c->damaged))
 			repo_report_damage(c->from, &c->damaged, 1, NULL);
@@ -311,7 +312,7 @@ static void close_disk(struct sync_run *c)
 
 /* Returns a backup of the same domain that both repositories have, or NULL: the next older or newer one, which has most
  * in common with this one. */
-static const struct item *nearest(const struct sync_run *c, const struct item *it)
+static const struct item *find_nearest_common_backup(const struct sync_run *c, const struct item *it)
 {
 	const struct item *best = NULL;
 	uint64_t distance, least = UINT64_MAX;
@@ -330,16 +331,16 @@ static const struct item *nearest(const struct sync_run *c, const struct item *i
 
 static int copy_disks(struct sync_run *c, const struct item *it, Gantry__Backup *b, struct err *err)
 {
-	const struct item *near = nearest(c, it);
+	const struct item *near = find_nearest_common_backup(c, it);
 	Gantry__Backup *old = NULL, *old_copied = NULL;
 	int rc = 0;
 
-	if (near && repo_backup(c->from, near->domain_uuid, near->time_ms, &old, NULL))
+	if (near && repo_read_manifest(c->from, near->domain_uuid, near->time_ms, &old, NULL))
 		old = NULL;
-	if (near && repo_backup(c->into, near->domain_uuid, near->time_ms, &old_copied, NULL))
+	if (near && repo_read_manifest(c->into, near->domain_uuid, near->time_ms, &old_copied, NULL))
 		old_copied = NULL;
 	for (size_t i = 0; i < b->n_disks && !rc; i++) {
-		open_old(c, old, old_copied, b->disks[i]);
+		open_base_indexes(c, old, old_copied, b->disks[i]);
 		rc = copy_disk(c, b->disks[i], err);
 		close_disk(c);
 	}
@@ -351,7 +352,7 @@ static int copy_disks(struct sync_run *c, const struct item *it, Gantry__Backup 
 static int copy_backup(struct sync_run *c, struct item *it, struct err *err)
 {
 	Gantry__Backup *b;
-	int rc = repo_backup(c->from, it->domain_uuid, it->time_ms, &b, err);
+	int rc = repo_read_manifest(c->from, it->domain_uuid, it->time_ms, &b, err);
 
 	if (rc)
 		return rc == -ENOENT ? 0 : rc; /* deleted meanwhile */
@@ -360,9 +361,9 @@ static int copy_backup(struct sync_run *c, struct item *it, struct err *err)
 	b->stored_bytes = c->stored;
 	b->locked_until_ms = repo_locked_until(c->into);
 	if (!rc && it->broken)
-		rc = repo_delete(c->into, it->domain_uuid, it->time_ms, err);
+		rc = repo_delete_backup(c->into, it->domain_uuid, it->time_ms, err);
 	if (!rc)
-		rc = repo_publish(c->into, b, err);
+		rc = repo_publish_backup(c->into, b, err);
 	it->there = !rc || rc == -EEXIST; /* another host copies, too */
 	if (!it->there)
 		err_prefix(err, rc, "a backup of %s", b->domain_name);
@@ -370,20 +371,20 @@ static int copy_backup(struct sync_run *c, struct item *it, struct err *err)
 	return it->there ? 0 : rc;
 }
 
-static int copy_all(struct sync_run *c, Gantry__BackupStep *last, struct err *err)
+static int copy_missing_backups(struct sync_run *c, Gantry__BackupStep *last, struct err *err)
 {
 	int rc = 0;
 
 	for (size_t i = 0; i < c->n && !rc; i++) {
 		struct err why = {0};
 
-		if (!is_missing(&c->items[i]))
+		if (!is_missing_on_target(&c->items[i]))
 			continue;
 		rc = copy_backup(c, &c->items[i], &why);
 		last->copied += c->items[i].there;
 		last->stored_bytes += c->stored;
 		if (rc == -EBADMSG) {
-			note_failure(c, &why);
+			record_failure(c, &why);
 			rc = 0;
 		} else if (rc) {
 			*err = why;
@@ -393,15 +394,15 @@ static int copy_all(struct sync_run *c, Gantry__BackupStep *last, struct err *er
 }
 
 /* Only looks at what is there now: backups that could not be copied take nobody's place. */
-static int delete_old(struct sync_run *c, struct err *err)
+static int prune_target_backups(struct sync_run *c, struct err *err)
 {
 	int rc = 0;
 
-	decide_all(c, true);
+	apply_retention(c, true);
 	for (size_t i = 0; i < c->n && !rc; i++) {
 		if (!c->items[i].there || c->items[i].kept)
 			continue;
-		rc = repo_delete(c->into, c->items[i].domain_uuid, c->items[i].time_ms, err);
+		rc = repo_delete_backup(c->into, c->items[i].domain_uuid, c->items[i].time_ms, err);
 		/* A later sync deletes those that are still locked. */
 		if (rc == -ENOENT || rc == -EPERM)
 			rc = 0;
@@ -409,25 +410,25 @@ static int delete_old(struct sync_run *c, struct err *err)
 	return rc;
 }
 
-static int work(struct sync_run *c, Gantry__BackupStep *last, struct err *err)
+static int sync_repositories(struct sync_run *c, Gantry__BackupStep *last, struct err *err)
 {
-	int rc = find_items(c, err);
+	int rc = list_sync_items(c, err);
 
-	rc = rc ?: copy_all(c, last, err);
-	rc = rc ?: delete_old(c, err);
+	rc = rc ?: copy_missing_backups(c, last, err);
+	rc = rc ?: prune_target_backups(c, err);
 	if (!rc && c->n_failed)
 		rc = err_set(err, EBADMSG, "%u backup%s could not be copied: %s", c->n_failed,
 			     c->n_failed == 1 ? "" : "s", c->why.text);
 	return rc;
 }
 
-static int check_pair(const struct repo *from, const struct repo *into, struct err *err)
+static int check_repos_compatible(const struct repo *from, const struct repo *into, struct err *err)
 {
-	if (strcmp(repo_mark(from)->id, repo_mark(into)->id) == 0)
+	if (strcmp(repo_get_header(from)->id, repo_get_header(into)->id) == 0)
 		return err_set(err, EINVAL, "both addresses lead to the same repository");
-	if (repo_mark(from)->chunk_bytes != repo_mark(into)->chunk_bytes)
+	if (repo_get_header(from)->chunk_bytes != repo_get_header(into)->chunk_bytes)
 		return err_set(err, ENOTSUP, "the repositories have chunks of different sizes (%u and %u bytes)",
-			       repo_mark(from)->chunk_bytes, repo_mark(into)->chunk_bytes);
+			       repo_get_header(from)->chunk_bytes, repo_get_header(into)->chunk_bytes);
 	return 0;
 }
 
@@ -438,15 +439,15 @@ int backup_sync(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupS
 
 	if (rc)
 		return rc;
-	rc = check_pair(repo, c.into, err);
+	rc = check_repos_compatible(repo, c.into, err);
 	if (!rc)
-		rc = repo_run_begin(c.into, job->run, err);
+		rc = repo_session_begin(c.into, job->run, err);
 	if (!rc) {
-		rc = crew_new(repo, c.into, job->bandwidth_bytes_per_s, &c.crew, err);
+		rc = thread_pool_new(repo, c.into, job->bandwidth_bytes_per_s, &c.thread_pool, err);
 		if (!rc)
-			rc = work(&c, last, err);
-		crew_free(c.crew);
-		repo_run_end(c.into, NULL);
+			rc = sync_repositories(&c, last, err);
+		thread_pool_free(c.thread_pool);
+		repo_session_end(c.into, NULL);
 	}
 	for (size_t i = 0; i < c.n; i++)
 		free(c.items[i].plan);

@@ -8,7 +8,7 @@
 
 #include "storage/backup/disk_index.h"
 #include "storage/backup/name_set.h"
-#include "storage/backup/program/crew.h"
+#include "storage/backup/program/thread_pool.h"
 #include "storage/backup/program/job.h"
 #include "storage/backup/program/verbs.h"
 #include "lib/base/cleanup.h"
@@ -22,7 +22,7 @@
 struct verify {
 	const Gantry__BackupJob *job;
 	struct repo *repo;
-	struct crew *crew;
+	struct thread_pool *thread_pool;
 	atomic_uint_fast64_t *seen; /* SEEN elements */
 	uint64_t found;		    /* backups */
 	struct err why;		    /* of the error that verify_backup() returned */
@@ -38,19 +38,19 @@ struct verify {
 	bool list_damaged; /* the disk's list of chunks */
 };
 
-static bool is_damage(int rc)
+static bool is_corruption_error(int rc)
 {
 	return rc == -ENOENT || rc == -EBADMSG;
 }
 
-static void add_name(struct verify *v, const struct chunk_name *name)
+static void append_chunk_name(struct verify *v, const struct chunk_name *name)
 {
-	v->names = mem_realloc(v->names, mem_room(v->n_names + 1) * sizeof(*v->names));
+	v->names = mem_realloc(v->names, mem_grow_array(v->n_names + 1) * sizeof(*v->names));
 	v->names[v->n_names++] = *name;
 }
 
 /* name: zeros if the chunk is not known, because the list of chunks is damaged */
-static void add_damage(struct verify *v, const struct chunk_name *name, const struct err *why)
+static void record_damaged_chunk(struct verify *v, const struct chunk_name *name, const struct err *why)
 {
 	_cleanup_free_ char *text = str_printf("disk %s: %s", v->disk->vdev, why->text);
 
@@ -62,32 +62,32 @@ static void add_damage(struct verify *v, const struct chunk_name *name, const st
 	if (chunk_name_is_zero(name))
 		v->list_damaged = true;
 	else
-		add_name(v, name);
+		append_chunk_name(v, name);
 	pthread_mutex_unlock(&v->lock);
 }
 
-static int verify_chunk(void *data, struct crew_hand *hand, uint64_t chunk, struct err *err)
+static int verify_chunk(void *data, struct pool_worker *worker, uint64_t chunk, struct err *err)
 {
 	struct verify *v = data;
-	uint64_t chunk_bytes = repo_mark(v->repo)->chunk_bytes, left = v->disk->size_bytes - chunk * chunk_bytes;
+	uint64_t chunk_bytes = repo_get_header(v->repo)->chunk_bytes, left = v->disk->size_bytes - chunk * chunk_bytes;
 	uint64_t len = left < chunk_bytes ? left : chunk_bytes, begin;
 	struct chunk_name name = {0};
 	int rc;
 
 	pthread_mutex_lock(&v->lock);
-	rc = disk_index_get(v->index, hand->repo, chunk, &name, err);
+	rc = disk_index_get(v->index, worker->repo, chunk, &name, err);
 	pthread_mutex_unlock(&v->lock);
 	memcpy(&begin, name.bytes, sizeof(begin));
 	if (!rc && !chunk_name_is_zero(&name) && atomic_load(&v->seen[begin % SEEN]) != begin) {
-		crew_pace(v->crew, len);
-		rc = repo_get(hand->repo, &name, hand->buffer, len, err);
+		thread_pool_throttle_io(v->thread_pool, len);
+		rc = repo_get_chunk(worker->repo, &name, worker->buffer, len, err);
 		if (!rc)
 			atomic_store(&v->seen[begin % SEEN], begin);
 	}
-	crew_done(v->crew, len);
-	if (!is_damage(rc))
+	thread_pool_add_done_bytes(v->thread_pool, len);
+	if (!is_corruption_error(rc))
 		return rc;
-	add_damage(v, &name, err);
+	record_damaged_chunk(v, &name, err);
 	return 0;
 }
 
@@ -101,16 +101,16 @@ static int verify_disk(struct verify *v, const Gantry__BackupDisk *disk, struct 
 	v->list_damaged = false;
 	rc = disk_index_open(v->repo, disk, &v->index, err);
 	if (!rc)
-		rc = crew_run(v->crew, disk_index_chunks(v->index), verify_chunk, v, err);
+		rc = thread_pool_run(v->thread_pool, disk_index_chunk_count(v->index), verify_chunk, v, err);
 	disk_index_free(v->index);
-	if (is_damage(rc)) {
-		add_damage(v, &(struct chunk_name){0}, err);
+	if (is_corruption_error(rc)) {
+		record_damaged_chunk(v, &(struct chunk_name){0}, err);
 		rc = 0;
 	}
 	/* Which part of the list is damaged does not matter: good chunks may be stored again as well. */
 	for (size_t i = 0; v->list_damaged && i < disk->index.len / sizeof(*lists); i++)
 		if (!chunk_name_is_zero(&lists[i]))
-			add_name(v, &lists[i]);
+			append_chunk_name(v, &lists[i]);
 	return rc;
 }
 
@@ -129,7 +129,7 @@ static int report_damage(struct verify *v, const char *domain_uuid, uint64_t tim
 	step.backup = &id;
 	step.damage = v->damage;
 	step.n_damage = v->n_damage;
-	job_report(&step);
+	job_report_progress(&step);
 	rc = repo_report_damage(v->repo, v->names, v->n_names, &v->why);
 	for (size_t i = 0; i < v->n_damage; i++)
 		free(v->damage[i]);
@@ -139,19 +139,19 @@ static int report_damage(struct verify *v, const char *domain_uuid, uint64_t tim
 	return rc;
 }
 
-static bool is_wanted(const struct verify *v, uint64_t time_ms)
+static bool is_backup_selected(const struct verify *v, uint64_t time_ms)
 {
 	return !v->job->backup || !v->job->backup->time_ms || v->job->backup->time_ms == time_ms;
 }
 
-static int expect_backup(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
-			 const struct err *why)
+static int add_to_progress_total(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
+				 const struct err *why)
 {
 	struct verify *v = data;
 
-	v->found += is_wanted(v, time_ms);
-	for (size_t i = 0; b && is_wanted(v, time_ms) && i < b->n_disks; i++)
-		crew_expect(v->crew, (int64_t)b->disks[i]->size_bytes);
+	v->found += is_backup_selected(v, time_ms);
+	for (size_t i = 0; b && is_backup_selected(v, time_ms) && i < b->n_disks; i++)
+		thread_pool_add_total_bytes(v->thread_pool, (int64_t)b->disks[i]->size_bytes);
 	return 0;
 }
 
@@ -161,7 +161,7 @@ static int verify_backup(void *data, const char *domain_uuid, uint64_t time_ms, 
 	struct verify *v = data;
 	int rc = 0;
 
-	if (!is_wanted(v, time_ms))
+	if (!is_backup_selected(v, time_ms))
 		return 0;
 	if (!b)
 		pb_string_append(&v->damage, &v->n_damage, why->text);
@@ -173,18 +173,18 @@ static int verify_backup(void *data, const char *domain_uuid, uint64_t time_ms, 
 	return rc;
 }
 
-static int verify_all(struct verify *v, const char *domain_uuid, struct err *err)
+static int verify_all_backups(struct verify *v, const char *domain_uuid, struct err *err)
 {
 	struct repo *list;
-	int rc = repo_share(v->repo, &list, err);
+	int rc = repo_clone_handle(v->repo, &list, err);
 
 	if (rc)
 		return rc;
-	rc = repo_list(list, domain_uuid, expect_backup, v, err);
+	rc = repo_list_backups(list, domain_uuid, add_to_progress_total, v, err);
 	if (!rc && domain_uuid && !v->found)
 		rc = err_set(err, ENOENT, "the repository has no such backup of domain %s", domain_uuid);
 	if (!rc)
-		rc = repo_list(list, domain_uuid, verify_backup, v, err);
+		rc = repo_list_backups(list, domain_uuid, verify_backup, v, err);
 	if (v->why.text[0] && err)
 		*err = v->why;
 	repo_close(list);
@@ -194,13 +194,13 @@ static int verify_all(struct verify *v, const char *domain_uuid, struct err *err
 int backup_verify(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
 	struct verify v = {.job = job, .repo = repo, .lock = PTHREAD_MUTEX_INITIALIZER};
-	int rc = crew_new(repo, NULL, job->bandwidth_bytes_per_s, &v.crew, err);
+	int rc = thread_pool_new(repo, NULL, job->bandwidth_bytes_per_s, &v.thread_pool, err);
 
 	if (rc)
 		return rc;
 	v.seen = mem_alloc(SEEN * sizeof(*v.seen));
-	rc = verify_all(&v, job->backup ? job->backup->domain_uuid : NULL, err);
+	rc = verify_all_backups(&v, job->backup ? job->backup->domain_uuid : NULL, err);
 	free(v.seen);
-	crew_free(v.crew);
+	thread_pool_free(v.thread_pool);
 	return rc;
 }

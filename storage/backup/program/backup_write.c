@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "storage/backup/disk_index.h"
-#include "storage/backup/program/crew.h"
+#include "storage/backup/program/thread_pool.h"
 #include "storage/backup/program/verbs.h"
 #include "lib/base/buf.h"
 #include "lib/base/write_all.h"
@@ -20,13 +20,13 @@ struct volume {
 	bool is_device; /* which may have old data */
 	uint64_t size;
 	uint32_t chunk_bytes;
-	struct crew *crew;
+	struct thread_pool *thread_pool;
 	struct repo *repo; /* for index */
 	struct disk_index *index;
 	pthread_mutex_t lock; /* of index */
 };
 
-static int write_failed(struct err *err)
+static int set_write_error(struct err *err)
 {
 	return err_set(err, errno, "cannot write the volume: %s", strerror(errno));
 }
@@ -38,12 +38,12 @@ static int open_volume(struct volume *v, const char *path, struct err *err)
 
 	v->fd = open(path, O_WRONLY | O_CLOEXEC);
 	if (v->fd < 0 || fstat(v->fd, &st) < 0)
-		return write_failed(err);
+		return set_write_error(err);
 	v->is_device = S_ISBLK(st.st_mode);
 	/* Past the page cache if the file system can: QEMU will not read the volume from there. */
 	(void)fcntl(v->fd, F_SETFL, O_DIRECT);
 	if (!v->is_device)
-		return ftruncate(v->fd, (off_t)v->size) < 0 ? write_failed(err) : 0;
+		return ftruncate(v->fd, (off_t)v->size) < 0 ? set_write_error(err) : 0;
 	end = lseek(v->fd, 0, SEEK_END);
 	if (end < 0 || (uint64_t)end < v->size)
 		return err_set(err, ENOSPC, "the volume is smaller than the disk in the backup");
@@ -57,7 +57,7 @@ static int write_range(const struct volume *v, const uint8_t *data, size_t len, 
 	/* Direct I/O refuses a last block that is smaller than those of the device. */
 	if (rc == -EINVAL && fcntl(v->fd, F_SETFL, 0) == 0)
 		rc = write_all_at(v->fd, data, len, offset);
-	return rc < 0 ? write_failed(err) : 0;
+	return rc < 0 ? set_write_error(err) : 0;
 }
 
 static size_t block_len(size_t left)
@@ -65,8 +65,8 @@ static size_t block_len(size_t left)
 	return left < BLOCK ? left : BLOCK;
 }
 
-/* Frees blocks of zeros, so that a file takes no more room than the guest's data. They read as zeros in any case. */
-static int write_data(const struct volume *v, const uint8_t *data, size_t len, uint64_t offset, struct err *err)
+/* Frees blocks of zeros, so that a file takes no more space than the guest's data. They read as zeros in any case. */
+static int write_sparse(const struct volume *v, const uint8_t *data, size_t len, uint64_t offset, struct err *err)
 {
 	int rc = 0;
 
@@ -87,9 +87,9 @@ static int write_data(const struct volume *v, const uint8_t *data, size_t len, u
 
 /* Allocates the chunks that have data: ext4 takes direct writes into holes only one at a time. Errors are left to the
  * writes. */
-static void allocate(const struct volume *v)
+static void preallocate_chunks(const struct volume *v)
 {
-	uint64_t n = disk_index_chunks(v->index), from = 0;
+	uint64_t n = disk_index_chunk_count(v->index), from = 0;
 	struct chunk_name name;
 
 	for (uint64_t c = 0; c <= n; c++) {
@@ -110,11 +110,11 @@ static int write_zeros(const struct volume *v, size_t len, uint64_t offset, stru
 {
 	if (fallocate(v->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)offset, (off_t)len) < 0 &&
 	    fallocate(v->fd, FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE, (off_t)offset, (off_t)len) < 0)
-		return write_failed(err);
+		return set_write_error(err);
 	return 0;
 }
 
-static int write_chunk(void *data, struct crew_hand *hand, uint64_t chunk, struct err *err)
+static int write_chunk(void *data, struct pool_worker *worker, uint64_t chunk, struct err *err)
 {
 	struct volume *v = data;
 	uint64_t offset = chunk * v->chunk_bytes, left = v->size - offset;
@@ -128,20 +128,22 @@ static int write_chunk(void *data, struct crew_hand *hand, uint64_t chunk, struc
 	if (rc)
 		return rc;
 	if (!chunk_name_is_zero(&name))
-		rc = repo_get(hand->repo, &name, hand->buffer, len, err)
-			     ?: write_data(v, hand->buffer, len, offset, err);
+		rc = repo_get_chunk(worker->repo, &name, worker->buffer, len, err)
+			     ?: write_sparse(v, worker->buffer, len, offset, err);
 	else if (v->is_device)
 		rc = write_zeros(v, len, offset, err);
-	crew_done(v->crew, len);
+	thread_pool_add_done_bytes(v->thread_pool, len);
 	return rc;
 }
 
-int backup_write(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+int backup_restore_to_volume(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
-	struct volume v = {
-		.fd = -1, .repo = repo, .chunk_bytes = repo_mark(repo)->chunk_bytes, .lock = PTHREAD_MUTEX_INITIALIZER};
+	struct volume v = {.fd = -1,
+			   .repo = repo,
+			   .chunk_bytes = repo_get_header(repo)->chunk_bytes,
+			   .lock = PTHREAD_MUTEX_INITIALIZER};
 	Gantry__Backup *b = NULL;
-	int rc = repo_backup(repo, job->backup->domain_uuid, job->backup->time_ms, &b, err);
+	int rc = repo_read_manifest(repo, job->backup->domain_uuid, job->backup->time_ms, &b, err);
 
 	if (!rc && job->disk >= b->n_disks)
 		rc = err_set(err, ENOENT, "the backup has no disk %u, but %zu disks", job->disk, b->n_disks);
@@ -152,16 +154,16 @@ int backup_write(const Gantry__BackupJob *job, struct repo *repo, Gantry__Backup
 		rc = open_volume(&v, job->path, err);
 	}
 	if (!rc && !v.is_device)
-		allocate(&v);
+		preallocate_chunks(&v);
 	if (!rc)
-		rc = crew_new(repo, NULL, 0, &v.crew, err);
+		rc = thread_pool_new(repo, NULL, 0, &v.thread_pool, err);
 	if (!rc)
-		rc = crew_run(v.crew, disk_index_chunks(v.index), write_chunk, &v, err);
+		rc = thread_pool_run(v.thread_pool, disk_index_chunk_count(v.index), write_chunk, &v, err);
 	if (!rc && fsync(v.fd) < 0)
-		rc = write_failed(err);
+		rc = set_write_error(err);
 	if (v.fd >= 0)
 		close(v.fd);
-	crew_free(v.crew);
+	thread_pool_free(v.thread_pool);
 	disk_index_free(v.index);
 	if (b)
 		gantry__backup__free_unpacked(b, NULL);

@@ -23,13 +23,13 @@ static struct repo *repo; /* has the run; after the start only for the thread th
 static struct disk_reader *reader;
 
 /* Also on standard error: nbdkit fails without a reason of its own. */
-static int fail(const struct err *err)
+static int report_plugin_error(const struct err *err)
 {
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 
 	step.ended = true;
 	step.error = (char *)err->text;
-	job_report(&step);
+	job_report_progress(&step);
 	nbdkit_error("%s", err->text);
 	return -1;
 }
@@ -44,14 +44,14 @@ static int plugin_config(const char *key, const char *value)
 		return -1;
 	}
 	if (job_read(fd, &job, &err) != 0)
-		return fail(&err);
+		return report_plugin_error(&err);
 	close(fd);
 	for (int i = 0; i < 2; i++)
 		standard[i] = fcntl(i, F_DUPFD_CLOEXEC, 3);
 	return 0;
 }
 
-static const Gantry__BackupDisk *plugin_disk(void)
+static const Gantry__BackupDisk *get_served_disk(void)
 {
 	return backup->disks[job->disk];
 }
@@ -61,32 +61,32 @@ static int open_backup(struct err *err)
 	int rc = repo_open(job->repository, false, &repo, err);
 
 	if (!rc)
-		rc = repo_run_begin_reading(repo, job->run, err);
+		rc = repo_session_begin_read(repo, job->run, err);
 	if (!rc)
-		rc = repo_backup(repo, job->backup->domain_uuid, job->backup->time_ms, &backup, err);
+		rc = repo_read_manifest(repo, job->backup->domain_uuid, job->backup->time_ms, &backup, err);
 	if (!rc && job->disk >= backup->n_disks)
 		rc = err_set(err, ENOENT, "the backup has no disk %u", job->disk);
-	return rc ?: disk_reader_open(repo, plugin_disk(), &reader, err);
+	return rc ?: disk_reader_open(repo, get_served_disk(), &reader, err);
 }
 
-static void stop(void)
+static void stop_nbdkit(void)
 {
 	/* nbdkit answers requests with an error until it has ended. The socket may be that of the next process. */
 	if (job->never_fails) {
-		repo_run_end(repo, NULL);
+		repo_session_end(repo, NULL);
 		_exit(EXIT_SUCCESS);
 	}
 	nbdkit_shutdown();
 }
 
-static void renew(void)
+static void renew_repo_session(void)
 {
 	struct err err = {0};
 
 	/* Others may delete chunks from now on. */
-	if (repo_run_renew(repo, &err) == -ESTALE) {
-		fail(&err);
-		stop();
+	if (repo_session_renew(repo, &err) == -ESTALE) {
+		report_plugin_error(&err);
+		stop_nbdkit();
 	}
 }
 
@@ -102,13 +102,13 @@ static int plugin_after_fork(void)
 	for (int i = 0; i < 2; i++)
 		dup2(standard[i], i);
 	if (open_backup(&err) != 0)
-		return fail(&err);
+		return report_plugin_error(&err);
 	if (job->never_fails)
-		signal(SIGTERM, SIG_DFL); /* ends at once, as in stop() */
-	job_watch(renew, stop);
+		signal(SIGTERM, SIG_DFL); /* ends at once, as in stop_nbdkit() */
+	job_watch_for_cancel(renew_repo_session, stop_nbdkit);
 	step.ready = true;
-	step.total_bytes = plugin_disk()->size_bytes;
-	job_report(&step);
+	step.total_bytes = get_served_disk()->size_bytes;
+	job_report_progress(&step);
 	return 0;
 }
 
@@ -116,7 +116,7 @@ static void plugin_cleanup(void)
 {
 	disk_reader_close(reader);
 	if (repo) {
-		repo_run_end(repo, NULL);
+		repo_session_end(repo, NULL);
 		repo_close(repo);
 	}
 	if (job)
@@ -130,7 +130,7 @@ static void *plugin_open(int readonly)
 
 static int64_t plugin_get_size(void *handle)
 {
-	return (int64_t)plugin_disk()->size_bytes;
+	return (int64_t)get_served_disk()->size_bytes;
 }
 
 /* A client may see each block in any of its connections, as nothing changes. */
@@ -146,7 +146,7 @@ static int report_damage(const struct err *err)
 
 	step.damage = &(char *){(char *)err->text};
 	step.n_damage = 1;
-	job_report(&step);
+	job_report_progress(&step);
 	nbdkit_error("%s", err->text);
 	/* The client sends the request again to the next process. */
 	if (job->never_fails)
@@ -169,7 +169,7 @@ static int plugin_extents(void *handle, uint32_t count, uint64_t offset, uint32_
 	while (offset < end) {
 		struct err err = {0};
 		bool zeros;
-		int64_t len = disk_reader_zeros(reader, offset, &zeros, &err);
+		int64_t len = disk_reader_zero_extent(reader, offset, &zeros, &err);
 
 		if (len < 0)
 			return report_damage(&err);

@@ -53,7 +53,7 @@ static size_t chunk_len(const struct disk_reader *r, uint64_t chunk)
 
 /* ---- fetchers ------------------------------------------------------------------ */
 
-static struct slot *next_wanted(struct disk_reader *r)
+static struct slot *next_slot_to_fetch(struct disk_reader *r)
 {
 	struct slot *first = NULL;
 
@@ -63,7 +63,7 @@ static struct slot *next_wanted(struct disk_reader *r)
 	return first;
 }
 
-static void *fetch(void *data)
+static void *fetch_thread_main(void *data)
 {
 	struct disk_reader *r = data;
 	struct repo *repo;
@@ -72,14 +72,14 @@ static void *fetch(void *data)
 	pthread_mutex_lock(&r->lock);
 	repo = r->repos[r->n_fetchers++];
 	while (!r->closing) {
-		s = next_wanted(r);
+		s = next_slot_to_fetch(r);
 		if (!s) {
 			pthread_cond_wait(&r->wanted, &r->lock);
 			continue;
 		}
 		s->state = SLOT_LOADING;
 		pthread_mutex_unlock(&r->lock);
-		s->rc = repo_get(repo, &s->name, s->data, chunk_len(r, s->chunk), &s->why);
+		s->rc = repo_get_chunk(repo, &s->name, s->data, chunk_len(r, s->chunk), &s->why);
 		pthread_mutex_lock(&r->lock);
 		s->state = s->rc ? SLOT_FAILED : SLOT_READY;
 		pthread_cond_broadcast(&r->changed);
@@ -90,7 +90,7 @@ static void *fetch(void *data)
 
 /* ---- readers; all under the lock ------------------------------------------------- */
 
-static struct slot *find_slot(struct disk_reader *r, uint64_t chunk)
+static struct slot *find_cache_slot(struct disk_reader *r, uint64_t chunk)
 {
 	for (unsigned i = 0; i < r->n_slots; i++)
 		if (r->slots[i].state != SLOT_FREE && r->slots[i].chunk == chunk)
@@ -100,7 +100,7 @@ static struct slot *find_slot(struct disk_reader *r, uint64_t chunk)
 
 /* Gives the chunk a slot: that of the chunk that was read first, as a sequential reader no longer needs it. Returns
  * NULL if all are in use. */
-static struct slot *begin_slot(struct disk_reader *r, uint64_t chunk, const struct chunk_name *name)
+static struct slot *assign_cache_slot(struct disk_reader *r, uint64_t chunk, const struct chunk_name *name)
 {
 	struct slot *oldest = NULL;
 
@@ -126,7 +126,7 @@ static struct slot *begin_slot(struct disk_reader *r, uint64_t chunk, const stru
 /* Begins to read the next chunks. Errors are left to whoever reads them. */
 static void read_ahead(struct disk_reader *r, uint64_t chunk)
 {
-	uint64_t n = disk_index_chunks(r->index);
+	uint64_t n = disk_index_chunk_count(r->index);
 	struct chunk_name name;
 
 	for (uint64_t c = chunk + 1, found = 0; c < n && c < chunk + NEAR && found < r->n_slots / 2; c++) {
@@ -135,13 +135,14 @@ static void read_ahead(struct disk_reader *r, uint64_t chunk)
 		if (chunk_name_is_zero(&name))
 			continue;
 		found++;
-		if (!find_slot(r, c) && !begin_slot(r, c, &name))
+		if (!find_cache_slot(r, c) && !assign_cache_slot(r, c, &name))
 			return;
 	}
 }
 
 /* Copies a part of one chunk. */
-static int read_part(struct disk_reader *r, uint8_t *into, size_t len, uint64_t chunk, size_t from, struct err *err)
+static int read_from_chunk(struct disk_reader *r, uint8_t *into, size_t len, uint64_t chunk, size_t from,
+			   struct err *err)
 {
 	struct chunk_name name;
 	struct slot *s;
@@ -153,7 +154,7 @@ static int read_part(struct disk_reader *r, uint8_t *into, size_t len, uint64_t 
 		memset(into, 0, len);
 		return 0;
 	}
-	while (!(s = find_slot(r, chunk)) && !(s = begin_slot(r, chunk, &name)))
+	while (!(s = find_cache_slot(r, chunk)) && !(s = assign_cache_slot(r, chunk, &name)))
 		pthread_cond_wait(&r->changed, &r->lock);
 	s->readers++;
 	if (chunk - r->last < NEAR)
@@ -190,7 +191,7 @@ int disk_reader_read(struct disk_reader *r, void *into, size_t len, uint64_t off
 		size_t from = offset % r->chunk_bytes, part = r->chunk_bytes - from;
 
 		part = part < len ? part : len;
-		rc = read_part(r, to, part, chunk, from, err);
+		rc = read_from_chunk(r, to, part, chunk, from, err);
 		to += part;
 		offset += part;
 		len -= part;
@@ -199,7 +200,7 @@ int disk_reader_read(struct disk_reader *r, void *into, size_t len, uint64_t off
 	return rc;
 }
 
-int64_t disk_reader_zeros(struct disk_reader *r, uint64_t offset, bool *ret, struct err *err)
+int64_t disk_reader_zero_extent(struct disk_reader *r, uint64_t offset, bool *ret, struct err *err)
 {
 	uint64_t chunk = offset / r->chunk_bytes;
 	struct chunk_name name;
@@ -220,10 +221,10 @@ int64_t disk_reader_zeros(struct disk_reader *r, uint64_t offset, bool *ret, str
 int disk_reader_open(struct repo *repo, const Gantry__BackupDisk *disk, struct disk_reader **ret, struct err *err)
 {
 	struct disk_reader *r = mem_alloc(sizeof(*r));
-	int rc = repo_share(repo, &r->repo, err);
+	int rc = repo_clone_handle(repo, &r->repo, err);
 
 	r->size = disk->size_bytes;
-	r->chunk_bytes = repo_mark(repo)->chunk_bytes;
+	r->chunk_bytes = repo_get_header(repo)->chunk_bytes;
 	r->n_slots = CACHE_BYTES / r->chunk_bytes;
 	r->n_slots = r->n_slots < SLOTS_MIN ? SLOTS_MIN : r->n_slots > SLOTS_MAX ? SLOTS_MAX : r->n_slots;
 	pthread_mutex_init(&r->lock, NULL);
@@ -232,9 +233,9 @@ int disk_reader_open(struct repo *repo, const Gantry__BackupDisk *disk, struct d
 	if (!rc)
 		rc = disk_index_open(r->repo, disk, &r->index, err);
 	for (unsigned i = 0; i < FETCHERS && !rc; i++)
-		rc = repo_share(repo, &r->repos[i], err);
+		rc = repo_clone_handle(repo, &r->repos[i], err);
 	for (unsigned i = 0; i < FETCHERS && !rc; i++)
-		if (pthread_create(&r->fetchers[i], NULL, fetch, r) != 0)
+		if (pthread_create(&r->fetchers[i], NULL, fetch_thread_main, r) != 0)
 			abort();
 	if (rc)
 		disk_reader_close(r);

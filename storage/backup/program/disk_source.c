@@ -13,7 +13,7 @@
 #define DIRTY_BITMAP "qemu:dirty-bitmap:"
 
 /* libnbd keeps the last error of each thread. */
-static int source_failed(struct err *err)
+static int set_nbd_error(struct err *err)
 {
 	return err_set(err, nbd_get_errno() ?: EIO, "cannot read the disk from QEMU: %s", nbd_get_error());
 }
@@ -31,7 +31,7 @@ static int connect_nbd(const Gantry__BackupSource *source, const char *context, 
 
 	if (!nbd || nbd_set_export_name(nbd, source->export) < 0 ||
 	    (context && nbd_add_meta_context(nbd, context) < 0) || nbd_connect_unix(nbd, source->socket) < 0)
-		return source_failed(err);
+		return set_nbd_error(err);
 	*ret = TAKE_PTR(nbd);
 	return 0;
 }
@@ -53,7 +53,7 @@ int disk_source_size(const Gantry__BackupSource *source, uint64_t *ret, struct e
 	int64_t size = rc ? 0 : nbd_get_size(nbd);
 
 	if (rc || size < 0)
-		return rc ?: source_failed(err);
+		return rc ?: set_nbd_error(err);
 	*ret = (uint64_t)size;
 	return 0;
 }
@@ -65,7 +65,7 @@ int disk_source_read(struct nbd_handle *nbd, void *into, size_t len, uint64_t of
 	for (size_t at = 0, n; at < len; at += n) {
 		n = len - at < READ_BYTES ? len - at : READ_BYTES;
 		if (nbd_pread(nbd, to + at, n, offset + at, 0) < 0)
-			return source_failed(err);
+			return set_nbd_error(err);
 	}
 	return 0;
 }
@@ -77,7 +77,7 @@ struct map {
 	uint8_t flag;	   /* CHUNK_DATA or CHUNK_DIRTY */
 };
 
-static void mark(const struct map *m, uint64_t offset, uint64_t end)
+static void mark_chunks(const struct map *m, uint64_t offset, uint64_t end)
 {
 	for (uint64_t c = offset / m->chunk_bytes; c * m->chunk_bytes < end; c++)
 		m->chunks[c] |= m->flag;
@@ -93,7 +93,7 @@ static int on_extents(void *data, const char *context, uint64_t offset, uint32_t
 		bool dirty = extents[i + 1] & 1, zero = extents[i + 1] & LIBNBD_STATE_ZERO;
 
 		if (m->flag == CHUNK_DIRTY ? dirty : !zero)
-			mark(m, offset, end);
+			mark_chunks(m, offset, end);
 		offset = end;
 	}
 	m->at = offset;
@@ -101,7 +101,7 @@ static int on_extents(void *data, const char *context, uint64_t offset, uint32_t
 }
 
 /* Asks for one context. A server that does not have it has said nothing about any chunk: all get the flag. */
-static int map_context(const Gantry__BackupSource *source, const char *context, struct map m, struct err *err)
+static int query_block_status(const Gantry__BackupSource *source, const char *context, struct map m, struct err *err)
 {
 	__attribute__((cleanup(close_nbd))) struct nbd_handle *nbd = NULL;
 	int rc = connect_nbd(source, context, &nbd, err);
@@ -109,33 +109,33 @@ static int map_context(const Gantry__BackupSource *source, const char *context, 
 	if (rc)
 		return rc;
 	if (nbd_can_meta_context(nbd, context) <= 0)
-		mark(&m, 0, m.size);
+		mark_chunks(&m, 0, m.size);
 	else
 		while (m.at < m.size) {
 			uint64_t from = m.at, len = m.size - from < STATUS_BYTES ? m.size - from : STATUS_BYTES;
 
 			if (nbd_block_status(nbd, len, from,
 					     (nbd_extent_callback){.callback = on_extents, .user_data = &m}, 0) < 0)
-				return source_failed(err);
+				return set_nbd_error(err);
 			if (m.at <= from)
 				return err_set(err, EPROTO, "QEMU does not say which parts of the disk are in use");
 		}
 	return 0;
 }
 
-int disk_source_map(const Gantry__BackupSource *source, uint64_t size, uint32_t chunk_bytes, uint8_t *chunks,
-		    struct err *err)
+int disk_source_map_chunks(const Gantry__BackupSource *source, uint64_t size, uint32_t chunk_bytes, uint8_t *chunks,
+			   struct err *err)
 {
 	struct map m = {.chunks = chunks, .chunk_bytes = chunk_bytes, .size = size, .flag = CHUNK_DATA};
-	int rc = map_context(source, LIBNBD_CONTEXT_BASE_ALLOCATION, m, err);
+	int rc = query_block_status(source, LIBNBD_CONTEXT_BASE_ALLOCATION, m, err);
 
 	m.flag = CHUNK_DIRTY;
 	if (!rc && source->dirty_bitmap[0]) {
 		_cleanup_free_ char *context = str_printf(DIRTY_BITMAP "%s", source->dirty_bitmap);
 
-		rc = map_context(source, context, m, err);
+		rc = query_block_status(source, context, m, err);
 	} else if (!rc) {
-		mark(&m, 0, size);
+		mark_chunks(&m, 0, size);
 	}
 	return rc;
 }

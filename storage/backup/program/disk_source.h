@@ -21,5 +21,5 @@ int disk_source_read(struct nbd_handle *nbd, void *into, size_t len, uint64_t of
 #define CHUNK_DIRTY 2
 /* Sets these flags for the chunks of a disk of `size` bytes. Without a bitmap, also if the server does not have the one
  * that the source names, all are dirty. -EIO: libnbd has failed; -EPROTO: the server reports no block status. */
-int disk_source_map(const Gantry__BackupSource *source, uint64_t size, uint32_t chunk_bytes, uint8_t *chunks,
-		    struct err *err);
+int disk_source_map_chunks(const Gantry__BackupSource *source, uint64_t size, uint32_t chunk_bytes, uint8_t *chunks,
+			   struct err *err);

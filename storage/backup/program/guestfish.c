@@ -95,13 +95,13 @@ int guestfish_start(bool no_kvm, struct guestfish **ret, struct err *err)
 	return 0;
 }
 
-void guestfish_end(struct guestfish *g)
+void guestfish_stop(struct guestfish *g)
 {
 	if (!g)
 		return;
 	close(g->in); /* it ends the virtual machine, and then itself */
 	for (int i = 0; waitpid(g->pid, NULL, WNOHANG) == 0; i++) {
-		if (i == END_S * 10 || job_cancelled())
+		if (i == END_S * 10 || job_is_cancelled())
 			kill(g->pid, SIGTERM);
 		nanosleep(&(struct timespec){.tv_nsec = 100000000}, NULL);
 	}
@@ -113,10 +113,10 @@ void guestfish_end(struct guestfish *g)
 /* ---- commands ---- */
 
 /* Quotes all but the simplest characters, so that no word can become another command. */
-static void add_word(struct buf *line, const char *word)
+static void append_quoted_arg(struct buf *line, const char *arg)
 {
 	buf_printf(line, " \"");
-	for (const char *p = word; *p; p++)
+	for (const char *p = arg; *p; p++)
 		if ((*p >= 'a' && *p <= 'z') || (*p >= 'A' && *p <= 'Z') || (*p >= '0' && *p <= '9') ||
 		    strchr("/.-_:", *p))
 			buf_printf(line, "%c", *p);
@@ -125,14 +125,14 @@ static void add_word(struct buf *line, const char *word)
 	buf_printf(line, "\"");
 }
 
-static int send_command(struct guestfish *g, const char *const *words, struct err *err)
+static int send_command(struct guestfish *g, const char *const *args, struct err *err)
 {
 	struct buf line = {0};
 	int rc;
 
-	buf_printf(&line, "-%s", words[0]); /* '-': it goes on after an error */
-	for (int i = 1; words[i]; i++)
-		add_word(&line, words[i]);
+	buf_printf(&line, "-%s", args[0]); /* '-': it goes on after an error */
+	for (int i = 1; args[i]; i++)
+		append_quoted_arg(&line, args[i]);
 	buf_printf(&line, "\necho %s\n", g->mark);
 	rc = write_all(g->in, line.data, line.len);
 	buf_free(&line);
@@ -140,7 +140,7 @@ static int send_command(struct guestfish *g, const char *const *words, struct er
 }
 
 /* Returns -EIO with the first error since the last call, or 0. */
-static int take_error(struct guestfish *g, struct err *err)
+static int pop_guestfish_error(struct guestfish *g, struct err *err)
 {
 	char text[1024], *at;
 	ssize_t n = pread(g->errors, text, sizeof(text) - 1, g->errors_read);
@@ -156,7 +156,7 @@ static int take_error(struct guestfish *g, struct err *err)
 }
 
 /* Reads what there is. Returns 0 at the end of the output. */
-static ssize_t read_into(int fd, struct buf *b)
+static ssize_t read_available(int fd, struct buf *b)
 {
 	ssize_t n = read(fd, buf_reserve(b, PART_BYTES), PART_BYTES);
 
@@ -165,7 +165,7 @@ static ssize_t read_into(int fd, struct buf *b)
 	return n;
 }
 
-static bool is_complete(const struct guestfish *g, const struct buf *b)
+static bool is_output_complete(const struct guestfish *g, const struct buf *b)
 {
 	size_t len = strlen(g->mark);
 
@@ -177,7 +177,7 @@ static void read_stream(int fd, void (*part)(const void *data, size_t len))
 {
 	struct buf b = {0};
 
-	while (read_into(fd, &b) > 0) {
+	while (read_available(fd, &b) > 0) {
 		part(b.data, b.len);
 		b.len = 0;
 	}
@@ -185,15 +185,15 @@ static void read_stream(int fd, void (*part)(const void *data, size_t len))
 }
 
 /* stream: -1: none */
-static int await(struct guestfish *g, struct buf *out, int stream, void (*part)(const void *data, size_t len),
-		 struct err *err)
+static int wait_for_output(struct guestfish *g, struct buf *out, int stream, void (*part)(const void *data, size_t len),
+			   struct err *err)
 {
 	time_t heard = time(NULL);
 
-	while (!is_complete(g, out)) {
+	while (!is_output_complete(g, out)) {
 		struct pollfd fds[] = {{.fd = g->out, .events = POLLIN}, {.fd = stream, .events = POLLIN}};
 
-		if (job_cancelled())
+		if (job_is_cancelled())
 			return err_set(err, ECANCELED, "cancelled");
 		if (time(NULL) - heard > SILENT_S)
 			return err_set(err, ETIMEDOUT, "guestfish did not respond for %d minutes", SILENT_S / 60);
@@ -202,42 +202,43 @@ static int await(struct guestfish *g, struct buf *out, int stream, void (*part)(
 		heard = time(NULL);
 		if (fds[1].revents)
 			read_stream(stream, part);
-		if (fds[0].revents && read_into(g->out, out) <= 0)
-			return take_error(g, err) ?: err_set(err, EIO, "guestfish has ended");
-		if (out->len > LIMIT_BACKUP_FOLDER_BYTES)
-			return err_set(err, EFBIG, "the answer has more than %u MiB", LIMIT_BACKUP_FOLDER_BYTES >> 20);
+		if (fds[0].revents && read_available(g->out, out) <= 0)
+			return pop_guestfish_error(g, err) ?: err_set(err, EIO, "guestfish has ended");
+		if (out->len > LIMIT_BACKUP_DIRECTORY_BYTES)
+			return err_set(err, EFBIG, "the answer has more than %u MiB",
+				       LIMIT_BACKUP_DIRECTORY_BYTES >> 20);
 	}
 	out->len -= strlen(g->mark) + 1;
 	if (stream >= 0)
 		read_stream(stream, part);
-	return take_error(g, err);
+	return pop_guestfish_error(g, err);
 }
 
-static int run(struct guestfish *g, const char *const *words, struct buf *ret, int stream,
-	       void (*part)(const void *data, size_t len), struct err *err)
+static int run_guestfish_command(struct guestfish *g, const char *const *args, struct buf *ret, int stream,
+				 void (*part)(const void *data, size_t len), struct err *err)
 {
 	struct buf out = {0};
-	int rc = send_command(g, words, err);
+	int rc = send_command(g, args, err);
 
-	rc = rc ?: await(g, &out, stream, part, err);
+	rc = rc ?: wait_for_output(g, &out, stream, part, err);
 	if (!rc && ret)
 		buf_append(ret, out.data, out.len);
 	buf_free(&out);
 	return rc;
 }
 
-int guestfish_run(struct guestfish *g, const char *const *words, struct buf *ret, struct err *err)
+int guestfish_run(struct guestfish *g, const char *const *args, struct buf *ret, struct err *err)
 {
-	return run(g, words, ret, -1, NULL, err);
+	return run_guestfish_command(g, args, ret, -1, NULL, err);
 }
 
-int guestfish_stream(struct guestfish *g, const char *const *words, const char *fifo,
+int guestfish_stream(struct guestfish *g, const char *const *args, const char *fifo,
 		     void (*part)(const void *data, size_t len), struct err *err)
 {
 	/* Also opened for writing: then nobody waits for the other side, even if guestfish never opens it. */
 	_cleanup_close_ int fd = mkfifo(fifo, 0600) < 0 ? -1 : open(fifo, O_RDWR | O_NONBLOCK | O_CLOEXEC);
 	int rc = fd < 0 ? err_set(err, errno, "cannot create '%s': %s", fifo, strerror(errno))
-			: run(g, words, NULL, fd, part, err);
+			: run_guestfish_command(g, args, NULL, fd, part, err);
 
 	unlink(fifo);
 	return rc;

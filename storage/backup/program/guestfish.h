@@ -13,12 +13,12 @@ struct guestfish;
 
 /* Starts guestfish. -EIO: it cannot be started. Owner of *ret: caller. */
 int guestfish_start(bool no_kvm, struct guestfish **ret, struct err *err);
-void guestfish_end(struct guestfish *g);
+void guestfish_stop(struct guestfish *g);
 /* Runs a command, a list of words that ends with NULL, and appends its output to ret (may be NULL). -EIO: err has
  * guestfish's reason; -ETIMEDOUT: it does not respond; -EFBIG: the output is too large; -ECANCELED: the job was
  * cancelled. */
-int guestfish_run(struct guestfish *g, const char *const *words, struct buf *ret, struct err *err);
+int guestfish_run(struct guestfish *g, const char *const *args, struct buf *ret, struct err *err);
 /* The same for a command that writes to the named pipe `fifo`, one of its words. Calls part() for what arrives there.
  * Fails like guestfish_run(), or with the errno of mkfifo(2). */
-int guestfish_stream(struct guestfish *g, const char *const *words, const char *fifo,
+int guestfish_stream(struct guestfish *g, const char *const *args, const char *fifo,
 		     void (*part)(const void *data, size_t len), struct err *err);

@@ -32,7 +32,7 @@ static int check_backup(const Gantry__BackupJob *job, struct err *err)
 
 	if (!b)
 		return all ? 0 : err_set(err, EINVAL, "the job names no backup");
-	if (!uuid_is(b->domain_uuid))
+	if (!uuid_is_valid(b->domain_uuid))
 		return err_set(err, EINVAL, "the job's backup has no valid uuid of a domain");
 	if (!b->time_ms && !all)
 		return err_set(err, EINVAL, "the job's backup has no time");
@@ -57,24 +57,24 @@ static int check_sources(const Gantry__BackupJob *job, struct err *err)
 	return 0;
 }
 
-static int check_round(const Gantry__BackupJob *job, struct err *err)
+static int check_replication_job(const Gantry__BackupJob *job, struct err *err)
 {
 	if (job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_SEND)
 		return check_backup(job, err) ?: check_sources(job, err);
 	if (job->verb != GANTRY__BACKUP_VERB__BACKUP_VERB_RECEIVE &&
 	    job->verb != GANTRY__BACKUP_VERB__BACKUP_VERB_FINISH)
 		return err_set(err, EINVAL, "operation %d is none of an asynchronous replica", job->verb);
-	if (job->round->folder[0] != '/' || job->round->n_volumes > LIMIT_DOMAIN_DISKS)
-		return err_set(err, EINVAL, "the job has no folder, or more than %d volumes", LIMIT_DOMAIN_DISKS);
+	if (job->round->directory[0] != '/' || job->round->n_volumes > LIMIT_DOMAIN_DISKS)
+		return err_set(err, EINVAL, "the job has no directory, or more than %d volumes", LIMIT_DOMAIN_DISKS);
 	return 0;
 }
 
-static int job_check(const Gantry__BackupJob *job, struct err *err)
+static int validate_job(const Gantry__BackupJob *job, struct err *err)
 {
 	int rc = 0;
 
 	if (job->round)
-		return check_round(job, err);
+		return check_replication_job(job, err);
 	if (!job->repository)
 		return err_set(err, EINVAL, "the job names no repository");
 	if (strlen(job->run) > LIMIT_NAME_CHARS)
@@ -132,7 +132,7 @@ int job_read(int fd, Gantry__BackupJob **ret, struct err *err)
 	if (rc > 0) {
 		job = frame.kind == FRAME_BACKUP ? pb_unpack(&gantry__backup_job__descriptor, frame.len, frame.payload)
 						 : NULL;
-		rc = job ? job_check(job, err) : err_set(err, EPROTO, "the job is not valid");
+		rc = job ? validate_job(job, err) : err_set(err, EPROTO, "the job is not valid");
 	}
 	explicit_bzero(parser.in.data, parser.in.len);
 	frame_parser_free(&parser);
@@ -159,7 +159,7 @@ static int write_frame(int fd, const void *message)
 	return rc;
 }
 
-int job_file(const Gantry__BackupJob *job, struct err *err)
+int job_to_memfd(const Gantry__BackupJob *job, struct err *err)
 {
 	_cleanup_close_ int fd = memfd_create("job", 0);
 	int rc = fd < 0 ? -errno : write_frame(fd, job);
@@ -171,7 +171,7 @@ int job_file(const Gantry__BackupJob *job, struct err *err)
 	return TAKE_FD(fd);
 }
 
-void job_report(const Gantry__BackupStep *step)
+void job_report_progress(const Gantry__BackupStep *step)
 {
 	static pthread_mutex_t one = PTHREAD_MUTEX_INITIALIZER;
 
@@ -180,12 +180,12 @@ void job_report(const Gantry__BackupStep *step)
 	pthread_mutex_unlock(&one);
 }
 
-uint64_t job_rests_until_ns(void)
+uint64_t job_throttled_until_ns(void)
 {
 	return atomic_load(&rest_until_ns);
 }
 
-static void *watch(void *unused)
+static void *watch_stdin_thread(void *unused)
 {
 	struct pollfd in = {.fd = STDIN_FILENO, .events = POLLIN};
 	uint8_t units;
@@ -208,18 +208,18 @@ static void *watch(void *unused)
 	return NULL;
 }
 
-void job_watch(void (*tick)(void), void (*ended)(void))
+void job_watch_for_cancel(void (*tick)(void), void (*ended)(void))
 {
 	pthread_t thread;
 
 	on_tick = tick;
 	on_end = ended;
-	if (pthread_create(&thread, NULL, watch, NULL) != 0)
+	if (pthread_create(&thread, NULL, watch_stdin_thread, NULL) != 0)
 		abort();
 	pthread_detach(thread);
 }
 
-bool job_cancelled(void)
+bool job_is_cancelled(void)
 {
 	return atomic_load(&cancelled);
 }

@@ -8,16 +8,16 @@
 #include <unistd.h>
 
 #include "storage/backup/program/job.h"
-#include "storage/backup/program/round.h"
+#include "storage/backup/program/replication.h"
 #include "storage/backup/program/verbs.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/fault.h"
 #include "lib/pb/pb.h"
 
-static int probe(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+static int probe_repository(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
-	last->mark = pb_clone(repo_mark(repo));
+	last->mark = pb_clone(repo_get_header(repo));
 	return 0;
 }
 
@@ -37,24 +37,24 @@ static int report_backup(void *data, const char *domain_uuid, uint64_t time_ms, 
 		step.n_damage = 1;
 		step.damage = &(char *){(char *)why->text};
 	}
-	job_report(&step);
+	job_report_progress(&step);
 	gantry__backup__free_unpacked(step.backup, NULL);
-	return job_cancelled() ? -ECANCELED : 0;
+	return job_is_cancelled() ? -ECANCELED : 0;
 }
 
-static int list(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+static int list_backups(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
-	return repo_list(repo, job->backup ? job->backup->domain_uuid : NULL, report_backup, NULL, err);
+	return repo_list_backups(repo, job->backup ? job->backup->domain_uuid : NULL, report_backup, NULL, err);
 }
 
-static int show(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+static int show_backup(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
-	return repo_backup(repo, job->backup->domain_uuid, job->backup->time_ms, &last->backup, err);
+	return repo_read_manifest(repo, job->backup->domain_uuid, job->backup->time_ms, &last->backup, err);
 }
 
 static int delete_backup(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
-	return repo_delete(repo, job->backup->domain_uuid, job->backup->time_ms, err);
+	return repo_delete_backup(repo, job->backup->domain_uuid, job->backup->time_ms, err);
 }
 
 static int run_gc(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
@@ -68,20 +68,20 @@ static const struct {
 	int (*run)(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
 	int (*begin)(struct repo *repo, const char *who, struct err *err); /* of the run; NULL: it needs none */
 } verbs[] = {
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE] = {probe},
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_CREATE] = {backup_create, repo_run_begin},
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_LIST] = {list},
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW] = {show},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE] = {probe_repository},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_CREATE] = {backup_create, repo_session_begin},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_LIST] = {list_backups},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW] = {show_backup},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_DELETE] = {delete_backup},
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_VERIFY] = {backup_verify, repo_run_begin_reading},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_VERIFY] = {backup_verify, repo_session_begin_read},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_GC] = {run_gc},
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE] = {backup_serve}, /* the plugin begins a run of its own */
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_FILES] = {backup_files}, /* so do the plugins here */
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_WRITE] = {backup_write, repo_run_begin_reading},
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_SYNC] = {backup_sync, repo_run_begin_reading},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE] = {backup_serve},	  /* the plugin begins a run of its own */
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_FILES] = {backup_browse_files}, /* so do the plugins here */
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_WRITE] = {backup_restore_to_volume, repo_session_begin_read},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_SYNC] = {backup_sync, repo_session_begin_read},
 };
 
-static int run(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
+static int run_repository_job(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
 {
 	struct repo *repo;
 	int rc;
@@ -98,24 +98,24 @@ static int run(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct er
 		rc = verbs[job->verb].run(job, repo, last, err);
 		/* The first error says more than one about the end of the run. */
 		if (verbs[job->verb].begin)
-			repo_run_end(repo, NULL);
+			repo_session_end(repo, NULL);
 	}
 	repo_close(repo);
 	return rc;
 }
 
 /* A round can be interrupted anywhere, and a failover waits for the end of the receiver. */
-static void end_now(void)
+static void exit_immediately(void)
 {
 	_exit(1);
 }
 
-static int run_round(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
+static int run_replication_job(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
 {
 	if (job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_SEND)
-		return round_send(job, last, err);
-	return job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_RECEIVE ? round_receive(job, last, err)
-								     : round_finish(job, last, err);
+		return replication_send(job, last, err);
+	return job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_RECEIVE ? replication_receive(job, last, err)
+								     : replication_finish(job, last, err);
 }
 
 int main(int argc, char **argv)
@@ -133,13 +133,13 @@ int main(int argc, char **argv)
 	fault_init();
 	rc = job_read(STDIN_FILENO, &job, &err);
 	if (!rc) {
-		job_watch(NULL, job->round ? end_now : NULL);
-		rc = job->round ? run_round(job, last, &err) : run(job, last, &err);
+		job_watch_for_cancel(NULL, job->round ? exit_immediately : NULL);
+		rc = job->round ? run_replication_job(job, last, &err) : run_repository_job(job, last, &err);
 	}
 	last->ended = true;
 	if (rc)
 		pb_set_string(&last->error, err.text[0] ? err.text : strerror(-rc));
-	job_report(last);
+	job_report_progress(last);
 	gantry__backup_step__free_unpacked(last, NULL);
 	gantry__backup_job__free_unpacked(job, NULL);
 	return rc ? 1 : 0;

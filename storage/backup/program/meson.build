@@ -1,13 +1,15 @@
-# gantry-backup, and the plugin with which it serves disks through nbdkit. In a build folder both have to be together.
+# gantry-backup, and the plugin with which it serves disks through nbdkit. In a build directory both have to be
+# together.
 backup_plugins = get_option('libdir') / 'gantry'
 lib_backup_job = static_library('backup_job', ['job.c'], include_directories : root_inc, dependencies : [dep_cluster,
   dep_threads])
 programs += executable('gantry-backup', ['main_backup.c', 'backup_sync.c', 'backup_create.c', 'backup_files.c',
   'backup_serve.c',
-    'backup_verify.c', 'backup_write.c', 'crew.c', 'disk_source.c', 'guestfish.c', 'round_link.c', 'round_receive.c',
-    'round_send.c', 'round_store.c'], include_directories : root_inc,
+    'backup_verify.c', 'backup_write.c', 'thread_pool.c', 'disk_source.c', 'guestfish.c', 'replication_link.c',
+    'replication_receive.c',
+    'replication_send.c', 'replica_store.c'], include_directories : root_inc,
   link_with : lib_backup_job,
-  c_args : '-DBACKUP_PLUGIN_FOLDER="' + get_option('prefix') / backup_plugins + '"',
+  c_args : '-DBACKUP_PLUGIN_DIRECTORY="' + get_option('prefix') / backup_plugins + '"',
   dependencies : [dep_backup, dep_nbd, dep_rpc, dep_threads], install : true, install_dir : get_option('sbindir'))
 lib_disk_reader = static_library('disk_reader', ['disk_reader.c'], include_directories : root_inc,
   dependencies : [dep_backup, dep_threads])

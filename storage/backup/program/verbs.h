@@ -7,24 +7,25 @@
 #include "proto/backup.pb-c.h"
 
 /* Stores the job's disks, and publishes the backup. -ECANCELED: the job was cancelled. Also fails like
- * disk_source_map(), repo_put() or repo_publish(). */
+ * disk_source_map_chunks(), repo_put_chunk() or repo_publish_backup(). */
 int backup_create(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
 /* Reads and verifies the chunks of backups. -ENOENT: there is no such backup; -ECANCELED: the job was cancelled. Also
- * fails like repo_list() or repo_report_damage(). */
+ * fails like repo_list_backups() or repo_report_damage(). */
 int backup_verify(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
 /* Syncs backups to a second repository. -EINVAL: both are the same; -ENOTSUP: their chunk sizes differ; -EBADMSG: some
- * backups could not be synced; -ECANCELED: the job was cancelled. Also fails like repo_open(), repo_put() or
- * repo_publish(). */
+ * backups could not be synced; -ECANCELED: the job was cancelled. Also fails like repo_open(), repo_put_chunk() or
+ * repo_publish_backup(). */
 int backup_sync(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
 /* Restores a disk of a backup to a volume. -ENOENT: there is no such backup or disk; -ENOSPC: the volume is too small;
- * -ECANCELED: the job was cancelled; otherwise the errors of repo_get(), or the errno of open(2) or write(2). */
-int backup_write(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
+ * -ECANCELED: the job was cancelled; otherwise the errors of repo_get_chunk(), or the errno of open(2) or write(2). */
+int backup_restore_to_volume(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last,
+			     struct err *err);
 /* Replaces this program by nbdkit, which goes on with the job (disk_plugin.c). Returns only if that fails. -ENOENT: the
- * backup has no such disk. Also fails like repo_backup() or backup_serve_disk(). */
+ * backup has no such disk. Also fails like repo_read_manifest() or backup_serve_disk(). */
 int backup_serve(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
-/* The same without looking at the backup before: the plugin reports what is wrong. Fails like job_file() or
+/* The same without looking at the backup before: the plugin reports what is wrong. Fails like job_to_memfd() or
  * spawn_replace(). */
 int backup_serve_disk(const Gantry__BackupJob *job, struct err *err);
 /* Lists or extracts files of a backup. -ENOENT: it has no such file, or no known operating system; -EBADMSG: a disk is
- * damaged; -EIO: a disk cannot be served. Also fails like repo_backup() or guestfish_run(). */
-int backup_files(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
+ * damaged; -EIO: a disk cannot be served. Also fails like repo_read_manifest() or guestfish_run(). */
+int backup_browse_files(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);

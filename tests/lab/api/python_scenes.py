@@ -61,13 +61,13 @@ def users():
 
 
 @contextmanager
-def in_a_folder():
-    with tempfile.TemporaryDirectory(dir="/var/lib/gantry") as folder, chdir(folder):
+def in_temp_directory():
+    with tempfile.TemporaryDirectory(dir="/var/lib/gantry") as directory, chdir(directory):
         yield
 
 
-def qemu_img(*words):
-    subprocess.run(["qemu-img", *words], check=True, stdout=subprocess.DEVNULL)
+def qemu_img(*args):
+    subprocess.run(["qemu-img", *args], check=True, stdout=subprocess.DEVNULL)
 
 
 def images_survive_a_restart():
@@ -87,7 +87,7 @@ def images_survive_a_restart():
         if len(fetched) == 1:
             lab(f"restart {cluster.host}")
 
-    with in_a_folder():
+    with in_temp_directory():
         Path("disk.raw").write_bytes(os.urandom(24 << 20))
         qemu_img("convert", "-f", "raw", "-O", "vmdk", "disk.raw", "disk.vmdk")
         volume = cluster.upload("disk.vmdk", "vms/disk", progress=on_sent)
@@ -99,26 +99,26 @@ def images_survive_a_restart():
     cluster.delete("volumes/vms/disk")
 
 
-def a_disc_and_its_ranges():
+def iso_range_requests():
     cluster = gantry.Cluster()
-    disc = (os.urandom(32769) + b"CD001").ljust(3 << 20, b"x")
+    iso = (os.urandom(32769) + b"CD001").ljust(3 << 20, b"x")
     cluster.post("pools", {"pool": {"name": "own", "type": "dir", "target": "/var/lib/gantry"}})
-    with in_a_folder():
-        Path("a.iso").write_bytes(disc)
+    with in_temp_directory():
+        Path("a.iso").write_bytes(iso)
         assert cluster.upload("a.iso", "own/a.iso")["format"] == "raw"
     listed = subprocess.run(["clusterctl", "image", "list", "-o", "json"], capture_output=True, text=True).stdout
-    assert hashlib.sha256(disc).hexdigest() in listed
+    assert hashlib.sha256(iso).hexdigest() in listed
     with raises(gantry.Conflict, "is on hostB alone"):
         gantry.Cluster(["hostC"]).post("volumes/own/a.iso/export")
     export = cluster.post("volumes/own/a.iso/export")
     cluster.wait(export["task"])
     path = f"transfers/{export['id']}"
-    for header, status, part in (("", 200, disc), ("bytes=7-2000000", 206, disc[7:2000001])):
-        link, answer = cluster._transport.stream(f"{path}/data", {"Range": header} if header else {})
+    for header, status, part in (("", 200, iso), ("bytes=7-2000000", 206, iso[7:2000001])):
+        link, reply = cluster._transport.stream(f"{path}/data", {"Range": header} if header else {})
         with closing(link):
-            assert (answer.status, answer.headers.get_filename(), answer.read() == part) == (status, "a.iso", True)
+            assert (reply.status, reply.headers.get_filename(), reply.read() == part) == (status, "a.iso", True)
     with raises(gantry.Error, "behind the end"):
-        cluster._transport.stream(f"{path}/data", {"Range": f"bytes={len(disc)}-"})
+        cluster._transport.stream(f"{path}/data", {"Range": f"bytes={len(iso)}-"})
     with raises(gantry.NotFound, "no transfer"):
         gantry.Cluster(token=os.environ["NARROW_TOKEN"])._transport.stream(f"{path}/data")
     cluster.delete(path)
@@ -128,7 +128,7 @@ def a_disc_and_its_ranges():
 
 def images_that_are_refused():
     cluster, viewer = gantry.Cluster(), gantry.Cluster(token=os.environ["NARROW_TOKEN"])
-    with in_a_folder():
+    with in_temp_directory():
         Path("base.raw").write_bytes(os.urandom(1 << 20))
         qemu_img("create", "-f", "qcow2", "-b", os.path.abspath("base.raw"), "-F", "raw", "backed.qcow2")
         qemu_img("create", "-f", "qcow2", "-o", "data_file=data.raw", "split.qcow2", "1M")
@@ -139,7 +139,7 @@ def images_that_are_refused():
             cluster.upload("base.raw", "vms/base", sha256="0" * 64)
         with raises(gantry.Denied, "'storage'"):
             viewer.upload("base.raw", "vms/base")
-        with raises(gantry.Conflict, "pool 'vms' has room for"):
+        with raises(gantry.Conflict, "pool 'vms' has capacity for"):
             cluster.post("uploads", {"pool": "vms", "name": "base", "size_bytes": 1 << 60})
         with raises(gantry.TaskFailed, "cannot be detected"):
             cluster.upload("base.raw", "vms/base")
@@ -194,7 +194,7 @@ def errors():
     cluster.delete("domains/deaf")
 
 
-def lost_answer():
+def lost_reply():
     """A relay to hostB breaks the connection instead of passing on the answer to a change."""
     direct, listener = gantry.Cluster(["hostB"]), socket.create_server(("127.0.0.1", 0))
 

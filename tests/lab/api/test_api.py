@@ -28,16 +28,16 @@ class Api:
             check=False, timeout=120,
         )
 
-    def ask(self, method, path, body=None, headers=()):
-        said = self.send(method, f"/api/v1/{path}", body, headers)
-        assert said.returncode == 0, said.stderr
-        status, text = said.stdout.split("\n", 1)
+    def request(self, method, path, body=None, headers=()):
+        output = self.send(method, f"/api/v1/{path}", body, headers)
+        assert output.returncode == 0, output.stderr
+        status, text = output.stdout.split("\n", 1)
         return int(status), json.loads(text) if text.strip() else None
 
     def get(self, path):
-        status, answer = self.ask("GET", path)
-        assert status == 200, answer
-        return answer
+        status, reply = self.request("GET", path)
+        assert status == 200, reply
+        return reply
 
 
 # method, address, token, body, headers[, lines]: prints the status and the answer, or so many lines of a stream.
@@ -91,26 +91,26 @@ def test_api_denies_requests_without_permission(users):
     boss, anna = users
     assert [domain["name"] for domain in anna.get("domains")] == ["web1"]
     assert anna.get("hosts") == [] and anna.get("pools") == []
-    status, problem = anna.ask("POST", "domains/web1/destroy")
+    status, problem = anna.request("POST", "domains/web1/destroy")
     assert status == 403 and "the right 'operate' on domain 'web1' is missing" in problem["detail"]
-    assert anna.ask("POST", "domains/other/destroy")[0] == 404
-    assert Api(boss.cluster, "hostB", "wrong").ask("GET", "domains")[0] == 401
-    assert Api(boss.cluster, "hostB", "").ask("GET", "domains")[0] == 401
+    assert anna.request("POST", "domains/other/destroy")[0] == 404
+    assert Api(boss.cluster, "hostB", "wrong").request("GET", "domains")[0] == 401
+    assert Api(boss.cluster, "hostB", "").request("GET", "domains")[0] == 401
 
 
 def test_pool_add_probes_storage_first(cluster, users):
     boss, anna = users
 
     def add(who, **pool):
-        status, answer = who.ask("POST", "pools", {"pool": {"name": "more", **pool}})
-        return status, answer.get("detail", "")
+        status, reply = who.request("POST", "pools", {"pool": {"name": "more", **pool}})
+        return status, reply.get("detail", "")
 
     more = {"type": "nfs", "target": f"nfs://{STORE}/pool/more"}
     status, why = add(boss, **more)
     assert status == 409 and "the pool is not added" in why
     status, why = add(boss, type="nfs", target="/srv")
     assert status == 400 and "is no target" in why
-    assert boss.ask("POST", "pools", {})[0] == 400
+    assert boss.request("POST", "pools", {})[0] == 400
     cluster.lab.store_path("more").mkdir()
     assert add(anna, **more)[0] == 403
     assert add(boss, **more)[0] == 200
@@ -129,7 +129,7 @@ def test_api_reports_user_permissions(users):
                          ("PUT", "users/anna/password"), ("POST", "cluster/join-token"),
                          ("POST", "hosts/hostA/fence/test"), ("POST", "hosts/hostA/promote"),
                          ("POST", "hosts/hostA/demote")):
-        assert anna.ask(method, path, None if method == "GET" else {})[0] == 403, path
+        assert anna.request(method, path, None if method == "GET" else {})[0] == 403, path
     assert anna.get("fence-devices") == []
 
 
@@ -137,23 +137,23 @@ def test_fence_device_can_be_tested_and_hides_its_password(cluster, users):
     boss, _ = users
     devices = boss.get("fence-devices/hostA")["devices"]
     with_password = [{**devices[0], "params": [*devices[0]["params"], {"key": "password", "value": "hush"}]}]
-    assert boss.ask("PUT", "hosts/hostA/fence/devices", {"devices": with_password})[0] == 200
+    assert boss.request("PUT", "hosts/hostA/fence/devices", {"devices": with_password})[0] == 200
     assert boss.get("fence-devices/hostA")["devices"][0]["params"][-1] == {"key": "password", "secret": True}
-    status, result = boss.ask("POST", "hosts/hostA/fence/test", {})
+    status, result = boss.request("POST", "hosts/hostA/fence/test", {})
     assert status == 200 and result["ok"] and [step["text"] for step in result["steps"]] == ["on"], result
-    status, problem = boss.ask("POST", "hosts/hostA/fence/test", {"really": True})
+    status, problem = boss.request("POST", "hosts/hostA/fence/test", {"really": True})
     assert status == 409 and "while it runs domains: web1" in problem["detail"]
-    assert boss.ask("PUT", "hosts/hostA/fence/devices", {"devices": devices})[0] == 200
+    assert boss.request("PUT", "hosts/hostA/fence/devices", {"devices": devices})[0] == 200
 
 
 def test_api_migrates_domain(cluster, users):
     boss, _ = users
-    status, task = boss.ask("POST", "domains/web1/migrate?wait=100", {"destination": "hostC"})
+    status, task = boss.request("POST", "domains/web1/migrate?wait=100", {"destination": "hostC"})
     assert status == 200 and task["state"] == "done", task
     assert boss.get("domains/web1")["host"] == "hostC"
-    status, answer = boss.ask("POST", "domains/web1/migrate", {"destination": "hostA"})
-    assert status == 202 and answer["task"] == cluster.json("task", "list")[-1]["id"]
-    cluster.ctl("task", "watch", str(answer["task"]))
+    status, reply = boss.request("POST", "domains/web1/migrate", {"destination": "hostA"})
+    assert status == 202 and reply["task"] == cluster.json("task", "list")[-1]["id"]
+    cluster.ctl("task", "watch", str(reply["task"]))
 
 
 def test_concurrent_domain_patch_reports_conflict(users):
@@ -162,15 +162,15 @@ def test_concurrent_domain_patch_reports_conflict(users):
     tag = boss.send("GET", "/api/v1/domains/web1", more=["ETag"]).stdout.split()[1]
     if_match = [("If-Match", tag)]
     first = {"spec": {"boot_order": "dc"}, "policy": {"priority": 150}, "labels": ["tier=web"]}
-    assert boss.ask("PATCH", "domains/web1", first, if_match)[0] == 200
-    status, problem = boss.ask("PATCH", "domains/web1", {"spec": {"boot_order": "n"}}, if_match)
+    assert boss.request("PATCH", "domains/web1", first, if_match)[0] == 200
+    status, problem = boss.request("PATCH", "domains/web1", {"spec": {"boot_order": "n"}}, if_match)
     assert status == 412, problem
     shown = boss.get("domains/web1")
     assert shown["spec"]["boot_order"] == "dc" and shown["spec"]["name"] == "web1"
     assert shown["policy"]["priority"] == 150 and shown["labels"] == ["tier=web"]
     assert list(shown["pending"]) == ["boot_order"], "its guest runs"
-    assert boss.ask("PATCH", "domains/web1", {"spec": {"boot_order": "c"}})[0] == 200
-    assert boss.ask("DELETE", "domains/web1", headers=if_match)[0] == 400, "it is not ignored"
+    assert boss.request("PATCH", "domains/web1", {"spec": {"boot_order": "c"}})[0] == 200
+    assert boss.request("DELETE", "domains/web1", headers=if_match)[0] == 400, "it is not ignored"
 
 
 def test_patch_updates_pools_networks_and_rules_partially(cluster, users):
@@ -187,45 +187,45 @@ def test_patch_updates_pools_networks_and_rules_partially(cluster, users):
         if_match = [("If-Match", boss.send("GET", f"/api/v1/{path}", more=["ETag"]).stdout.split()[1])]
         was = boss.get(path)
         cluster.ctl("host", "label", "hostA", f"seen={path.replace('/', '-')}")  # another setting is no conflict
-        assert boss.ask("PATCH", path, first, if_match)[0] == 200
+        assert boss.request("PATCH", path, first, if_match)[0] == 200
         now, last = boss.get(path), cluster.events()[-1]["id"]
         assert {key: now[key] for key in first} == first and now["name"] == was["name"]
-        assert boss.ask("PATCH", path, first) == (200, {"text": f"{was['name']} is unchanged"})
+        assert boss.request("PATCH", path, first) == (200, {"text": f"{was['name']} is unchanged"})
         assert cluster.events()[-1]["id"] == last
-        status, problem = boss.ask("PATCH", path, second, if_match)
+        status, problem = boss.request("PATCH", path, second, if_match)
         assert status == 412, problem
-        assert anna.ask("PATCH", path, second)[0] == 404, "she does not see it"
-        assert boss.ask("PATCH", path, second)[0] == 200
+        assert anna.request("PATCH", path, second)[0] == 404, "she does not see it"
+        assert boss.request("PATCH", path, second)[0] == 200
         now = boss.get(path)
         assert {key: now[key] for key in second} == second
-    assert boss.ask("PATCH", "pools/none", {"shared": True})[0] == 404
-    assert boss.ask("PATCH", "pools/spare", {"hosts": []})[0] == 400
+    assert boss.request("PATCH", "pools/none", {"shared": True})[0] == 404
+    assert boss.request("PATCH", "pools/spare", {"hosts": []})[0] == 400
 
 
 def test_admin_edits_and_explains_firewall_rule_sets(cluster, users):
     boss, anna = users
     rule = {"protocol": "any", "peer": "any"}
-    assert anna.ask("PUT", "rule-sets/web", {"rules": [rule]})[0] == 403
-    assert boss.ask("PUT", "rule-sets/web", {"rules": [rule]})[0] == 200
-    status, tried = boss.ask("POST", "rule-sets/web/use?dry_run=true", {"who": ["web1"]})
+    assert anna.request("PUT", "rule-sets/web", {"rules": [rule]})[0] == 403
+    assert boss.request("PUT", "rule-sets/web", {"rules": [rule]})[0] == 200
+    status, tried = boss.request("POST", "rule-sets/web/use?dry_run=true", {"who": ["web1"]})
     assert status == 200 and "flows" in tried and boss.get("rule-sets/web")["who"] == []
-    assert boss.ask("POST", "rule-sets/web/use", {"who": ["web1"]})[1]["text"].endswith("it protects 1 domain")
+    assert boss.request("POST", "rule-sets/web/use", {"who": ["web1"]})[1]["text"].endswith("it protects 1 domain")
     (shown,) = boss.get("rule-sets/web/status")["sets"]
     assert shown["domains"] == ["web1"] and anna.get("rule-sets") == []
     assert {flow["domain"] for flow in anna.get("domains/web1/firewall/log")["flows"]} <= {"web1"}
-    assert [anna.ask("GET", path)[0] for path in ("firewall", "firewall/log")] == [403, 403]
-    assert boss.ask("POST", "firewall/test", {"from": "10.9.9.9", "to": "web1", "service": "22"})[1]["allowed"]
-    assert boss.ask("DELETE", "rule-sets/web")[0] == 409
-    assert boss.ask("POST", "rule-sets/web/unuse", {"who": ["web1"]})[0] == 200
-    assert boss.ask("DELETE", "rule-sets/web/rules/first")[0] == 400
-    assert boss.ask("DELETE", f"rule-sets/web/rules/{shown['rules'][0]['id']}")[0] == 200
+    assert [anna.request("GET", path)[0] for path in ("firewall", "firewall/log")] == [403, 403]
+    assert boss.request("POST", "firewall/test", {"from": "10.9.9.9", "to": "web1", "service": "22"})[1]["allowed"]
+    assert boss.request("DELETE", "rule-sets/web")[0] == 409
+    assert boss.request("POST", "rule-sets/web/unuse", {"who": ["web1"]})[0] == 200
+    assert boss.request("DELETE", "rule-sets/web/rules/first")[0] == 400
+    assert boss.request("DELETE", f"rule-sets/web/rules/{shown['rules'][0]['id']}")[0] == 200
     assert boss.get("rule-sets") == [{"name": "web", "rules": [], "who": []}]
-    assert boss.ask("DELETE", "rule-sets/web")[0] == 200
+    assert boss.request("DELETE", "rule-sets/web")[0] == 200
 
 
 def test_clusterctl_manages_firewall_rules(cluster, users):
-    def fw(*words, status=0):
-        done = cluster.ctl("fw", *words, check=False)
+    def fw(*args, status=0):
+        done = cluster.ctl("fw", *args, check=False)
         assert done.returncode == status, done.stderr
         return done.stdout + done.stderr
 
@@ -252,19 +252,19 @@ def test_cluster_patch_keeps_unnamed_settings(cluster, users):
     """By a client as by clusterctl: what was not named stays, also of what is kept together."""
     boss, anna = users
     cluster.ctl("cluster", "set", "balance=even", "balance-rest=1h", "migration-bandwidth=100M")
-    assert boss.ask("PATCH", "cluster", {"reserve-hosts": 1, "balance-at-once": 5})[0] == 200
+    assert boss.request("PATCH", "cluster", {"reserve-hosts": 1, "balance-at-once": 5})[0] == 200
     cluster.ctl("cluster", "set", "migration-concurrent=3")
     now = boss.get("cluster")["settings"]
     assert now == cluster.json("cluster", "set")
     assert [now[key] for key in ("balance", "balance-rest", "balance-at-once", "reserve-hosts")] == [
         "even", "3600s", "5", "1"]
     assert [now["migration-bandwidth"], now["migration-concurrent"]] == ["100M", "3"]
-    status, problem = boss.ask("PATCH", "cluster", {"reserve": 1})
+    status, problem = boss.request("PATCH", "cluster", {"reserve": 1})
     assert status == 400 and "no setting 'reserve'" in problem["detail"]
-    assert anna.ask("PATCH", "cluster", {"reserve-hosts": 0})[0] == 403
+    assert anna.request("PATCH", "cluster", {"reserve-hosts": 0})[0] == 403
     cluster.ctl("ha", "set", "web1", "--priority", "70", "--restarts", "2")
     cluster.ctl("ha", "set", "web1", "--order", "3")
-    assert boss.ask("POST", "domains/web1/ha", {"policy": {"delay_s": 4}})[0] == 200
+    assert boss.request("POST", "domains/web1/ha", {"policy": {"delay_s": 4}})[0] == 200
     policy = boss.get("domains/web1")["policy"]
     assert [policy[key] for key in ("priority", "restarts", "order", "delay_s")] == [70, 2, 3, 4]
     cluster.ctl("cluster", "set", "balance=rules", "reserve-hosts=0")
@@ -276,34 +276,34 @@ def test_api_backs_up_domain_without_exposing_repository_key(cluster, users):
     cluster.lab.store_path("backup").mkdir()
     key = "0123456789abcdef" * 4
     repository = {"name": "nas", "url": f"nfs://{STORE}/pool/backup", "key": key}
-    status, problem = boss.ask("POST", "repositories", {"repository": {**repository, "key": "no"}})
+    status, problem = boss.request("POST", "repositories", {"repository": {**repository, "key": "no"}})
     assert status == 400 and "'key' must have hexadecimal digits" in problem["detail"]
-    status, problem = boss.ask("POST", "repositories", {"repository": {**repository, "url": f"nfs://{STORE}/none"}})
+    status, problem = boss.request("POST", "repositories", {"repository": {**repository, "url": f"nfs://{STORE}/none"}})
     assert status == 500 and boss.get("repositories") == [], problem
-    assert anna.ask("POST", "repositories", {"repository": repository})[0] == 403
-    assert boss.ask("POST", "repositories", {"repository": repository})[0] == 200
+    assert anna.request("POST", "repositories", {"repository": repository})[0] == 403
+    assert boss.request("POST", "repositories", {"repository": repository})[0] == 200
     shown = boss.get("repositories/nas")
     assert shown["id"] and shown["url"] == repository["url"] and "key" not in shown
 
     plan = {"name": "nightly", "who": ["@all"], "at_minutes": [120], "keep": {"daily": 7}}
-    assert boss.ask("POST", "backup-plans", {"plan": plan})[0] == 200
+    assert boss.request("POST", "backup-plans", {"plan": plan})[0] == 200
     assert boss.get("backup-plans/nightly")["repository"] == "nas"
-    assert boss.ask("DELETE", "backup-plans/nightly")[0] == 200 and boss.get("backup-plans") == []
+    assert boss.request("DELETE", "backup-plans/nightly")[0] == 200 and boss.get("backup-plans") == []
 
     objective = {"who": "web1", "rpo_s": 86400, "rto_s": 900, "at_minutes": [240]}
-    assert boss.ask("POST", "objectives", {"objective": {**objective, "rpo_s": 1}})[0] == 400
-    assert anna.ask("POST", "objectives", {"objective": objective})[0] == 403
-    assert boss.ask("POST", "objectives", {"objective": objective})[0] == 200
+    assert boss.request("POST", "objectives", {"objective": {**objective, "rpo_s": 1}})[0] == 400
+    assert anna.request("POST", "objectives", {"objective": objective})[0] == 403
+    assert boss.request("POST", "objectives", {"objective": objective})[0] == 200
     shown = boss.get("objectives/web1")
     assert shown["at"] == "04:00" and [one["domain"] for one in shown["domains"]] == ["web1"], shown
-    assert anna.get("objectives") == [] and anna.ask("DELETE", "objectives/web1")[0] == 403
-    assert boss.ask("DELETE", "objectives/web1")[0] == 200 and boss.get("objectives") == []
+    assert anna.get("objectives") == [] and anna.request("DELETE", "objectives/web1")[0] == 403
+    assert boss.request("DELETE", "objectives/web1")[0] == 200 and boss.get("objectives") == []
     sync = "repositories/nas/sync"
-    assert anna.ask("POST", sync, {"into": "nas", "every_s": 3600})[0] == 403
-    status, problem = boss.ask("POST", sync, {"into": "nas", "every_s": 3600})
+    assert anna.request("POST", sync, {"into": "nas", "every_s": 3600})[0] == 403
+    status, problem = boss.request("POST", sync, {"into": "nas", "every_s": 3600})
     assert status == 400 and "cannot be synced to itself" in problem["detail"], problem
 
-    status, task = boss.ask("POST", "domains/web1/backups?wait=300")
+    status, task = boss.request("POST", "domains/web1/backups?wait=300")
     assert status == 200 and task["state"] == "done", task
     assert boss.get("domains/web1")["backups"][0]["good_ms"]
     (nas,) = boss.get("domains/web1/backups")
@@ -312,67 +312,67 @@ def test_api_backs_up_domain_without_exposing_repository_key(cluster, users):
     assert boss.get("repositories/nas/backups") == nas["backups"]
     cluster.lab.store_path("far").mkdir()
     far = {"repository": {"name": "far", "url": f"nfs://{STORE}/pool/far", "key": key[::-1]}}
-    assert boss.ask("POST", "repositories", far)[0] == 200
-    assert anna.ask("POST", sync + "/now", {"into": "far"})[0] == 403
-    status, task = boss.ask("POST", sync + "/now?wait=300", {"into": "far"})
+    assert boss.request("POST", "repositories", far)[0] == 200
+    assert anna.request("POST", sync + "/now", {"into": "far"})[0] == 403
+    status, task = boss.request("POST", sync + "/now?wait=300", {"into": "far"})
     assert status == 200 and task["state"] == "done" and "1 backup was copied to far" in task["reason"], task
     assert [one["time_ms"] for one in boss.get("repositories/far/backups")] == [backup["time_ms"]]
-    assert boss.ask("DELETE", "repositories/far")[0] == 200
+    assert boss.request("DELETE", "repositories/far")[0] == 200
     path = f"domains/web1/backups/nas/{backup['time_ms']}"
-    said = boss.send("POST", f"/api/v1/{path}/verify").stdout
-    assert 'event: end\ndata: {"damage":[]}' in said, said
-    status, task = boss.ask("POST", path + "/restore", {"as": "web1-old", "start": True})
+    output = boss.send("POST", f"/api/v1/{path}/verify").stdout
+    assert 'event: end\ndata: {"damage":[]}' in output, output
+    status, task = boss.request("POST", path + "/restore", {"as": "web1-old", "start": True})
     assert status == 202, task
     cluster.ctl("task", "watch", str(task["task"]))
     assert boss.get("domains/web1-old")["state"] == "running"
     cluster.ctl("destroy", "web1-old")
-    status, problem = boss.ask("POST", path + "/restore", {"name": "x"})
+    status, problem = boss.request("POST", path + "/restore", {"name": "x"})
     assert status == 400 and "'as'" in problem["detail"], problem
     for method, what in (("GET", "domains/web1/backups"), ("DELETE", path), ("POST", path + "/verify"),
                          ("POST", path + "/restore"), ("GET", "repositories/nas/backups")):
-        assert anna.ask(method, what)[0] == 403, what
-    assert boss.ask("DELETE", "domains/web1/backups/nas/x")[0] == 400
-    assert boss.ask("DELETE", path)[0] == 200
+        assert anna.request(method, what)[0] == 403, what
+    assert boss.request("DELETE", "domains/web1/backups/nas/x")[0] == 400
+    assert boss.request("DELETE", path)[0] == 200
     assert boss.get("domains/web1/backups")[0]["backups"] == []
-    assert anna.ask("DELETE", "repositories/nas")[0] == 403
-    assert boss.ask("DELETE", "repositories/nas")[0] == 200 and boss.get("repositories") == []
+    assert anna.request("DELETE", "repositories/nas")[0] == 403
+    assert boss.request("DELETE", "repositories/nas")[0] == 200 and boss.get("repositories") == []
 
 
 def test_api_creates_domain_from_xl_config(cluster, users):
     boss, anna = users
     body = {"config": "name = 'small'\nmemory = 64\nvuart = 'sbsa_uart'\ntype = 'hvm'\n", "start": False}
-    status, would_be = boss.ask("POST", "domains?dry_run=true", body)
+    status, would_be = boss.request("POST", "domains?dry_run=true", body)
     assert status == 200 and would_be["spec"]["name"] == "small" and "config:3" in would_be["warnings"][0]
-    assert boss.ask("GET", "domains/small")[0] == 404
-    assert anna.ask("POST", "domains", body)[0] == 403
-    status, made = boss.ask("POST", "domains", body)
+    assert boss.request("GET", "domains/small")[0] == 404
+    assert anna.request("POST", "domains", body)[0] == 403
+    status, made = boss.request("POST", "domains", body)
     assert status == 200 and made["warnings"] == would_be["warnings"]
     assert boss.get("domains/small")["memory_bytes"] == 64 << 20
-    assert boss.ask("POST", "domains", body)[0] == 409
-    status, problem = boss.ask("POST", "domains", {"config": "name = 'x'\nmemory = lots"})
+    assert boss.request("POST", "domains", body)[0] == 409
+    status, problem = boss.request("POST", "domains", {"config": "name = 'x'\nmemory = lots"})
     assert status == 400 and "config:2" in problem["detail"]
-    assert boss.ask("POST", "domains/small/destroy?dry_run=true")[0] == 400, "it is not done for want of a dry run"
+    assert boss.request("POST", "domains/small/destroy?dry_run=true")[0] == 400, "it is not done for want of a dry run"
 
 
 def test_host_mode_dry_run_returns_plan(cluster, users):
     boss, _ = users
     host = boss.get("domains/web1")["host"]
-    status, plan = boss.ask("POST", f"hosts/{host}/mode?dry_run=true", {"mode": "draining"})
+    status, plan = boss.request("POST", f"hosts/{host}/mode?dry_run=true", {"mode": "draining"})
     assert status == 200 and "web1" in [step["domain"] for step in plan["steps"]], plan
-    assert boss.ask("POST", f"hosts/{host}/mode?dry_run=true", {"mode": "cordoned"})[1].get("steps", []) == []
-    assert boss.ask("POST", f"hosts/{host}/mode?dry_run=true", {"mode": "maintenance"})[0] != 200, "it is not empty"
+    assert boss.request("POST", f"hosts/{host}/mode?dry_run=true", {"mode": "cordoned"})[1].get("steps", []) == []
+    assert boss.request("POST", f"hosts/{host}/mode?dry_run=true", {"mode": "maintenance"})[0] != 200, "it is not empty"
     assert boss.get(f"hosts/{host}")["mode"] == "active"
 
 
 def test_event_stream_resumes_after_httpd_restart(cluster, users):
     boss, _ = users
     last = cluster.events()[-1]["id"]
-    boss.ask("POST", "events", {"subject": "test", "kind": "one", "text": "1"})
-    boss.ask("POST", "events", {"subject": "test", "kind": "two", "text": "2"})
+    boss.request("POST", "events", {"subject": "test", "kind": "one", "text": "1"})
+    boss.request("POST", "events", {"subject": "test", "kind": "two", "text": "2"})
 
     def first_after(event_id):
-        said = boss.send("GET", "/api/v1/stream", headers=[("Last-Event-ID", str(event_id))], more=["2"])
-        fields = dict(line.split(": ", 1) for line in said.stdout.splitlines()[1:])
+        output = boss.send("GET", "/api/v1/stream", headers=[("Last-Event-ID", str(event_id))], more=["2"])
+        fields = dict(line.split(": ", 1) for line in output.stdout.splitlines()[1:])
         return int(fields["id"]), json.loads(fields["data"])["kind"]
 
     at, kind = first_after(last)
@@ -385,14 +385,14 @@ def test_event_stream_resumes_after_httpd_restart(cluster, users):
 
 def test_oversized_request_gets_error_response(users):
     boss, _ = users
-    assert boss.ask("GET", "domains/" + "x" * 9000)[0] == 414
-    assert boss.ask("GET", "domains", headers=[("Cookie", "x" * 9000)])[0] == 431
+    assert boss.request("GET", "domains/" + "x" * 9000)[0] == 414
+    assert boss.request("GET", "domains", headers=[("Cookie", "x" * 9000)])[0] == 431
 
 
 def test_foreign_cookies_do_not_break_session(users):
     boss, _ = users
     cookies = f"a={'x' * 4000}; __Host-gantry={boss.token}; b={'x' * 4000}"
-    assert Api(boss.cluster, "hostB", "").ask("GET", "hosts", headers=[("Cookie", cookies)])[0] == 200
+    assert Api(boss.cluster, "hostB", "").request("GET", "hosts", headers=[("Cookie", cookies)])[0] == 200
 
 
 def test_event_stream_ends_with_reason_when_token_is_deleted(cluster, users):
@@ -400,18 +400,18 @@ def test_event_stream_ends_with_reason_when_token_is_deleted(cluster, users):
     boss, _ = users
     token = cluster.ctl("token", "create", "short", "--user", "boss").stdout.strip()
     with ThreadPoolExecutor() as pool:
-        said = pool.submit(Api(cluster, "hostB", token).send, "GET", "/api/v1/stream?after=999999999", more=["4"])
+        output = pool.submit(Api(cluster, "hostB", token).send, "GET", "/api/v1/stream?after=999999999", more=["4"])
         time.sleep(2)
         cluster.ctl("token", "delete", "short")
-        assert "your token was deleted" in said.result(30).stdout
+        assert "your token was deleted" in output.result(30).stdout
 
 
 def test_valid_token_raises_request_size_limit(users):
     """More than a stranger may send, over HTTPS and to clusterd."""
     boss, _ = users
     note = {"subject": "test", "kind": "long", "text": "x" * 100_000}
-    assert boss.ask("POST", "events", note)[0] not in (401, 413, 503)
-    status, problem = Api(boss.cluster, "hostB", "").ask("POST", "login", {"user": "x" * 5000, "password": ""})
+    assert boss.request("POST", "events", note)[0] not in (401, 413, 503)
+    status, problem = Api(boss.cluster, "hostB", "").request("POST", "login", {"user": "x" * 5000, "password": ""})
     assert status == 413 and "too large" in problem["detail"]
 
 
@@ -441,8 +441,8 @@ for _ in range(100):
 def test_unauthenticated_request_bodies_use_bounded_memory(cluster, users, token, connections, status):
     """Without a token none is read, and those with an invalid one share 4 MiB."""
     program = ["/usr/bin/python3", "-c", HEADERS_ALONE, "hostB", token, str(connections)]
-    said = cluster.lab.exec("hostB", program, check=False)
-    assert said.stdout.startswith(f"HTTP/1.1 {status}"), said
+    output = cluster.lab.exec("hostB", program, check=False)
+    assert output.stdout.startswith(f"HTTP/1.1 {status}"), output
 
 
 # A host's own accounts: dora, and bert, whose account ended on the first day of 1970.
@@ -477,7 +477,7 @@ def test_host_accounts_log_in_through_pam(cluster):
     wait_until("they answer", lambda: all(api.send("GET", "/").stdout for api in (here, there)), 30, 1)
 
     def login(api, user, password):
-        return api.ask("POST", "login", {"user": user, "password": password})[0]
+        return api.request("POST", "login", {"user": user, "password": password})[0]
 
     assert login(here, "dora", "right horse") == 200
     assert login(there, "dora", "right horse") == 403
@@ -500,8 +500,8 @@ def test_metrics_token_reads_only_metrics(cluster, users):
     cluster.ctl("grant", "prometheus", "scraper")
     token = cluster.ctl("token", "create", "scrape", "--user", "prometheus").stdout.strip()
     scraper = Api(cluster, "hostB", token)
-    said = scraper.send("GET", "/metrics").stdout
-    assert said.startswith("200\n") and "gantry_domain_state" in said and said.rstrip().endswith("# EOF")
+    output = scraper.send("GET", "/metrics").stdout
+    assert output.startswith("200\n") and "gantry_domain_state" in output and output.rstrip().endswith("# EOF")
     assert scraper.get("domains") == []
 
 
@@ -530,11 +530,11 @@ def test_users_see_the_usage_and_the_addresses_of_their_domains_only(cluster, us
     hers, his = anna.get("cluster/usage?since=1d"), boss.get("cluster/usage?since=1d")
     assert fits(his, schemas["UsageTotals"], schemas) and len(his["hosts"]) == 3
     assert (hers["hosts"], [domain["name"] for domain in hers["domains"]]) == ([], ["web1"])
-    assert anna.ask("GET", "hosts/hostA/usage")[0] == 403
+    assert anna.request("GET", "hosts/hostA/usage")[0] == 403
     for path in ("domains/nobody/usage", "hosts/nowhere/usage"):
-        assert boss.ask("GET", path)[0] == 404
+        assert boss.request("GET", path)[0] == 404
     for since in ("367d", "0", "yesterday"):
-        assert boss.ask("GET", f"domains/web1/usage?since={since}")[0] == 400
+        assert boss.request("GET", f"domains/web1/usage?since={since}")[0] == 400
     wait_until("she has its address", lambda: anna.get("domains/web1")["guest_addresses"] == [cluster.guests["web1"]],
                60, 1)
 
@@ -548,20 +548,20 @@ def test_responses_match_openapi_schema(users):
     for path, operations in document["paths"].items():
         if "get" not in operations or "{" in path:
             continue
-        answer = boss.get(path.lstrip("/"))
+        reply = boss.get(path.lstrip("/"))
         schema = operations["get"]["responses"]["200"]["content"]["application/json"]["schema"]
-        assert fits(answer, schema, schemas), (path, answer)
+        assert fits(reply, schema, schemas), (path, reply)
     assert fits(boss.get("domains/web1"), schemas["DomainInFull"], schemas)
 
 
 def test_invalid_query_parameters_are_rejected(users):
     boss, _ = users
     for query in ("limit=x", "limit=0", "fields=nope", "limt=1", "order=up", f"fields={'name,' * 120}name"):
-        assert boss.ask("GET", f"domains?{query}")[0] == 400, query
+        assert boss.request("GET", f"domains?{query}")[0] == 400, query
     for query in ("dry-run=true", "dry_run", "wait=soon"):
-        assert boss.ask("POST", f"domains/web1/destroy?{query}")[0] == 400, query
+        assert boss.request("POST", f"domains/web1/destroy?{query}")[0] == 400, query
     assert boss.get("domains/web1")["state"] == "running"
-    assert boss.ask("PUT", "domains/web1", {"name": "x"})[0] == 405
+    assert boss.request("PUT", "domains/web1", {"name": "x"})[0] == 405
     newest, before = (event["id"] for event in boss.get("events?order=desc&limit=2"))
     assert newest > before > boss.get("events?limit=1")[0]["id"]
     assert "web1" in [domain["name"] for domain in boss.get("domains?after=was-deleted")]

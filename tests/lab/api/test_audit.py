@@ -46,10 +46,10 @@ def anna(cluster):
 
 
 def test_tasks_events_and_the_audit_log_name_the_user(cluster, anna):
-    assert anna.ask("POST", "domains/web1/reset")[0] == 200
-    status, task = anna.ask("POST", "domains/web1/destroy?wait=100")
+    assert anna.request("POST", "domains/web1/reset")[0] == 200
+    status, task = anna.request("POST", "domains/web1/destroy?wait=100")
     assert status == 200
-    assert anna.ask("DELETE", "domains/web1")[0] == 403
+    assert anna.request("DELETE", "domains/web1")[0] == 403
     by = {"user": "anna", "token": "script", "address": host_address("hostB"), "via": "api", "host": "hostB"}
     assert task["by"] == by
     stopped = anna.get("events?order=desc&limit=5")
@@ -68,9 +68,9 @@ def test_tasks_events_and_the_audit_log_name_the_user(cluster, anna):
 
 def test_logins_and_bad_tokens_are_recorded_without_secrets(cluster, anna):
     nobody = Api(cluster, "hostC", "")
-    assert nobody.ask("POST", "login", {"user": "anna", "password": "a-wrong-one"})[0] == 403
-    assert nobody.ask("POST", "login", {"user": "anna", "password": PASSWORD})[0] == 200
-    assert Api(cluster, "hostC", "a" * 64).ask("GET", "domains")[0] == 401
+    assert nobody.request("POST", "login", {"user": "anna", "password": "a-wrong-one"})[0] == 403
+    assert nobody.request("POST", "login", {"user": "anna", "password": PASSWORD})[0] == 200
+    assert Api(cluster, "hostC", "a" * 64).request("GET", "domains")[0] == 401
     assert [(one["by"]["user"], one["by"]["via"], one["action"], one["outcome"]) for one in entries(cluster)[-3:]] == [
         ("anna", "console", "login", "refused"), ("anna", "console", "login", "ok"),
         ("", "api", "model_request", "refused")]
@@ -80,7 +80,7 @@ def test_logins_and_bad_tokens_are_recorded_without_secrets(cluster, anna):
 
 
 def test_audit_api_requires_permission_and_paginates(cluster, anna):
-    assert anna.ask("GET", "audit")[0] == anna.ask("GET", "audit/verify")[0] == 403
+    assert anna.request("GET", "audit")[0] == anna.request("GET", "audit/verify")[0] == 403
     cluster.ctl("grant", "anna", "auditor", host="hostB")
     found, page = [], {"next": ""}
     while not found or page["next"]:
@@ -90,7 +90,7 @@ def test_audit_api_requires_permission_and_paginates(cluster, anna):
     assert len(found) > 10 and moments(found) == moments(entries(cluster))
     assert [one["action"] for one in anna.get("audit?user=anna&outcome=refused&limit=1")["entries"]] == ["audit_verify"]
     for query in ("usr=anna", "limit=5000", "after=x", "user"):
-        assert anna.ask("GET", f"audit?{query}")[0] == 400, query
+        assert anna.request("GET", f"audit?{query}")[0] == 400, query
     assert anna.get("audit/verify")["faults"] == []
 
 
@@ -98,8 +98,8 @@ def test_audit_log_tampering_is_detected_and_repairable(cluster, anna):
     before = entries(cluster, host="hostC")
     assert cluster.json("audit", "verify", host="hostA")["faults"] == []
     sql(cluster, "hostC", "DELETE FROM entries WHERE instr(entry, CAST('domain_destroy' AS BLOB))")
-    said = cluster.ctl("audit", "verify", host="hostA", check=False)
-    assert said.returncode == 1 and "FAULT: on hostC: entry" in said.stdout and "was removed" in said.stdout
+    output = cluster.ctl("audit", "verify", host="hostA", check=False)
+    assert output.returncode == 1 and "FAULT: on hostC: entry" in output.stdout and "was removed" in output.stdout
 
     cluster.lab.service("hostC", "stop", "clusterd")
     for path in cluster.lab.host_path("hostC", FILE).parent.glob("audit.db*"):
@@ -114,7 +114,7 @@ def test_audit_entries_survive_host_loss(cluster, anna):
     def reached_others():
         return sql(cluster, "hostA", "SELECT 1 FROM entries WHERE instr(entry, CAST('pool_remove' AS BLOB))")
 
-    assert anna.ask("DELETE", "pools/vms")[0] == 403
+    assert anna.request("DELETE", "pools/vms")[0] == 403
     wait_until("hostB has passed the refusal on by itself", reached_others, 60)
     # hostB cannot write the next command, as if it had died first.
     with contextlib.closing(sqlite3.connect(cluster.lab.host_path("hostB", FILE), timeout=30)) as db:
@@ -122,11 +122,11 @@ def test_audit_entries_survive_host_loss(cluster, anna):
         cluster.ctl("role", "create", "last-words", "view", host="hostB")
         cluster.lab.kill("hostB")
 
-    def answer():
-        said = cluster.ctl("audit", "-n", "2", "-o", "json", host="hostC")
-        return said if "last-words" in said.stdout else None
+    def audit_output():
+        output = cluster.ctl("audit", "-n", "2", "-o", "json", host="hostC")
+        return output if "last-words" in output.stdout else None
 
-    said = wait_until("hostC has the command", answer, 60)
-    assert [(one["action"], one["by"]["host"]) for one in json.loads(said.stdout)] == [
+    output = wait_until("hostC has the command", audit_output, 60)
+    assert [(one["action"], one["by"]["host"]) for one in json.loads(output.stdout)] == [
         ("pool_remove", "hostB"), ("role_add", "hostB")]
-    assert "entries that only hostB has are missing" in said.stderr
+    assert "entries that only hostB has are missing" in output.stderr

@@ -30,11 +30,11 @@ LOGIN = ["--user", notify_servers.USER, "--password-file", "/run/password"]
 
 
 class Servers:
-    def __init__(self, folder):
-        self.folder = folder
+    def __init__(self, directory):
+        self.directory = directory
 
     def got(self, way):
-        lines = (self.folder / "got").read_text().split("\n")[:-1]
+        lines = (self.directory / "got").read_text().split("\n")[:-1]
         return [message for message in map(json.loads, lines) if message["way"] == way]
 
     def mails(self):
@@ -44,13 +44,13 @@ class Servers:
         return [json.loads(got["data"]) for got in self.got("hook")]
 
     def forget(self):
-        (self.folder / "got").write_text("")
+        (self.directory / "got").write_text("")
 
-    def wait_mail(self, words):
+    def wait_mail(self, expected):
         def find():
-            return next((mail for mail in self.mails() if words in mail["Subject"] + mail.get_content()), None)
+            return next((mail for mail in self.mails() if expected in mail["Subject"] + mail.get_content()), None)
 
-        return wait_until(f"a mail with '{words}'", find, 90)
+        return wait_until(f"a mail with '{expected}'", find, 90)
 
 
 @pytest.fixture(scope="module")
@@ -64,17 +64,19 @@ def cluster():
 
 @pytest.fixture(scope="module")
 def hub(cluster):
-    folder = cluster.lab.state / "notify"
-    folder.mkdir()
+    directory = cluster.lab.state / "notify"
+    directory.mkdir()
     certificate = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=hub"
     files = f"-addext subjectAltName=IP:{HUB} -keyout server.key -out server.crt"
-    subprocess.run(f"{certificate} {files}".split(), cwd=folder, check=True, capture_output=True)
-    for name, text in {**FILES, "ca": (folder / "server.crt").read_text()}.items():
+    subprocess.run(f"{certificate} {files}".split(), cwd=directory, check=True, capture_output=True)
+    for name, text in {**FILES, "ca": (directory / "server.crt").read_text()}.items():
         cluster.put_file("hostA", f"/run/{name}", text + "\n")
-    process = cluster.lab.spawn_in_hub([PYTHON, "-B", notify_servers.__file__, str(folder)], stderr=subprocess.DEVNULL)
+    process = cluster.lab.spawn_in_hub(
+        [PYTHON, "-B", notify_servers.__file__, str(directory)], stderr=subprocess.DEVNULL
+    )
     try:
-        wait_until("the servers listen", (folder / "got").exists, 60)
-        yield Servers(folder)
+        wait_until("the servers listen", (directory / "got").exists, 60)
+        yield Servers(directory)
     finally:
         process.kill()
         process.wait()
@@ -109,7 +111,7 @@ def tried(cluster, *target):
 def test_notification_test_reports_server_response(cluster, hub):
     to = ["mail:ops@example.org", "--server"]
     queued = "hostB has sent a test message; the server answered: 250 2.0.0 queued in the hub"
-    for target, works, words in [
+    for target, works, expected in [
         ([*to, f"smtps://{HUB}", *LOGIN, *CA], True, queued),
         ([*to, f"smtp://{HUB}:587", *LOGIN, *CA], True, queued),
         ([*to, f"smtp://{HUB}", "--no-tls", "--from", "lab@example.org"], True, queued),
@@ -122,8 +124,8 @@ def test_notification_test_reports_server_response(cluster, hub):
         (["file:/run/url"], False, "--ca-file"),
         ([f"https://{HUB}/old/path-of-the-chat", *CA], False, "the server answered: HTTP 404\n"),
     ]:
-        worked, said = tried(cluster, *target)
-        assert worked == works and words in said, (target, said)
+        worked, output = tried(cluster, *target)
+        assert worked == works and expected in output, (target, output)
     cluster.ctl("notify", "delete", "trial")
     assert [got["sender"] for got in hub.got("mail")] == [notify_servers.USER, notify_servers.USER, "lab@example.org"]
     assert {mail["Subject"] for mail in hub.mails()} == {"[demo] test of the notification target trial"}
@@ -142,8 +144,8 @@ def test_notification_secrets_are_stored_but_never_shown(cluster, servers):
     signature = hmac.new(FILES["key"].encode(), got["data"].encode(), hashlib.sha256).hexdigest()
     assert got["path"] == "/hooks/path-of-the-chat" and got["headers"]["Authorization"] == "Bearer token-of-the-chat"
     assert got["headers"]["X-Gantry-Signature"] == f"sha256={signature}"
-    asked = (["notify", "list"], ["notify", "list", "-o", "json"], ["events"], ["cluster", "export", "--state"])
-    shown = exported + "".join(cluster.ctl(*what).stdout for what in asked)
+    commands = (["notify", "list"], ["notify", "list", "-o", "json"], ["events"], ["cluster", "export", "--state"])
+    shown = exported + "".join(cluster.ctl(*what).stdout for what in commands)
     shown += "".join(log.read_text(errors="replace") for log in cluster.lab.state.glob("hosts/*/*/clusterd.log"))
     assert f"webhook at https://{HUB} " in shown and not [secret for secret in SECRETS if secret in shown]
 
@@ -152,13 +154,13 @@ def test_mail_outage_queues_notification_and_alerts_webhook(cluster, servers):
     cluster.lab.exec("hostA", ["mkdir", "/run/backups"])
     cluster.ctl("repo", "create", "nas", "dir:/run/backups", "--key-file", "/run/nas.key", host="hostA")
     cluster.lab.exec("hostA", ["rm", "-r", "/run/backups"])
-    (servers.folder / "mail-down").touch()
+    (servers.directory / "mail-down").touch()
     assert cluster.ctl("backup", "create", "web1", check=False).returncode != 0
     cluster.ctl("cluster", "set", "notify-after=1")
     wait_until("the chat hears of it", lambda: any("notification ops" in h["body"] for h in servers.hooks()), 90)
     assert re.search(r"FAILING since .*451 4.3.0 the\s+disk\s+is\s+full", cluster.ctl("notify", "list").stdout, re.S)
     assert "notify-failing" in cluster.ctl("cluster", "verify", "-o", "name", check=False).stdout
-    (servers.folder / "mail-down").unlink()
+    (servers.directory / "mail-down").unlink()
     servers.wait_mail("backup of web1 to nas")
     wait_until("all is delivered", lambda: not targets(cluster)["ops"]["progress"]["waiting"], 90)
     assert sum("backup of web1 to nas" in mail.get_content() for mail in servers.mails()) == 1
@@ -192,8 +194,8 @@ def test_new_leader_resends_notification_with_same_deduplication_key(cluster, se
         cluster.switch_on(host)
         assert "Problems that are gone" in servers.wait_mail(f"- host {host}: dead").get_content()
     victim = leader(cluster)
-    (servers.folder / "hook-hangs").touch()
-    cluster.put_file("hostA", "/run/ca", (servers.folder / "server.crt").read_text())
+    (servers.directory / "hook-hangs").touch()
+    cluster.put_file("hostA", "/run/ca", (servers.directory / "server.crt").read_text())
     add(cluster, "slow", f"https://{HUB}/hooks/slow", *CA)
     cluster.ctl("host", "cordon", victim)
 
@@ -203,7 +205,7 @@ def test_new_leader_resends_notification_with_same_deduplication_key(cluster, se
     wait_until("the receiver has the request", keys, 90)
     servers.wait_mail("it accepts no new domains")  # is not delayed by the other target
     cluster.lab.kill(victim)
-    (servers.folder / "hook-hangs").unlink()
+    (servers.directory / "hook-hangs").unlink()
     wait_until("the next leader has sent it", lambda: len(keys()) > 1, 90)
     assert keys()[0] == keys()[1]
     cluster.switch_on(victim)

@@ -32,23 +32,23 @@ class User:
         """All in one write. The answers, in the order of the questions; None: clusterd has hung up."""
         lines = [json.dumps({"id": i, **body}) for i, body in enumerate([{"present": {}}, *bodies])]
         tool = self.cluster.lab.build / "tests" / "lab" / "ctl_poke"
-        said = self.cluster.lab.exec("hostA", [tool, self.token], input="\n".join(lines) + "\n", check=False)
-        assert said.returncode in (0, 3), said.stderr
-        answers = {int(answer.get("id", 0)): answer for answer in map(json.loads, said.stdout.splitlines())}
-        return [answers.get(i) for i in range(1, len(lines))]
+        output = self.cluster.lab.exec("hostA", [tool, self.token], input="\n".join(lines) + "\n", check=False)
+        assert output.returncode in (0, 3), output.stderr
+        replies = {int(reply.get("id", 0)): reply for reply in map(json.loads, output.stdout.splitlines())}
+        return [replies.get(i) for i in range(1, len(lines))]
 
     def propose(self, *commands):
         """(status, text) of each command: ("ok", ...) if it was carried out."""
-        return [outcome(answer) for answer in self.poke(*({"propose": {"command": c}} for c in commands))]
+        return [outcome(reply) for reply in self.poke(*({"propose": {"command": c}} for c in commands))]
 
     def must(self, *commands):
         for status, text in self.propose(*commands):
             assert status == "ok", text
 
 
-def outcome(answer):
-    said = (answer or {}).get("error") or (answer or {}).get("result", {}).get("result")
-    return (said.get("status", "ok"), said.get("text", "")) if said is not None else ("hung up", "")
+def outcome(reply):
+    output = (reply or {}).get("error") or (reply or {}).get("result", {}).get("result")
+    return (output.get("status", "ok"), output.get("text", "")) if output is not None else ("hung up", "")
 
 
 def spec(name, **more):
@@ -118,7 +118,7 @@ def everything_about(name):
         {"console_open": {"domain": name}},
         {"domain_act": {"domain": name, "guest_command": "reset"}},
         {"migrate_check": {"domain": name}},
-        *({"repository_ask": {"verb": verb, "repository": "nas", "domain": name, "time_ms": 1}}
+        *({"repository_request": {"verb": verb, "repository": "nas", "domain": name, "time_ms": 1}}
           for verb in ("list", "show", "verify", "delete")),
         {"model_request": {"kinds": ["domain"], "secrets_of": name}},
     ]
@@ -129,8 +129,8 @@ def test_domain_scoped_user_cannot_affect_other_domains(cluster, mallory):
     victim = cluster.domain("victim")
     names = ["victim", str(victim["id"]), UUIDS["victim"]]
     for name in names:
-        for question, answer in zip(everything_about(name), mallory.poke(*everything_about(name)), strict=True):
-            assert outcome(answer)[0] in ("no_such", "permission"), (question, answer)
+        for query, reply in zip(everything_about(name), mallory.poke(*everything_about(name)), strict=True):
+            assert outcome(reply)[0] in ("no_such", "permission"), (query, reply)
         rename = {"domain_rename": {"domain": "mine", "name": name}}
         swap = {"domain_rename": {"domain": name, "name": "mine"}}
         destroy = {"domain_undefine": {"domain": name}}
@@ -179,9 +179,9 @@ def test_user_input_cannot_inject_qemu_or_nft_syntax(cluster, boss):
             fixed = "its uuid" in text or "cannot change its name" in text
             assert status == ("constraint" if fixed else "bad_data"), (trick, status, text)
     for trick in (TRICKS[0], TRICKS[9]):
-        status, problem = api.ask("POST", "domains", {"spec": {**spec("new"), **trick}, "start": False})
+        status, problem = api.request("POST", "domains", {"spec": {**spec("new"), **trick}, "start": False})
         assert status == 400, problem
-    status, problem = api.ask("POST", "domains/mine/change", {"attach_nic": TRICKS[9]["nics"][0]})
+    status, problem = api.request("POST", "domains/mine/change", {"attach_nic": TRICKS[9]["nics"][0]})
     assert status == 400, problem
     boss.must(create("new"))
     boss.must({"domain_undefine": {"domain": "new"}})
@@ -254,7 +254,9 @@ def test_host_resources_require_cluster_permission(cluster):
         edit = {"domain_edit": {"domain": "mine", "seen": spec("mine"), "spec": {**spec("mine"), **own}}}
         commands = [create("new", **own), edit]
         commands += [{"domain_change": {"domain": "mine", "attach_disk": disk}} for disk in own.get("disks", [])]
-        commands += [{"domain_change": {"domain": "mine", "attach_nic": card}} for card in own.get("nics", [])]
+        commands += [
+            {"domain_change": {"domain": "mine", "attach_nic": interface}} for interface in own.get("nics", [])
+        ]
         for command, (status, text) in zip(commands, maker.propose(*commands), strict=True):
             assert status == "permission" and "right 'cluster'" in text, (command, status, text)
     maker.must(create("new", disks=[volume("v")], nics=[{**nic, "bridge": "lan"}]))
@@ -262,21 +264,21 @@ def test_host_resources_require_cluster_permission(cluster):
 
 
 def test_migration_requires_permission_on_destination_pool(cluster, mallory):
-    for question in ("migrate_check", "migrate_start"):
-        body = {question: {"domain": "mine", "destination": "hostB", "options": {"storage": POOL}}}
-        answer = mallory.poke(body if question == "migrate_check" else {"propose": {"command": body}})[0]
-        assert outcome(answer)[0] == "no_such", answer
+    for query in ("migrate_check", "migrate_start"):
+        body = {query: {"domain": "mine", "destination": "hostB", "options": {"storage": POOL}}}
+        reply = mallory.poke(body if query == "migrate_check" else {"propose": {"command": body}})[0]
+        assert outcome(reply)[0] == "no_such", reply
 
 
 def test_metrics_role_reads_nothing_else(cluster):
     scraper = User(cluster, "prometheus", ["scraper"])
     kinds = ["settings", "host", "pool", "task", "domain", "image", "snapshot", "volume", "event"]
-    asked = {"metrics": True, "events": True}
+    requested = {"metrics": True, "events": True}
     for more in ({"access": True}, {"fence_secrets": True}, {"secrets_of": "mine"}):
-        assert outcome(scraper.poke({"model_request": {**asked, **more}})[0])[0] == "permission"
-    pages = {**asked, "kinds": kinds, "host_facts": True}
-    for answer in scraper.poke({"model_request": asked}, {"model_request": pages}):
-        text = json.dumps(answer)
+        assert outcome(scraper.poke({"model_request": {**requested, **more}})[0])[0] == "permission"
+    pages = {**requested, "kinds": kinds, "host_facts": True}
+    for reply in scraper.poke({"model_request": requested}, {"model_request": pages}):
+        text = json.dumps(reply)
         assert "hostB" in text, "it has the numbers"
         for secret in ("fence_lab", "10.79.0.", "nfs://", "user-added", "mallory"):
             assert secret not in text, secret
@@ -284,10 +286,10 @@ def test_metrics_role_reads_nothing_else(cluster):
 
 def test_large_messages_require_authentication(cluster, boss):
     note = {"propose": {"command": {"event_note": {"subject": "test", "kind": "long", "text": "x" * 100_000}}}}
-    stranger = User.__new__(User)
-    stranger.cluster, stranger.token = cluster, "0" * 64
-    assert stranger.poke(note) == [None], "the connection is closed before all of it is read"
-    assert outcome(stranger.poke({"status_request": {}})[0])[0] == "permission"
+    anonymous_client = User.__new__(User)
+    anonymous_client.cluster, anonymous_client.token = cluster, "0" * 64
+    assert anonymous_client.poke(note) == [None], "the connection is closed before all of it is read"
+    assert outcome(anonymous_client.poke({"status_request": {}})[0])[0] == "permission"
     assert outcome(boss.poke(note)[0])[0] != "hung up"
 
 
@@ -300,13 +302,13 @@ def test_console_closes_when_token_is_deleted(cluster, boss, mallory):
         time.sleep(1)
         assert console.poll() is None, console.stdout.read()
         cluster.ctl("token", "delete", "mallory-t")
-        said, end = b"", time.monotonic() + 20
+        output, end = b"", time.monotonic() + 20
         while time.monotonic() < end and select.select([console.stdout], [], [], 20)[0]:
             part = os.read(console.stdout.fileno(), 4096)
             if not part:
                 break
-            said += part
-        assert b"your token was deleted" in said
+            output += part
+        assert b"your token was deleted" in output
     finally:
         console.kill()
         console.wait()

@@ -34,10 +34,10 @@ def env(cluster):
 def play_scene(cluster, env, name):
     argv = [*env, "timeout", str(patience(120)), "/usr/bin/python3", str(HERE / "python_scenes.py"), name]
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-    said = ""
+    output = ""
     with cluster.lab.spawn("hostA", argv, **pipes) as scene:
         for line in scene.stdout:
-            said += line
+            output += line
             if line.startswith("lab: kill "):
                 kill_and_wait(cluster, line.split()[-1])
             elif line.startswith("lab: restart "):
@@ -45,7 +45,7 @@ def play_scene(cluster, env, name):
                     cluster.lab.service(line.split()[-1], action, "gantry-httpd")
             if line.startswith("lab: "):
                 print(file=scene.stdin, flush=True)
-    assert scene.returncode == 0, said
+    assert scene.returncode == 0, output
 
 
 def kill_and_wait(cluster, host):
@@ -67,22 +67,22 @@ class Playbook:
                 "module_defaults": {"group/gantry.cluster.all": {"api_hosts": ["hostB"]}}}
         self.cluster.put_file("hostA", "/run/play.yml", json.dumps([play]))
         argv = [*self.env, "GANTRY_HOSTS=", "ansible-playbook", "/run/play.yml"]
-        said = self.cluster.lab.exec("hostA", [*argv, "--diff", *options], timeout=120).stdout
-        return re.findall(r"^(ok|changed|fatal): ", said, re.M), said
+        output = self.cluster.lab.exec("hostA", [*argv, "--diff", *options], timeout=120).stdout
+        return re.findall(r"^(ok|changed|fatal): ", output, re.M), output
 
     def changes_nothing(self, outcome, *options):
         """Runs it and makes sure that the cluster has recorded no work of it. Returns the output."""
         before = self.state()
-        outcomes, said = self.run(*options)
-        assert outcomes == [outcome] * len(self.tasks), said
+        outcomes, output = self.run(*options)
+        assert outcomes == [outcome] * len(self.tasks), output
         assert self.state() == before
-        return said
+        return output
 
     def converges(self):
         """Check mode announces a change for each task, the first run makes them, and the second has nothing to do."""
         announced = self.changes_nothing("changed", "--check")
-        outcomes, said = self.run()
-        assert outcomes == ["changed"] * len(self.tasks), said
+        outcomes, output = self.run()
+        assert outcomes == ["changed"] * len(self.tasks), output
         assert "\n+" not in self.changes_nothing("ok")
         return announced
 
@@ -102,16 +102,16 @@ def test_python_client_passes_mypy(tmp_path):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("scene", ["pages", "users", "firewall", "errors", "lost_answer", "certificates"])
+@pytest.mark.parametrize("scene", ["pages", "users", "firewall", "errors", "lost_reply", "certificates"])
 def test_python_client_manages_cluster(cluster, env, scene):
     play_scene(cluster, env, scene)
 
 
-@pytest.mark.parametrize("scene", ["images_survive_a_restart", "a_disc_and_its_ranges", "images_that_are_refused"])
+@pytest.mark.parametrize("scene", ["images_survive_a_restart", "iso_range_requests", "images_that_are_refused"])
 def test_python_client_uploads_and_downloads_volumes(cluster, env, scene):
     play_scene(cluster, env, scene)
-    folder = cluster.lab.host_path("hostB", "/var/lib/gantry/transfers")
-    wait_until("no file is left", lambda: not list(folder.iterdir()), 30)
+    directory = cluster.lab.host_path("hostB", "/var/lib/gantry/transfers")
+    wait_until("no file is left", lambda: not list(directory.iterdir()), 30)
 
 
 def test_protected_domain_is_not_deleted(cluster, env):
@@ -120,12 +120,12 @@ def test_protected_domain_is_not_deleted(cluster, env):
     cluster.put_file("hostA", "/run/db1.cfg", config)
     cluster.ctl("create", "/run/db1.cfg", host="hostA")
     assert cluster.ctl("notes", "db1").stdout == "a\nb\n"
-    outcomes, said = Playbook(
+    outcomes, output = Playbook(
         cluster, env,
         ("domain", {"name": "db1", "protected": True, "notes": 'ask "Anna"'}),
         ("domain", {"name": "db1", "state": "absent", "force": True}),
     ).run()
-    assert outcomes == ["changed", "fatal"] and "is protected" in said, said
+    assert outcomes == ["changed", "fatal"] and "is protected" in output, output
     now = shown(cluster, "show", "db1")
     assert (now["state"], now["pending"], now["spec"]["notes"]) == ("running", {}, 'ask "Anna"')
     cluster.ctl("notes", "db1", "")
@@ -150,7 +150,7 @@ def test_ansible_playbook_creates_changes_and_removes_domain(cluster, env):
         "cloud_init": {"hostname": "web1", "user_data": "#!/bin/sh\necho hush\n"},
     }
     https = {"direction": "in", "protocol": "tcp", "port_first": 443, "peer": "any"}
-    said = Playbook(
+    output = Playbook(
         cluster, env,
         ("pool", {"name": "spare", "target": "dir:/var/lib/gantry", "replicas": 1}),
         ("network", {"name": "lan", "kind": "isolated:10.5.0.0/24"}),
@@ -159,13 +159,13 @@ def test_ansible_playbook_creates_changes_and_removes_domain(cluster, env):
         ("rule_set", {"name": "web", "who": ["@tier=web"], "rules": [https, {"direction": "out", "protocol": "none"}]}),
         ("domain", web1),
     ).converges()
-    assert '+    "kind": "isolated:10.5.0.0/24"' in said and "hush" not in said
+    assert '+    "kind": "isolated:10.5.0.0/24"' in output and "hush" not in output
     was = shown(cluster, "list", "--long", "web1")[0]
     assert (was["state"], was["host"]) == ("running", "hostB"), "the rule has seen its label"
 
     cluster.ctl("rule", "label", "web1", "owner={{6*7}}")
     cluster.ctl("vol", "create", "vms/data", "1M")
-    said = Playbook(
+    output = Playbook(
         cluster, env,
         ("volume", {"name": "vms/data", "size": "2M"}),
         ("rule", {"name": "away", "soft": True}),
@@ -173,7 +173,7 @@ def test_ansible_playbook_creates_changes_and_removes_domain(cluster, env):
         ("domain", {"name": "web1", "vcpus": 2, "disks": [{"vdev": "xvdb", "volume": "vms/data"}],
                     "nics": [{}, {"bridge": "lan"}], "policy": {"order": 2}, "labels": {"old": None}}),
     ).converges()
-    assert '-        "vcpus": 1\n' in said and '+        "vcpus": 2\n' in said
+    assert '-        "vcpus": 1\n' in output and '+        "vcpus": 2\n' in output
     now = shown(cluster, "list", "--long", "web1")[0]
     assert sorted(now["labels"]) == ["owner={{6*7}}", "tier=web"] and now["starts"] == was["starts"]
     assert now["pending"]["vcpus"] == 2
@@ -189,8 +189,8 @@ def test_ansible_playbook_creates_changes_and_removes_domain(cluster, env):
 
     check_inventory(cluster, env, was["spec"]["nics"][0]["ip"])
 
-    said = Playbook(cluster, env, ("domain", {"name": "web1", "spec": {"colour": "red"}})).changes_nothing("fatal")
-    assert "colour" in said and "Traceback" not in said
+    output = Playbook(cluster, env, ("domain", {"name": "web1", "spec": {"colour": "red"}})).changes_nothing("fatal")
+    assert "colour" in output and "Traceback" not in output
 
     Playbook(
         cluster, env,
@@ -208,8 +208,8 @@ def check_inventory(cluster, env, address):
     cluster.put_file("hostA", "/run/gantry.yml", "plugin: gantry.cluster.domains\nlabels: [tier]\n")
     message = "msg='{{ groups.all }} {{ ansible_host }} {{ gantry_host }} {{ gantry_labels.owner }}'"
     argv = [*env, "ansible", "-i", "/run/gantry.yml", "tier_web", "-m", "debug", "-a", message]
-    said = cluster.lab.exec("hostA", argv, timeout=60).stdout
-    assert f"['web1'] {address} hostB {{{{6*7}}}}" in said
+    output = cluster.lab.exec("hostA", argv, timeout=60).stdout
+    assert f"['web1'] {address} hostB {{{{6*7}}}}" in output
 
 
 def test_python_client_fails_over_to_another_host(cluster, env):

@@ -24,7 +24,7 @@ def protoc(way, message, data):
     return subprocess.run(argv, input=data, stdout=subprocess.PIPE, check=True).stdout
 
 
-def say(text):
+def emit(text):
     data = protoc("encode", "BackupStep", text.encode())
     sys.stdout.buffer.write(struct.pack(">2sBBI", b"Gy", 1, 7, len(data)) + data)
     sys.stdout.buffer.flush()
@@ -53,7 +53,7 @@ def serve(job):
     server = subprocess.Popen(["qemu-nbd", "-r", "-t", "-f", "raw", "-k", socket, copy])
     while not os.path.exists(socket):
         time.sleep(0.01)
-    say(f"ready: true total_bytes: {os.path.getsize(copy)}")
+    emit(f"ready: true total_bytes: {os.path.getsize(copy)}")
     sys.stdin.buffer.read()
     server.terminate()
 
@@ -70,20 +70,20 @@ def main():
         return
     if "verb: BACKUP_VERB_WRITE" in job:
         shutil.copyfile(copy_of(job), re.search('^path: "(.*)"', job, re.M)[1])
-        say("ended: true")
+        emit("ended: true")
         return
     backup = backup_in(job)
     time_ms = re.search(r"^  time_ms: (\d+)", backup, re.M)[1]
     if "verb: BACKUP_VERB_SHOW" in job:
         with open(f"{COPIES}/{time_ms}.job") as file:
-            say("ended: true " + backup_in(file.read()))
+            emit("ended: true " + backup_in(file.read()))
         return
     sources = re.findall(r"^sources \{\n(.*?)^\}\n", job, re.S | re.M)
     disks = re.findall(r'^  disks \{\n    vdev: "(.*)"', backup, re.M)
     does = os.path.exists(f"{COPIES}/does") and open(f"{COPIES}/does").read()
     with open(f"{COPIES}/{time_ms}.job", "w") as file:
         file.write(job)
-    say("done_bytes: 1000 total_bytes: 9000")
+    emit("done_bytes: 1000 total_bytes: 9000")
     if does == "hang":
         while sys.stdin.buffer.read(1):
             open(f"{COPIES}/asked-to-rest", "w").close()
@@ -91,9 +91,9 @@ def main():
     for disk, source in zip(disks, sources):
         copy(source, f"{time_ms}-{disk}")
         if does == "fail":
-            say('ended: true error: "repository \'copies\': no space is left"')
+            emit('ended: true error: "repository \'copies\': no space is left"')
             sys.exit(1)
-    say("ended: true " + backup)
+    emit("ended: true " + backup)
 
 
 main()

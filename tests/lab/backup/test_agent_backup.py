@@ -62,10 +62,10 @@ class Guest:
 
     def records(self):
         """How often it has written to its first disk."""
-        said = len(self.console.console)
+        console_offset = len(self.console.console)
         self.console.send("line status")
         return int(wait_until("its status", lambda: re.search(r"disk_records=(\d+) disk_errors=0",
-                                                              self.console.console[said:]))[1])
+                                                              self.console.console[console_offset:]))[1])
 
     def must_write(self):
         before = self.records()
@@ -224,8 +224,8 @@ def test_guest_survives_repository_failures(guest):
     wait_until("its progress", lambda: (guest.poke.domain(DOM).get("backup_progress") or {}).get("total_bytes"))
     for _ in range(3):
         guest.must_write()
-    asked = guest.box.path("/run/copies/asked-to-rest")
-    wait_until("the backup has to rest for a guest that writes", lambda: os.path.exists(asked), 60)
+    requested = guest.box.path("/run/copies/asked-to-rest")
+    wait_until("the backup has to rest for a guest that writes", lambda: os.path.exists(requested), 60)
     guest.write_far()
     # Cancelled: QEMU is soon free for other work.
     guest.poke.push(domains=[goal(guest.spec)])
@@ -394,15 +394,15 @@ class Moving:
         self.pair.end()
 
     def must_write(self):
-        path = f"{self.pair.folder}/share/xvda.qcow2"
+        path = f"{self.pair.directory}/share/xvda.qcow2"
         before = os.stat(path).st_mtime_ns
         wait_until("its writes", lambda: os.stat(path).st_mtime_ns > before + 100_000_000)
 
     def copy(self, backup, disk="xvda"):
-        return f"{self.pair.folder}/share/{backup['time_ms']}-{disk}.raw"
+        return f"{self.pair.directory}/share/{backup['time_ms']}-{disk}.raw"
 
     def areas(self, backup, disk="xvda"):
-        return f"{self.pair.folder}/share/{backup['time_ms']}-{disk}.json"
+        return f"{self.pair.directory}/share/{backup['time_ms']}-{disk}.json"
 
 
 def test_backup_bitmaps_do_not_block_other_operations(pair, programs):

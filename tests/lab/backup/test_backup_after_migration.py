@@ -8,7 +8,7 @@ from conftest import make_lab
 from labkit.cluster import POOL, STORE, Cluster, wait_until
 
 DISK_MIB, DATA_MIB = 256, 160
-FOLDER = "/var/lib/gantry/own"
+DIRECTORY = "/var/lib/gantry/own"
 
 
 @pytest.fixture(scope="module")
@@ -19,8 +19,8 @@ def cluster():
         cluster.create_all(fence=False)
         cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/etc/gantry/nas.key")
         for host in lab.hosts:
-            lab.exec(host, ["mkdir", "-p", FOLDER])
-        cluster.ctl("pool", "create", "own", f"dir:{FOLDER}")
+            lab.exec(host, ["mkdir", "-p", DIRECTORY])
+        cluster.ctl("pool", "create", "own", f"dir:{DIRECTORY}")
         more = {"volume_format": "qcow2", "volume_mib": DISK_MIB, "extra": "gw.disk_ms=50"}
         cluster.add_guest("shop", host="hostA", mb=4, rate=0, **more)
         write(cluster, 64, DATA_MIB)
@@ -39,7 +39,7 @@ def image(cluster, name):
     file = f"{disk['volume']}.qcow2"
     if disk["pool"] == POOL:
         return cluster.lab.store_path(file)
-    return cluster.lab.host_path(domain["host"], f"{FOLDER}/{file}")
+    return cluster.lab.host_path(domain["host"], f"{DIRECTORY}/{file}")
 
 
 def backup(cluster):

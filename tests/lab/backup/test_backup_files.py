@@ -65,8 +65,8 @@ def cluster(tmp_path_factory):
         yield cluster
 
 
-def read(cluster, *words, **more):
-    return cluster.ctl("backup", "files", "web1@last", *words, timeout=TIMEOUT_S, **more)
+def read(cluster, *args, **more):
+    return cluster.ctl("backup", "files", "web1@last", *args, timeout=TIMEOUT_S, **more)
 
 
 def test_file_restore_lists_file_systems(cluster):

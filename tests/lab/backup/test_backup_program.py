@@ -1,4 +1,4 @@
-"""gantry-backup with a repository in a folder, and disks that qemu-nbd or a running QEMU exports."""
+"""gantry-backup with a repository in a directory, and disks that qemu-nbd or a running QEMU exports."""
 
 import contextlib
 import copy
@@ -16,7 +16,7 @@ import pytest
 
 from labkit.backup_program import BackupError, BackupProcess, served_disk
 from labkit.qmp import Qmp
-from labkit.layout import build_folder
+from labkit.layout import find_build_dir
 
 MIB = 1 << 20
 DISK_MIB = 61.5  # no multiple of the size of a chunk
@@ -25,38 +25,38 @@ FIRST, SECOND, THIRD = 1_700_000_000_000, 1_700_000_600_000, 1_700_001_200_000
 
 
 def run(*argv):
-    return subprocess.run([str(word) for word in argv], check=True, capture_output=True, text=True).stdout
+    return subprocess.run([str(arg) for arg in argv], check=True, capture_output=True, text=True).stdout
 
 
 class World:
     """A repository, and a disk with data, holes and zeros."""
 
-    def __init__(self, folder, place=None):
-        self.folder, self.build = folder, build_folder()
-        self.place = place or folder / "repository"
+    def __init__(self, directory, place=None):
+        self.directory, self.build = directory, find_build_dir()
+        self.place = place or directory / "repository"
         self.place.mkdir(exist_ok=True)
         self.repository = {"name": "vault", "url": f"dir:{self.place}", "key": bytes(range(32))}
-        self.disk = folder / "disk.qcow2"
+        self.disk = directory / "disk.qcow2"
         run("qemu-img", "create", "-f", "qcow2", self.disk, f"{DISK_MIB}M")
         for number, at in enumerate((0, 1, 9, 10, 11, 12, 13, 30, 59, 60)):
             self.write(at, number)
 
     def write(self, at_mib, seed):
-        data = self.folder / "data"
+        data = self.directory / "data"
         data.write_bytes(random.Random(seed).randbytes(MIB))
         run("qemu-io", "-f", "qcow2", "-c", f"write -s {data} {at_mib}M 1M", self.disk)
 
     def copy(self, name):
         """What the disk has now, to compare with."""
-        run("qemu-img", "convert", "-O", "raw", self.disk, self.folder / name)
-        return self.folder / name
+        run("qemu-img", "convert", "-O", "raw", self.disk, self.directory / name)
+        return self.directory / name
 
     def run(self, verb, **fields):
         return BackupProcess(self.build, verb, repository=self.repository, run="test", **fields).wait()
 
     @contextlib.contextmanager
     def exported(self, bitmap=None):
-        socket = self.folder / "export"
+        socket = self.directory / "export"
         more = ["-B", bitmap] if bitmap else []
         server = subprocess.Popen(["qemu-nbd", "-r", "-t", "-e", "16", "-k", socket, *more, "-f", "qcow2", self.disk])
         while not socket.exists():
@@ -82,10 +82,10 @@ class World:
         return [int(step["backup"][0]["time_ms"][0]) for step in self.run("LIST")[:-1]]
 
     def restored(self, time_ms):
-        target = self.folder / f"restored-{time_ms}"
+        target = self.directory / f"restored-{time_ms}"
         backup = {"domain_uuid": DOMAIN, "time_ms": time_ms}
         with served_disk(
-            self.build, self.folder / "served", repository=self.repository, backup=backup, run="restore"
+            self.build, self.directory / "served", repository=self.repository, backup=backup, run="restore"
         ) as (address, _):
             run("qemu-img", "convert", "-f", "raw", "-O", "raw", address, target)
         return target
@@ -121,20 +121,20 @@ def test_each_backup_restores_its_own_disk_state(world):
 def test_restore_writes_raw_volume_directly(world):
     first = world.copy("first")
     world.backup(FIRST)
-    target = world.folder / "volume"
+    target = world.directory / "volume"
     target.touch()
     backup = {"domain_uuid": DOMAIN, "time_ms": FIRST}
     world.run("WRITE", backup=backup, path=str(target))
     assert same(target, first)
-    assert target.stat().st_blocks <= first.stat().st_blocks + 128, "zeros take up room"
+    assert target.stat().st_blocks <= first.stat().st_blocks + 128, "zeros take up space"
     with pytest.raises(BackupError, match="cannot write the volume: Is a directory"):
-        world.run("WRITE", backup=backup, path=str(world.folder))
+        world.run("WRITE", backup=backup, path=str(world.directory))
 
 
 def test_restore_overwrites_stale_data_on_block_device(world):
     first = world.copy("first")
     world.backup(FIRST)
-    below = world.folder / "below"
+    below = world.directory / "below"
     below.write_bytes(b"old!" * (int(DISK_MIB * MIB) // 4))
     device = run("losetup", "--find", "--show", below).strip()
     try:
@@ -148,7 +148,7 @@ def test_restore_overwrites_stale_data_on_block_device(world):
 def running_qemu(world):
     """A guest without a system; its writes come from QEMU's monitor."""
     disk = {"driver": "qcow2", "node-name": "disk", "file": {"driver": "file", "filename": str(world.disk)}}
-    monitor = world.folder / "qmp"
+    monitor = world.directory / "qmp"
     machine = ["-M", "q35", "-accel", "tcg", "-m", "64", "-display", "none", "-nodefaults"]
     device = ["-blockdev", json.dumps(disk), "-device", "virtio-blk-pci,id=xvda,drive=disk,share-rw=on"]
     process = subprocess.Popen(["qemu-system-x86_64", *machine, *device, "-qmp", f"unix:{monitor},server=on,wait=off"])
@@ -161,20 +161,20 @@ def running_qemu(world):
 
 def guest_writes(qmp, node, *commands):
     for command in commands:
-        answer = qmp.run("human-monitor-command", **{"command-line": f'qemu-io {node} "{command}"'})
-        assert not answer, answer
+        reply = qmp.run("human-monitor-command", **{"command-line": f'qemu-io {node} "{command}"'})
+        assert not reply, reply
 
 
 def export_moment(world, qmp, bitmap):
     """Exports the disk as it is now, and what has changed since the bitmap began, while the guest goes on."""
-    run("qemu-img", "create", "-f", "qcow2", world.folder / "kept", f"{DISK_MIB}M")
-    kept = {"driver": "file", "filename": str(world.folder / "kept")}
+    run("qemu-img", "create", "-f", "qcow2", world.directory / "kept", f"{DISK_MIB}M")
+    kept = {"driver": "file", "filename": str(world.directory / "kept")}
     qmp.run("blockdev-add", driver="qcow2", file=kept, **{"node-name": "kept"})
     qmp.run("blockdev-add", driver="copy-before-write", file="disk", target="kept", **{"node-name": "filter"})
     qmp.run("qom-set", path="/machine/peripheral/xvda", property="drive", value="filter")
     qmp.run("block-dirty-bitmap-disable", node="disk", name=bitmap)
     qmp.run("blockdev-add", driver="snapshot-access", file="filter", **{"node-name": "moment"})
-    socket = str(world.folder / "nbd")
+    socket = str(world.directory / "nbd")
     qmp.run("nbd-server-start", addr={"type": "unix", "data": {"path": socket}})
     bitmaps = [{"node": "disk", "name": bitmap}]
     qmp.run("block-export-add", type="nbd", id="backup", name="xvda", bitmaps=bitmaps, **{"node-name": "moment"})
@@ -306,10 +306,10 @@ class NbdClient:
         """The error number of the answer; None: there is none, as the server has ended."""
         try:
             self.socket.sendall(struct.pack(">IHHQQI", 0x25609513, 0, 0, 0, offset, 1))
-            answer = self.stream.read(16)
+            reply = self.stream.read(16)
         except (BrokenPipeError, ConnectionResetError):
             return None
-        error = struct.unpack(">IIQ", answer)[1] if len(answer) == 16 else None
+        error = struct.unpack(">IIQ", reply)[1] if len(reply) == 16 else None
         if error == 0:
             self.stream.read(1)
         return error
@@ -320,7 +320,7 @@ def test_live_restore_server_exits_instead_of_returning_io_error(world, why):
     """For a guest on a disk that is still restored, an error would be garbage."""
     backup = {"domain_uuid": DOMAIN, "time_ms": FIRST}
     world.backup(FIRST)
-    path = world.folder / "served"
+    path = world.directory / "served"
     process = BackupProcess(
         world.build, "SERVE", repository=world.repository, run="restore", backup=backup, socket=str(path), never_fails=1
     )
@@ -344,7 +344,7 @@ class Far:
 
     def __init__(self, world):
         self.near, self.world = world, copy.copy(world)
-        self.world.place = world.folder / "far"
+        self.world.place = world.directory / "far"
         self.world.place.mkdir()
         self.world.repository = {"name": "far", "url": f"dir:{self.world.place}", "key": bytes(range(1, 33))}
         self.world.run("PROBE")
@@ -458,8 +458,8 @@ def test_repo_sync_to_itself_is_rejected(world):
 def test_single_files_are_restored_from_backup(world):
     """Of a system with a file system on a partition and another one on a logical volume."""
     dump = random.Random(1).randbytes(300_000).hex()
-    (world.folder / "dump").write_text(dump)
-    run("qemu-img", "create", "-f", "raw", world.folder / "raw", f"{DISK_MIB}M")
+    (world.directory / "dump").write_text(dump)
+    run("qemu-img", "create", "-f", "raw", world.directory / "raw", f"{DISK_MIB}M")
     script = rf"""
         run
         part-init /dev/sda gpt
@@ -479,27 +479,27 @@ def test_single_files_are_restored_from_backup(world):
         write "/etc/\x1b\xffname" ""
         ln-s /etc /link
         mount /dev/vg/data /srv
-        upload {world.folder}/dump "/srv/it's \"$(reboot)\""
+        upload {world.directory}/dump "/srv/it's \"$(reboot)\""
     """
     settings = {**os.environ, "LIBGUESTFS_BACKEND": "direct", "LIBGUESTFS_BACKEND_SETTINGS": "force_tcg"}
-    fish = ["guestfish", "--format=raw", "-a", world.folder / "raw"]
+    fish = ["guestfish", "--format=raw", "-a", world.directory / "raw"]
     subprocess.run(fish, input=script.encode(), check=True, env=settings)
-    run("qemu-img", "convert", "-f", "raw", "-O", "qcow2", world.folder / "raw", world.disk)
+    run("qemu-img", "convert", "-f", "raw", "-O", "qcow2", world.directory / "raw", world.disk)
     world.backup(FIRST)
 
-    def ask(**more):
+    def request_files(**more):
         return world.run("FILES", backup={"domain_uuid": DOMAIN, "time_ms": FIRST}, no_kvm=1, **more)
 
-    systems = ask()[-1]["file_systems"]
+    systems = request_files()[-1]["file_systems"]
     assert systems == [{"name": [name], "type": ["ext4"]} for name in ("xvda1", "vg/data")]
-    steps = ask(path="/srv/it's \"$(reboot)\"")
+    steps = request_files(path="/srv/it's \"$(reboot)\"")
     assert "ready" in steps[0]
     assert "".join(step["data"][0] for step in steps if "data" in step) == dump
-    files = {file["name"][0]: file for file in ask(path="/link", file_system="xvda1")[-1]["files"]}
+    files = {file["name"][0]: file for file in request_files(path="/link", file_system="xvda1")[-1]["files"]}
     assert sorted(files) == ["\\x1b\\xffname", "fstab", "os-release"]
     assert files["os-release"]["size_bytes"] == ["24"] and files["os-release"]["mode"][0].startswith("-rw")
-    with pytest.raises(BackupError, match="no such file or folder"):
-        ask(path="/etc/fstap")
+    with pytest.raises(BackupError, match="no such file or directory"):
+        request_files(path="/etc/fstap")
     assert not list((world.place / "runs").glob("*")), "GCs would wait for it"
 
 

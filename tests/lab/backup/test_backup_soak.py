@@ -86,8 +86,8 @@ def draw_round(seed, number):
 
 
 class World:
-    def __init__(self, lab, folder):
-        self.lab, self.folder = lab, folder
+    def __init__(self, lab, directory):
+        self.lab, self.directory = lab, directory
         self.clusters = [Cluster(lab, hosts=["hostA", "hostB"]), Cluster(lab, name="other", hosts=["hostC"])]
         self.known = {}  # (domain, time) -> the last number that the backup has
         for name in ("backup", "second"):
@@ -117,16 +117,16 @@ class World:
         cluster.console(guest, "status", "STATUS", timeout=90)  # while it boots, it loses a part of what is typed
         cluster.console(guest, f"i={self.number(guest)}; {COUNT}", "COUNTS", again=60, timeout=60)
 
-    def ctl(self, guest, *words):
+    def ctl(self, guest, *args):
         """(the command, its exit status, its last words). It may ask a host that is struck."""
         began = time.monotonic()
         try:
-            done = self.clusters[GUESTS[guest]].ctl(*words, check=False, timeout=150)
-            ended = " ".join(words), done.returncode, (done.stderr or done.stdout).strip()[-300:]
+            done = self.clusters[GUESTS[guest]].ctl(*args, check=False, timeout=150)
+            ended = " ".join(args), done.returncode, (done.stderr or done.stdout).strip()[-300:]
         except (LabError, subprocess.SubprocessError) as error:
-            ended = " ".join(words), None, str(error)
-        said = f" ({ended[2]})" if ended[1] != 0 else ""
-        print(f"  {ended[0]}: {ended[1]}, {time.monotonic() - began:.1f} s{said}", flush=True)
+            ended = " ".join(args), None, str(error)
+        output = f" ({ended[2]})" if ended[1] != 0 else ""
+        print(f"  {ended[0]}: {ended[1]}, {time.monotonic() - began:.1f} s{output}", flush=True)
         return ended
 
     def number(self, guest):
@@ -151,18 +151,18 @@ class World:
             names = [f"{guest}@{time.strftime('%Y-%m-%dT%H:%M:%SZ', at)}" for at in old]
             return [["backup", "delete", name, "--repo", "nas"] for name in names]
         if what == "restore":
-            words = ["restore", "--backup", f"{guest}@last", "--repo", "nas", "--as", "copy"]
-            return [words] if self.listed(guest) else []
+            args = ["restore", "--backup", f"{guest}@last", "--repo", "nas", "--as", "copy"]
+            return [args] if self.listed(guest) else []
         if what == "migrate":
             there = {"hostA": "hostB", "hostB": "hostA"}[self.clusters[0].domain(guest)["host"]]
             return [["migrate", guest, there]]
-        words = {"verify": ["backup", "verify", "--repo", "nas"], "sync": ["repo", "sync", "nas", "second"]}
-        return [words.get(what, ["repo", "gc", "nas"])]
+        args = {"verify": ["backup", "verify", "--repo", "nas"], "sync": ["repo", "sync", "nas", "second"]}
+        return [args.get(what, ["repo", "gc", "nas"])]
 
     def work(self, what, guest, after_s):
         time.sleep(after_s)
         try:
-            return [self.ctl(guest, *words) for words in self.commands(what, guest)]
+            return [self.ctl(guest, *args) for args in self.commands(what, guest)]
         except LabError as error:
             return [(what, None, str(error))]
 
@@ -220,9 +220,9 @@ class World:
         """Read by another program than the clusters'."""
         repository = {"name": "nas", "url": f"nfs://{STORE}/pool/backup", "key": bytes.fromhex(self.key.strip())}
         one = {"domain_uuid": backup["domain_uuid"], "time_ms": int(backup["time_ms"])}
-        enter, target = self.lab.enter_argv("hostC", []), self.folder / "restored"
+        enter, target = self.lab.enter_argv("hostC", []), self.directory / "restored"
         fields = {"repository": repository, "backup": one, "run": "test", "enter": enter}
-        with served_disk(self.lab.build, self.folder / "served", **fields) as (address, _):
+        with served_disk(self.lab.build, self.directory / "served", **fields) as (address, _):
             subprocess.run(["qemu-img", "convert", "-f", "raw", "-O", "raw", address, target], check=True)
         return target
 

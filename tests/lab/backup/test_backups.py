@@ -138,10 +138,10 @@ def test_repo_sync_mirrors_backups_to_second_site(cluster):
 
     assert not wait_until("the leader has copied it", copied, 120)["reason"]
     text = cluster.ctl("cluster", "export", host="hostA").stdout
-    for every, told in (("10m", "nothing to change"), ("1h", "synced to far every 1h")):
+    for every, expected in (("10m", "nothing to change"), ("1h", "synced to far every 1h")):
         assert "sync-every: 10m" in text
         cluster.put_file("hostA", "/run/cluster.yaml", text.replace("sync-every: 10m", f"sync-every: {every}"))
-        assert told in cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA").stdout
+        assert expected in cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA").stdout
     assert copied()["every_s"] == 3600
     assert listed("far") == listed("nas")
     several = cluster.ctl("backup", "delete", "shop@last", check=False)

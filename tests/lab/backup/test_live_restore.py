@@ -28,7 +28,7 @@ def cluster(tmp_path_factory):
     with make_lab("live", hosts=3) as lab:
         cluster = Cluster(lab)
         cluster.create_all()
-        # An NFS server would go on serving a folder that was renamed.
+        # An NFS server would go on serving a directory that was renamed.
         cluster.backup = tmp_path_factory.mktemp("live") / "backup"
         cluster.backup.mkdir()
         cluster.ctl("repo", "create", "nas", f"dir:{cluster.backup}", "--key-file", KEY, host="hostA")
@@ -57,9 +57,9 @@ class Restore:
         self.process = cluster.start_ctl("restore", "--backup", "shop@last", "--as", name, "--live", *place)
         cluster.wait_state(name, "running", timeout=120)
         self.servers("-STOP")
-        folder = cluster.lab.host_path(self.host, OWN) if pool == "own" else cluster.lab.store_path("")
+        directory = cluster.lab.host_path(self.host, OWN) if pool == "own" else cluster.lab.store_path("")
         self.volume = cluster.domain(name)["spec"]["disks"][0]["volume"]  # its old name, where that is free
-        self.path = folder / f"{self.volume}.qcow2"
+        self.path = directory / f"{self.volume}.qcow2"
         assert "backing-filename" in self.image(), "the disk was complete too early"
         self.task = next(t["id"] for t in cluster.json("task", "list") if t["state"] == "running")
 

@@ -38,8 +38,8 @@ def wait_pools(cluster, host, *names):
     wait_until(f"{host} knows the pools {names}", lambda: set(names) <= pool_names(cluster, host), 30)
 
 
-def wait_answers(cluster, host):
-    wait_until(f"clusterd of {host} answers", lambda: cluster.word_of(host), 60)
+def wait_responding(cluster, host):
+    wait_until(f"clusterd of {host} answers", lambda: cluster.cluster_status(host), 60)
 
 
 def names_in_corosync(cluster, host, other):
@@ -75,11 +75,11 @@ def test_corrupt_log_is_recovered_from_other_members(cluster):
     cluster.lab.service("hostC", "stop", "clusterd")
     spoil(cluster, "hostC")
     cluster.lab.service("hostC", "start", "clusterd")
-    wait_answers(cluster, "hostC")  # hostA may not have heard yet that it was away
+    wait_responding(cluster, "hostC")  # hostA may not have heard yet that it was away
     cluster.wait_synced()
     wait_pools(cluster, "hostC", "kept")
-    folder = cluster.lab.host_path("hostC", DB).parent
-    assert list(folder.glob("clusterd.db.corrupt-*")), "the corrupt file is kept"
+    directory = cluster.lab.host_path("hostC", DB).parent
+    assert list(directory.glob("clusterd.db.corrupt-*")), "the corrupt file is kept"
 
 
 def test_member_with_lost_log_does_not_count_for_quorum(cluster):
@@ -93,7 +93,7 @@ def test_member_with_lost_log_does_not_count_for_quorum(cluster):
     cluster.lab.kill("hostB")
     cluster.lab.heal()
     cluster.lab.service("hostC", "start", "clusterd")
-    wait_answers(cluster, "hostC")
+    wait_responding(cluster, "hostC")
     time.sleep(5)
     assert not status(cluster, "hostA").get("quorate") and not status(cluster, "hostC").get("quorate")
     cluster.lab.on("hostB")
@@ -123,7 +123,7 @@ def test_cluster_state_survives_total_power_loss(cluster):
     cluster.lab.kill(*cluster.lab.hosts)
     for host in cluster.lab.hosts:
         cluster.lab.on(host)
-    wait_answers(cluster, "hostA")
+    wait_responding(cluster, "hostA")
     cluster.wait_synced()
     wait_until("hostB knows the same pools", lambda: pool_names(cluster, "hostB") == known, 30)
     assert int(status(cluster, "hostA")["commit_index"]) >= index
@@ -204,8 +204,8 @@ def test_removed_host_leaves_cluster_and_can_rejoin(cluster):
     )
     for service in ("corosync", "gantry-agent", "clusterd"):
         cluster.lab.service("hostC", "start", service)
-    said = joining.communicate(timeout=90)
-    assert joining.returncode == 0, said
+    output = joining.communicate(timeout=90)
+    assert joining.returncode == 0, output
     cluster.wait_synced()
     wait_pools(cluster, "hostC", "stays")
     assert f"ring0_addr: {address}\n" in cluster.lab.host_path("hostA", "/etc/corosync/corosync.conf").read_text()
@@ -260,8 +260,8 @@ def test_join_reports_blocked_ports_and_resumes_after_interruption(cluster):
     joining = cluster.start_ctl("cluster", "join", *options, host="hostC")
     wait_until("it has new ones", lambda: conf.stat().st_ino != first or joining.poll() is not None, 30)
     cluster.lab.service("hostC", "start", "clusterd")
-    said = joining.communicate(timeout=90)
-    assert joining.returncode == 0, said
+    output = joining.communicate(timeout=90)
+    assert joining.returncode == 0, output
     cluster.wait_synced()
 
 
@@ -287,11 +287,11 @@ def test_host_removed_while_offline_can_rejoin(cluster):
     )
 
     # Any process stands for the QEMU.
-    folder = "/run/gantry/domains/00000000-0000-4000-8000-000000000009"
-    cluster.lab.exec("hostC", ["sh", "-c", f"mkdir -p {folder} && echo 1 > {folder}/pid"])
+    directory = "/run/gantry/domains/00000000-0000-4000-8000-000000000009"
+    cluster.lab.exec("hostC", ["sh", "-c", f"mkdir -p {directory} && echo 1 > {directory}/pid"])
     busy = join(check=False)
-    assert_refused(busy, Status.NEEDS_FORCE, folder.split("/")[-1], "--force")
-    cluster.lab.exec("hostC", ["rm", "-r", folder])
+    assert_refused(busy, Status.NEEDS_FORCE, directory.split("/")[-1], "--force")
+    cluster.lab.exec("hostC", ["rm", "-r", directory])
 
     settings = cluster.lab.host_path("hostC", "/etc/gantry/host.yaml")
     first, before = settings.stat().st_ino, settings.read_text()
@@ -303,8 +303,8 @@ def test_host_removed_while_offline_can_rejoin(cluster):
     )
     for service in ("corosync", "gantry-agent", "clusterd"):
         cluster.lab.service("hostC", "restart", service)
-    said = joining.communicate(timeout=90)
-    assert joining.returncode == 0, said
+    output = joining.communicate(timeout=90)
+    assert joining.returncode == 0, output
     cluster.wait_synced()
     assert settings.read_text() == before, "its settings are kept"
 

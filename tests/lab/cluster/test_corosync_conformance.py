@@ -39,8 +39,8 @@ def probe_of(lab):
 def ring_of(lab):
     """Each change of corosync's membership makes another one, also where a busy machine kept a corosync from the
     token for too long."""
-    said = lab.exec("hostA", ["corosync-quorumtool", "-s"], check=False).stdout
-    return next((line for line in said.splitlines() if line.startswith("Ring ID")), None)
+    output = lab.exec("hostA", ["corosync-quorumtool", "-s"], check=False).stdout
+    return next((line for line in output.splitlines() if line.startswith("Ring ID")), None)
 
 
 class Group:
@@ -137,18 +137,18 @@ class Group:
             return [[line.split()[2:] for line in self.lines(host) if " sent " in line] for host in HOSTS]
 
         seen = last_views()
-        before = said = sent()
+        before = output = sent()
         self.send(50)
         deadline = time.monotonic() + patience(15)
         while time.monotonic() < deadline:
             time.sleep(0.2)
             if last_views() != seen:
                 return False
-            earlier, said = said, sent()
-            if said != earlier or any(len(now) < len(then) + 50 for now, then in zip(said, before)):
+            earlier, output = output, sent()
+            if output != earlier or any(len(now) < len(then) + 50 for now, then in zip(output, before)):
                 continue  # they have not said all
             heard = [[line.split()[3:] for line in self.lines(host) if " msg " in line] for host in HOSTS]
-            if all(messages[-1] in words for messages in said for words in heard):
+            if all(messages[-1] in received for messages in output for received in heard):
                 return True
         return False
 

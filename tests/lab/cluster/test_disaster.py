@@ -40,9 +40,9 @@ def join(cluster, host, by):
 
 
 def test_cluster_backup_is_complete_private_and_overwrites_nothing(cluster):
-    said = cluster.ctl("cluster", "backup", BACKUP, host="hostB")
+    output = cluster.ctl("cluster", "backup", BACKUP, host="hostB")
     path = cluster.lab.host_path("hostB", BACKUP)
-    assert "keys and passwords" in said.stdout
+    assert "keys and passwords" in output.stdout
     assert path.stat().st_mode & 0o777 == 0o600 and b"PRIVATE KEY" in path.read_bytes()
     before = path.read_bytes()
     again = cluster.ctl("cluster", "backup", BACKUP, host="hostB", check=False)
@@ -77,8 +77,8 @@ def test_cluster_is_restored_from_backup_after_losing_all_hosts(cluster):
     assert not cluster.lab.host_path("hostA", "/etc/gantry/host.yaml").exists()
     file.write_bytes(whole)
 
-    said = restore(cluster, "hostA").stdout
-    assert "'clusterctl start DOMAIN': web1\n" in said, said
+    output = restore(cluster, "hostA").stdout
+    assert "'clusterctl start DOMAIN': web1\n" in output, output
     assert cluster.lab.host_path("hostA", "/etc/gantry/pki/ca.crt").read_bytes() == authority
     time.sleep(5)  # the leader would have started an HA domain by now
     for name, old in before.items():
@@ -104,7 +104,7 @@ def test_old_host_is_excluded_from_restored_cluster(cluster):
     cluster.lab.on("hostC")
 
     def knows():
-        return "recovered without host hostC" in cluster.word_of("hostC").get("log_state", "")
+        return "recovered without host hostC" in cluster.cluster_status("hostC").get("log_state", "")
 
     wait_until("hostC learns it", knows, 60)
     assert cluster.is_quorate("hostA")

@@ -58,7 +58,7 @@ def test_migration_dry_run_reports_checks_and_estimate(cluster, guest):
     """Everything is looked at, on both hosts, and the guest is measured; what would be refused is refused with every
     reason."""
 
-    def look():
+    def check_migration():
         """The agents compare their clocks and listen for each other for a second: one that is held up meanwhile is a
         warning, or a slow network."""
         checked = cluster.json("migrate", guest, "hostC", "--dry-run", host="hostA")
@@ -70,10 +70,10 @@ def test_migration_dry_run_reports_checks_and_estimate(cluster, guest):
         # the guest of this lab writes to 4 MiB a second, or less on a busy machine
         return checked if well and 1 << 18 <= checked["prediction"]["dirty_rate_bytes_per_s"] <= 40 << 20 else None
 
-    checked = wait_until("nothing speaks against it, and what was measured can be", look, 60)
+    checked = wait_until("nothing speaks against it, and what was measured can be", check_migration, 60)
     findings = {f["check"]: f for f in checked["findings"]}
     assert not checked["failed"]
-    assert {"room", "cpu", "machine", "volumes", "files", "network", "certificate", "clock", "prediction"} <= set(
+    assert {"capacity", "cpu", "machine", "volumes", "files", "network", "certificate", "clock", "prediction"} <= set(
         findings
     )
     assert "in one network" in findings["network"]["text"]
@@ -93,8 +93,8 @@ def test_live_migration_keeps_guest_intact(cluster, guest):
     began = time.monotonic()
     done = cluster.ctl("migrate", guest, "hostC", "--bandwidth", "20M")  # some seconds, in which its progress is told
     assert cluster.domain(guest)["host"] == "hostC"
-    for word in ("round", "remaining"):
-        assert word in done.stderr, done.stderr
+    for expected in ("round", "remaining"):
+        assert expected in done.stderr, done.stderr
     time.sleep(1)
     assert len(boots_since(cluster, guest, began)) == 1, "the guest must not have booted again"
     no_fault(cluster, guest)

@@ -1,4 +1,4 @@
-"""Tests failures of the surroundings: storage disappears, a disk is full, QEMU does not start, a host has no room.
+"""Tests failures of the surroundings: storage disappears, a disk is full, QEMU does not start, a host has no capacity.
 Each has to give a clear error without any damage."""
 
 import time
@@ -131,13 +131,13 @@ def test_full_log_disk_affects_only_that_host(cluster, guest):
     wait_until("it is synced", lambda: cluster.is_quorate(victim), 60)
     try:
 
-        def says_so():
+        def is_reported():
             cluster.ctl("pause", guest, host=other)
             cluster.ctl("unpause", guest, host=other)
             done = cluster.ctl("cluster", "status", host=victim, check=False)
             return "disk" in done.stdout + done.stderr or "full" in done.stdout + done.stderr
 
-        wait_until("the victim says that its disk failed, while the others go on", says_so, 60)
+        wait_until("the victim says that its disk failed, while the others go on", is_reported, 60)
         assert cluster.domain(guest, seen_from=other)["state"] == "running"
     finally:
         # Its memory file systems go with the power: the disk that it had is back.

@@ -104,18 +104,18 @@ def fields(data):
 
 
 def disk_of(cluster, host):
-    """The folder of the host's log as it is mounted there now."""
+    """The directory of the host's log as it is mounted there now."""
     pid = next(known["pid"] for known in cluster.lab.status()["hosts"] if known["name"] == host)
     return f"/proc/{pid}/root{DISK}"
 
 
 def log_on_disk(cluster, host, tmp_path):
     """index -> packed command. From a copy: clusterd has locked the original for itself."""
-    folder = tmp_path / f"{host}-{time.monotonic_ns()}"
-    folder.mkdir()
+    directory = tmp_path / f"{host}-{time.monotonic_ns()}"
+    directory.mkdir()
     for tail in ("-wal", ""):  # what clusterd moves from the one to the other meanwhile is then in both
-        shutil.copy(f"{disk_of(cluster, host)}/clusterd.db{tail}", folder)
-    with sqlite3.connect(folder / "clusterd.db") as database:
+        shutil.copy(f"{disk_of(cluster, host)}/clusterd.db{tail}", directory)
+    with sqlite3.connect(directory / "clusterd.db") as database:
         return dict(database.execute("SELECT idx, command FROM entries"))
 
 
@@ -236,7 +236,8 @@ def small_disk(cluster):
     cluster.wait_synced()
     yield disk_of(cluster, "hostC")
     lab.service("hostC", "stop", "clusterd")
-    # Its files, not the folder: without that the host's mount goes too, and it would write to this machine's own disk.
+    # Its files, not the directory: without that the host's mount goes too, and it would write to this machine's own
+    # disk.
     for file in real.glob("clusterd.db*"):
         file.unlink()
     shutil.copytree(disk_of(cluster, "hostC"), real, dirs_exist_ok=True)
@@ -245,15 +246,15 @@ def small_disk(cluster):
     cluster.wait_synced()
 
 
-def fill(folder):
+def fill(directory):
     """Takes what is free on a disk."""
-    with contextlib.suppress(OSError), open(f"{folder}/filler", "wb", buffering=0) as filler:
+    with contextlib.suppress(OSError), open(f"{directory}/filler", "wb", buffering=0) as filler:
         while True:
             filler.write(bytes(64 << 10))
 
 
 def test_log_stays_writable_when_one_host_has_full_disk(cluster, small_disk, tmp_path):
-    acked = start_load(cluster, tmp_path, "full", 8000, "--bytes", 500)  # more than the WAL has room for
+    acked = start_load(cluster, tmp_path, "full", 8000, "--bytes", 500)  # more than the WAL has capacity for
     acked.wait(500)
     fill(small_disk)
     end_load(cluster, acked, 8000)

@@ -37,7 +37,7 @@ def upgrade(cluster, host):
 
 
 def level(cluster, host="hostA"):
-    return cluster.word_of(host).get("release")
+    return cluster.cluster_status(host).get("release")
 
 
 def test_cluster_works_with_one_host_upgraded(cluster):

@@ -77,7 +77,7 @@ def test_worker_has_no_corosync_no_log_and_no_keys(cluster):
         assert cluster.lab.services(host)["corosync"]["starts"] == 0
         assert "corosync" not in cluster.lab.host_path(host, "/var/log/gantry/clusterd.log").read_text()
         assert host not in cluster.lab.host_path("hostA", MEMBER_FILES[0]).read_text()
-    status = cluster.word_of("hostD")
+    status = cluster.cluster_status("hostD")
     assert status["worker"] and status["follows"] in MEMBERS
     assert tuple(member["name"] for member in status["members"]) == MEMBERS
     assert "2 of 2 online" in cluster.ctl("cluster", "status").stdout
@@ -87,8 +87,8 @@ def test_worker_has_no_corosync_no_log_and_no_keys(cluster):
 
 
 def test_worker_refers_member_only_commands_to_members(cluster):
-    for words in (["token"], ["backup", "/run/backup"], ["recover", "hostA", "--yes"]):
-        done = cluster.ctl("cluster", *words, host="hostD", check=False)
+    for args in (["token"], ["backup", "/run/backup"], ["recover", "hostA", "--yes"]):
+        done = cluster.ctl("cluster", *args, host="hostD", check=False)
         assert_refused(done, Status.CONSTRAINT, "hostD", "hostA, hostB, hostC")
     done = cluster.ctl("--host", host_address("hostA"), "cluster", "backup", "/run/backup", host="hostD", check=False)
     assert_refused(done, Status.PERMISSION, "hostD", "worker")
@@ -134,7 +134,7 @@ def test_worker_power_loss_fails_over_its_domain(cluster):
 
 
 def test_worker_reconnects_to_another_member_after_member_failure(cluster):
-    before, member = run_of(cluster), cluster.word_of("hostD")["follows"]
+    before, member = run_of(cluster), cluster.cluster_status("hostD")["follows"]
     log = cluster.lab.host_path("hostD", "/var/log/gantry/clusterd.log")
     changes = log.read_text().count("this worker follows")
     began = time.monotonic()
@@ -142,7 +142,7 @@ def test_worker_reconnects_to_another_member_after_member_failure(cluster):
     wait_until("it follows another", lambda: log.read_text().count("this worker follows") > changes, 60, 0.01)
     print(f"hostD follows another member after {time.monotonic() - began:.2f} s")
     wait_until(f"{member} is dead", lambda: cluster.host(member, "hostD")["state"] == "dead", 60)
-    assert cluster.word_of("hostD")["follows"] != member
+    assert cluster.cluster_status("hostD")["follows"] != member
     assert run_of(cluster) == before and ticks(cluster)
     cluster.lab.heal()
     cluster.switch_on(member)
@@ -189,7 +189,7 @@ def test_failed_promotion_reports_reason_and_is_retried(cluster):
     cluster.ctl("host", "promote", "hostD", "--no-wait")
     verify = ["cluster", "verify"]
     wait_until("it says why", lambda: "corosync does not run" in cluster.ctl(*verify, check=False).stdout, 60)
-    assert cluster.host("hostD")["role"] == "promoting" and cluster.word_of("hostD")["quorate"]
+    assert cluster.host("hostD")["role"] == "promoting" and cluster.cluster_status("hostD")["quorate"]
     cluster.ctl("host", "demote", "hostD")
     wait_role(cluster, "hostD", "worker")
     cluster.ctl("host", "promote", "hostD", "--no-wait")
@@ -214,7 +214,7 @@ def test_leader_and_offline_member_can_be_demoted(cluster):
     wait_until("hostC is dead", lambda: cluster.host("hostC")["state"] == "dead", 60)
     cluster.ctl("host", "demote", "hostC")
     cluster.switch_on("hostC")
-    wait_until("hostC is a worker", lambda: cluster.word_of("hostC").get("follows"), 60)
+    wait_until("hostC is a worker", lambda: cluster.cluster_status("hostC").get("follows"), 60)
     wait_role(cluster, "hostC", "worker")
     cluster.ctl("host", "promote", "hostC")
     wait_role(cluster, "hostC", "member")
@@ -235,7 +235,7 @@ def test_worker_api_promotes_and_demotes_hosts(cluster):
     boss = Api(cluster, "hostD", cluster.ctl("token", "create", "boss-t", "--user", "boss").stdout.strip())
     wait_until("it answers", lambda: boss.send("GET", "/api/v1/hosts").stdout.startswith("200"), 30, 1)
     for verb, role in (("promote", "member"), ("demote", "worker")):
-        assert boss.ask("POST", f"hosts/hostE/{verb}", {})[0] == 200
+        assert boss.request("POST", f"hosts/hostE/{verb}", {})[0] == 200
         wait_until(f"hostE is a {role}", lambda role=role: boss.get("hosts/hostE")["role"] == role, 60)
         wait_role(cluster, "hostE", role)
     cluster.wait_online("hostE")
@@ -259,7 +259,7 @@ def test_isolated_worker_self_fences_its_ha_domain(cluster):
     cluster.lab.cut("hostD")
     qemu = ["pgrep", "-f", "guest=web1"]
     wait_until("its QEMU ends", lambda: cluster.lab.exec("hostD", qemu, check=False).returncode, 60)
-    assert "reaches no member" in cluster.word_of("hostD")["log_state"]
+    assert "reaches no member" in cluster.cluster_status("hostD")["log_state"]
     cluster.lab.heal()
     cluster.wait_online("hostD")
     cluster.ctl("fence", "set", "hostD", "fence_lab", "ip=10.79.0.254", "ipport=6230", "plug=hostD")
@@ -270,7 +270,7 @@ def test_isolated_worker_self_fences_its_ha_domain(cluster):
 
 def test_worker_is_removed_and_replaced(cluster):
     cluster.ctl("host", "delete", "hostE")
-    wait_until("hostE knows that it is out", lambda: cluster.word_of("hostE").get("out"), 60)
+    wait_until("hostE knows that it is out", lambda: cluster.cluster_status("hostE").get("out"), 60)
     cluster.lab.kill("hostE")
     cluster.lab.wipe("hostE")
     cluster.lab.on("hostE")
@@ -291,7 +291,7 @@ def test_first_query_on_worker_includes_status_of_all_hosts(cluster):
 
     cluster.lab.service("hostE", "restart", "clusterd")  # it listens no more
     wait_until("hostE is back", lambda: cluster.is_quorate("hostE"), 60)
-    member = cluster.word_of("hostE")["follows"]
+    member = cluster.cluster_status("hostE")["follows"]
     wait_until("its member has all reports", lambda: reporting(member) == set(cluster.hosts), 60)
     assert reporting("hostE") | {"hostE"} == set(cluster.hosts)
 
@@ -313,14 +313,14 @@ def test_user_actions_on_worker_are_audited(cluster):
 
     cluster.ctl("user", "create", "thief", "--no-password", host="hostE")
     token = cluster.ctl("token", "create", "loot", "--user", "thief", host="hostE").stdout.strip()
-    thief = Api(cluster, "hostE", token)
-    wait_until("it answers", lambda: thief.send("GET", "/api/v1/me").stdout.startswith("200"), 30, 0.5)
-    usage = thief.get("cluster/usage")
+    attacker = Api(cluster, "hostE", token)
+    wait_until("it answers", lambda: attacker.send("GET", "/api/v1/me").stdout.startswith("200"), 30, 0.5)
+    usage = attacker.get("cluster/usage")
     assert usage["hosts"] == usage["domains"] == [], "the member has answered with the rights of the worker's user"
-    assert thief.ask("GET", "audit")[0] == 403
+    assert attacker.request("GET", "audit")[0] == 403
     refusal = [("audit_query", "refused", "hostE")]
     wait_until("the members have fetched it", lambda: deeds("hostB") == refusal, 60, 0.5)
-    assert thief.ask("GET", "audit")[0] == 403
+    assert attacker.request("GET", "audit")[0] == 403
     assert deeds("hostE") == 2 * refusal, "its own newest entries are in a worker's answer"
     [added] = cluster.json("audit", "--since", "1d", "--action", "user_set", "--object", "thief", host="hostD")
     assert added["by"]["host"] == "hostE"

@@ -26,7 +26,7 @@ def read(wire, size):
     return data
 
 
-def answer(password, challenge):
+def auth_response(password, challenge):
     key = bytes(int(f"{byte:08b}"[::-1], 2) for byte in password.encode()[:8].ljust(8, b"\0")).hex()
     return subprocess.run(
         ["openssl", "enc", "-des-ede3", "-K", key * 3, "-nopad"], input=challenge, capture_output=True, check=True
@@ -41,7 +41,7 @@ class Viewer:
         wire.sendall(b"RFB 003.008\n")
         assert read(wire, read(wire, 1)[0]) == b"\2", "it wants no password"
         wire.sendall(b"\2")
-        wire.sendall(answer(password, read(wire, 16)))
+        wire.sendall(auth_response(password, read(wire, 16)))
         assert read(wire, 4) == b"\0\0\0\0", "wrong password"
         wire.sendall(b"\1")
         width, height = struct.unpack(">HH", read(wire, 4))
@@ -50,12 +50,12 @@ class Viewer:
         self.resize(width, height)
         wire.sendall(struct.pack(">Bxxx BBBB HHH BBB xxx", 0, 32, 24, 0, 1, 255, 255, 255, 16, 8, 0))
         wire.sendall(struct.pack(">BxH4i", 2, 4, ZRLE, COPY, RAW, SIZE))
-        self.ask(False)
+        self.request_update(False)
 
     def resize(self, width, height):
         self.width, self.height, self.rows = width, height, [bytearray(width * PIXEL) for _ in range(height)]
 
-    def ask(self, new_only=True):
+    def request_update(self, new_only=True):
         self.wire.sendall(struct.pack(">BBHHHH", 3, new_only, 0, 0, self.width, self.height))
 
     def rectangle(self):
@@ -79,7 +79,7 @@ class Viewer:
         if kind == 0:
             for _ in range(struct.unpack(">xH", read(self.wire, 3))[0]):
                 self.rectangle()
-            self.ask()
+            self.request_update()
         else:
             assert kind == 2, f"message {kind}"  # the bell
 

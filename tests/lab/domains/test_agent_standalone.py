@@ -87,7 +87,7 @@ def test_domain_missing_from_desired_state_is_killed(box, poke):
     running(poke, box)
     poke.push(domains=[])
     wait_until("no QEMU", lambda: not box.qemus())
-    wait_until("a clean folder", lambda: os.listdir(box.path("/run/gantry/domains")) == [])
+    wait_until("a clean directory", lambda: os.listdir(box.path("/run/gantry/domains")) == [])
 
 
 def test_start_error_names_missing_kernel_or_disk(box, poke):
@@ -286,8 +286,8 @@ def test_agent_rejects_and_reports_malformed_messages(box, poke):
     kept = poke.goals["domains"]
     for other in (goal(spec(7, uuid="../../../etc")), goal(spec(7, name="a/b")), goal(spec(7), 0)):
         poke.push(domains=[*kept, other])
-        said = poke.wait_domain(other["spec"]["uuid"], "failed")
-        assert said["reason"] and poke.domain(DOM)["pid"] == pid
+        output = poke.wait_domain(other["spec"]["uuid"], "failed")
+        assert output["reason"] and poke.domain(DOM)["pid"] == pid
     assert len(poke.errors) == 1
 
 

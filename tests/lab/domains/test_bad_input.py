@@ -9,9 +9,9 @@ from labkit.cluster import STORE, wait_until
 from labkit.codes import Status, assert_refused
 
 
-def refused(cluster, status, words, *command, host=None):
+def refused(cluster, status, expected, *command, host=None):
     """Runs clusterctl, wants this exit status and every one of the words in its error."""
-    assert_refused(cluster.ctl(*command, check=False, host=host), status, *words)
+    assert_refused(cluster.ctl(*command, check=False, host=host), status, *expected)
 
 
 @pytest.fixture(scope="module")
@@ -38,7 +38,7 @@ SEALED = (
     ).ljust(510, b"\0")
     + b"\x55\xaa"
 )
-ASKED = {
+COMMANDS = {
     "locks": ["cd-eject", "locks", "hdc"],
     "holds": ["block-detach", "holds", "xvdb"],
     "needs": ["mem-set", "needs", "64"],
@@ -49,7 +49,7 @@ ASKED = {
 def sealed(cluster):
     """Guests that give nothing back, and the task in which each is asked to: these take their time beside the other
     tests."""
-    for name in ASKED:
+    for name in COMMANDS:
         for part, data in (("boot", SEALED), ("disc", b""), ("spare", b"")):
             cluster.lab.exec("hostA", ["tee", f"/run/{name}.{part}"], input=data.ljust(1 << 20, b"\0"), text=False)
         cluster.put_file(
@@ -70,7 +70,7 @@ disk = ["/run/{name}.boot,raw,hda,rw", "/run/{name}.disc,raw,hdc,cdrom", "/run/{
         lambda: "L" in cluster.lab.exec("hostA", ["cat", "/var/log/gantry/console-locks.log"]).stdout,
         60,
     )
-    return {name: cluster.ctl(*ask, "--no-wait").stdout.split()[-1] for name, ask in ASKED.items()}
+    return {name: cluster.ctl(*args, "--no-wait").stdout.split()[-1] for name, args in COMMANDS.items()}
 
 
 @pytest.fixture(scope="module")
@@ -201,29 +201,31 @@ def test_fence_commands_guard_against_accidental_power_off(cluster, guest):
 def test_cluster_apply_is_atomic(cluster, guest):
     """cluster export, changed, applied: a slip by its line, removals by --yes, a second time nothing."""
 
-    def apply(text, *more, status=0, words=()):
+    def apply(text, *more, status=0, expected=()):
         cluster.put_file("hostA", "/run/cluster.yaml", text)
         done = cluster.ctl("cluster", "apply", "/run/cluster.yaml", *more, check=False, host="hostA")
         assert done.returncode == status, done.stderr
-        for word in words:
-            assert word in done.stdout + done.stderr, done.stdout + done.stderr
+        for part in expected:
+            assert part in done.stdout + done.stderr, done.stdout + done.stderr
 
     was = cluster.ctl("cluster", "export", host="hostA").stdout
-    apply(was, words=["nothing to change"])
+    apply(was, expected=["nothing to change"])
     line = was.splitlines().index("settings:") + 2
     slip = was.replace("settings:\n", "settings:\n  balence: even\n")
-    apply(slip, status=Status.BAD_DATA, words=[f":{line}:3: ", "'balance'"])
+    apply(slip, status=Status.BAD_DATA, expected=[f":{line}:3: ", "'balance'"])
     wanted = was.replace("balance: rules", "balance: pack").replace("priority: 100", "priority: 120")
-    apply(wanted, "--dry-run", words=["rules", "pack", f"domain {guest}: priority", "nothing was changed"])
+    apply(wanted, "--dry-run", expected=["rules", "pack", f"domain {guest}: priority", "nothing was changed"])
     # The cluster has the last word, and the file's line is named; nothing of the rest is done.
     rule = "rules: {alone: {kind: apart, domains: [%s]}}" % guest
-    apply(f"settings: {{balance: pack}}\n{rule}", status=Status.BAD_DATA, words=["cluster.yaml:2:9: ", "two domains"])
+    apply(
+        f"settings: {{balance: pack}}\n{rule}", status=Status.BAD_DATA, expected=["cluster.yaml:2:9: ", "two domains"]
+    )
     assert "balance=rules" in cluster.ctl("cluster", "set").stdout
-    apply(wanted, words=["done; the cluster is at revision"])
-    apply(wanted, words=["nothing to change"])
-    apply(was, status=Status.CONSTRAINT, words=["was changed since this was exported"])
-    apply("pools:", status=Status.NEEDS_FORCE, words=["pool vms", "--yes"])
-    apply(was.replace("revision:", "#"), words=["done"])
+    apply(wanted, expected=["done; the cluster is at revision"])
+    apply(wanted, expected=["nothing to change"])
+    apply(was, status=Status.CONSTRAINT, expected=["was changed since this was exported"])
+    apply("pools:", status=Status.NEEDS_FORCE, expected=["pool vms", "--yes"])
+    apply(was.replace("revision:", "#"), expected=["done"])
     assert "balance=rules" in cluster.ctl("cluster", "set").stdout
 
 
@@ -233,15 +235,15 @@ def test_failover_plan_works_offline_from_saved_state(cluster, config, guest):
     file = ["--state", "/run/state.json", "--socket", "/nowhere"]
     new = config("planned", cluster.guest_config("planned", "10.80.0.92", disk=False))
 
-    def are_alike(question):
+    def are_alike(query):
         cluster.put_file("hostA", "/run/state.json", cluster.ctl("cluster", "export", "--state").stdout)
-        asked = cluster.ctl(*question, check=False, host="hostA")
-        offline = cluster.ctl(*question, *file, check=False, host="hostA")
-        print(asked, offline)
-        return (offline.returncode, offline.stdout) == (asked.returncode, asked.stdout)
+        result = cluster.ctl(*query, check=False, host="hostA")
+        offline = cluster.ctl(*query, *file, check=False, host="hostA")
+        print(result, offline)
+        return (offline.returncode, offline.stdout) == (result.returncode, result.stdout)
 
-    for question in (["plan", "start", guest], ["plan", "drain", "hostA"], ["plan", "balance"], ["plan", "start", new]):
-        wait_until(f"'{' '.join(question)}' has one answer", lambda asked=question: are_alike(asked), 30)
+    for query in (["plan", "start", guest], ["plan", "drain", "hostA"], ["plan", "balance"], ["plan", "start", new]):
+        wait_until(f"'{' '.join(query)}' has one answer", lambda result=query: are_alike(result), 30)
     refused(cluster, Status.BAD_DATA, ["/run/planned.cfg:1:"], "plan", "drain", "hostA", "--state", new, host="hostA")
 
 
@@ -331,7 +333,7 @@ ODD = "/run/" + "x" * 150 + "/it's \"one\", ü=日本 $(reboot);`x`|&"
 
 
 def test_paths_with_special_characters_work(cluster, guest):
-    """Kernels, disks and discs whose paths have spaces, quotes, commas, UTF-8 and 200 characters."""
+    """Kernels, disks and CD-ROMs whose paths have spaces, quotes, commas, UTF-8 and 200 characters."""
     kernel, ramdisk = cluster.lab.guest_files()
     cluster.lab.exec("hostA", ["mkdir", "-p", ODD])
     for name, source in (

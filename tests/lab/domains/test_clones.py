@@ -21,7 +21,7 @@ def template(cluster):
 
 
 def image(cluster, name):
-    """What qemu-img finds in the pool's own folder: nothing of the image below is opened."""
+    """What qemu-img finds in the pool's own directory: nothing of the image below is opened."""
     path = cluster.lab.store_path(f"{name}.qcow2")
     return json.loads(subprocess.check_output(["qemu-img", "info", "-U", "--output=json", path]))
 
@@ -35,9 +35,9 @@ def gone(cluster, *names):
 
 def test_one_command_creates_six_linked_clones(cluster, template):
     names = [f"web{i}" for i in range(1, 7)]
-    said = cluster.ctl("clone", template, "web[1-6]", "--set", "memory=48").stdout
+    output = cluster.ctl("clone", template, "web[1-6]", "--set", "memory=48").stdout
     domains = [cluster.domain(name) for name in names]
-    assert [f"{d['name']} is on {d['host']}" for d in domains] == said.split("\n")[:-1]
+    assert [f"{d['name']} is on {d['host']}" for d in domains] == output.split("\n")[:-1]
     assert all(d["state"] == "running" and int(d["spec"]["memory_bytes"]) == 48 << 20 for d in domains)
     assert {d["host"] for d in domains} == set(cluster.lab.hosts)
     assert len({d["spec"]["nics"][0]["mac"] for d in domains}) == 6
@@ -107,7 +107,7 @@ def test_full_clone_can_be_cancelled_midway(cluster):
 
 
 def test_full_clones_require_free_space(cluster):
-    """Nothing is written: a raw volume takes its room as its guest writes."""
+    """Nothing is written: a raw volume takes its space as its guest writes."""
     reports = lambda: [host for host in cluster.json("pool", "list")[0]["hosts"] if host["ok"]]  # noqa: E731
     wait_until("the hosts know the pool", lambda: len(reports()) == 3, 30)
     free_mib = min(int(host["free_bytes"]) for host in reports()) >> 20

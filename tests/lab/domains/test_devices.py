@@ -15,7 +15,7 @@ SYSFS = """
 set -e
 mkdir /run/dev; mount -t tmpfs dev /run/dev; cp -ax /dev/. /run/dev; mount --bind /dev/shm /run/dev/shm
 mount --rbind /run/dev /dev; mount -t tmpfs bus /sys/bus
-put() { folder=$1; shift; mkdir -p $folder; for file; do echo ${file#*=} > $folder/${file%=*}; done; }
+put() { directory=$1; shift; mkdir -p $directory; for file; do echo ${file#*=} > $directory/${file%=*}; done; }
 put /dev/bus/usb/001 004=
 put /dev/vfio 7=
 put /sys/bus/pci/drivers/vfio-pci unbind=
@@ -33,8 +33,8 @@ def sh(cluster, host, line):
     return cluster.lab.exec(host, ["sh", "-c", line]).stdout.strip()
 
 
-def refused(cluster, *words):
-    done = cluster.ctl(*words, check=False)
+def refused(cluster, *args):
+    done = cluster.ctl(*args, check=False)
     assert done.returncode not in (0, 64), done
     return done.stderr
 
@@ -70,22 +70,22 @@ def test_domain_is_placed_on_host_with_free_passthrough_device(cluster):
     assert_refused(cluster.ctl("device", "delete", "dongle", check=False), Status.CONSTRAINT, "'one'", "usbdev-detach")
 
     assert cluster.lab.observer.wait_tick("10.80.0.60", since=0, timeout=60)  # it has a power button now
-    said = cluster.ctl("host", "drain", "hostB").stderr
-    assert "one will be shut down on hostB and started on hostA" in said
+    output = cluster.ctl("host", "drain", "hostB").stderr
+    assert "one will be shut down on hostB and started on hostA" in output
     cluster.wait_state("one", "running", host="hostA")
     wait_given_back(cluster, "hostB")
     assert sh(cluster, "hostB", "stat -c %u /dev/bus/usb/001/004") == "0"
     cluster.ctl("host", "return", "hostB")
 
-    said = create(cluster, "two", "usbdev = [ 'dongle' ]", "--host", "hostA", check=False).stderr
-    assert "no free device 'dongle': domain 'one' has one" in said
+    output = create(cluster, "two", "usbdev = [ 'dongle' ]", "--host", "hostA", check=False).stderr
+    assert "no free device 'dongle': domain 'one' has one" in output
     cluster.ctl("destroy", "one")
     cluster.ctl("undefine", "one")
 
 
 def test_failed_start_releases_passthrough_device(cluster):
-    said = create(cluster, "gamer", "pci = [ '03:00.0' ]", "--host", "hostA", check=False).stderr
-    assert "vfio-pci does not accept 0000:03:00.0" in said
+    output = create(cluster, "gamer", "pci = [ '03:00.0' ]", "--host", "hostA", check=False).stderr
+    assert "vfio-pci does not accept 0000:03:00.0" in output
     wait_given_back(cluster, "hostA")
     assert sh(cluster, "hostA", "cd /sys/bus/pci/devices/*; cat driver_override reset") == "1"
     assert "is one of hostA" in refused(cluster, "start", "gamer", "--host", "hostB")

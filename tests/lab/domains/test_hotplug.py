@@ -1,4 +1,4 @@
-"""Adds and removes memory, vCPUs, disks, network cards and CD-ROM images of running domains, which have to keep them
+"""Adds and removes memory, vCPUs, disks, NICs and CD-ROM images of running domains, which have to keep them
 on every host."""
 
 import itertools
@@ -27,9 +27,9 @@ def guest(cluster):
     return "changeling"
 
 
-def refused(cluster, *words):
+def refused(cluster, *args):
     """The text of a refusal."""
-    done = cluster.ctl(*words, check=False)
+    done = cluster.ctl(*args, check=False)
     assert done.returncode not in (0, 64), done
     return done.stderr
 
@@ -37,11 +37,11 @@ def refused(cluster, *words):
 def has(cluster, guest, command, expect):
     """What the guest itself says. The mark tells the answer from the echo, and from what the console remembers."""
 
-    def said():
+    def has_output():
         mark = f"mark{next(marks)}"
         return expect in cluster.console(guest, f"echo {mark[:2]}''{mark[2:]} `{command} 2>&1`", mark + " ")
 
-    wait_until(f"'{command}' says '{expect}'", said, 30)
+    wait_until(f"'{command}' says '{expect}'", has_output, 30)
 
 
 def test_hotplugged_devices_persist_across_hosts(cluster, guest):
@@ -125,7 +125,7 @@ def test_host_local_iso_is_ejected_on_other_host(cluster, guest):
         lambda: next(disk for disk in cluster.domain(guest)["spec"]["disks"] if disk["vdev"] == "xvdd")["empty"],
         20,
     )
-    assert any(event["kind"] == "disc-lost" for event in cluster.events())
+    assert any(event["kind"] == "cdrom-lost" for event in cluster.events())
 
 
 def test_deleted_iso_does_not_block_migration(cluster, guest):
@@ -139,9 +139,9 @@ def test_deleted_iso_does_not_block_migration(cluster, guest):
     wait_until("every host has the pool again", lambda: "ok on 3" in cluster.ctl("pool", "list").stdout, 60)
     cluster.ctl("migrate", guest, next(host for host in ("hostA", "hostB") if host != home))
     wait_until(
-        "the cluster has forgotten the disc",
+        "the cluster has forgotten the CD-ROM",
         lambda: next(disk for disk in cluster.domain(guest)["spec"]["disks"] if disk["vdev"] == "xvdd")["empty"],
         20,
     )
-    assert any("vms/disc" in event["text"] for event in cluster.events("disc-lost"))
+    assert any("vms/disc" in event["text"] for event in cluster.events("cdrom-lost"))
     assert cluster.lab.observer.wait_tick(cluster.guests[guest], since=time.monotonic(), timeout=60)

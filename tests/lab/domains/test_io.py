@@ -1,4 +1,5 @@
-"""Queues, I/O threads, limits and shared folders, as a Linux guest sees them (docs/admin/performance.md, shares.md)."""
+"""Queues, I/O threads, limits and shared directories, as a Linux guest sees them (docs/admin/performance.md,
+shares.md)."""
 
 import itertools
 import re
@@ -17,14 +18,14 @@ addresses = (f"10.80.0.{number}" for number in itertools.count(51))
 
 @pytest.fixture(scope="module")
 def cluster():
-    """Only hostA has I/O threads, and shares folders."""
+    """Only hostA has I/O threads, and shares directories."""
     with make_lab("io", hosts=2) as lab:
         cluster = Cluster(lab)
         cluster.create_all()
         cluster.initrd = write_initramfs(lab.build, lab.build / "tests" / "lab" / "io.initrd")
         lab.exec("hostA", ["mkdir", "-p", "-m", "700", SHARES, "/var/lib/gantry/own"])
         lab.exec("hostA", ["mkdir", f"{SHARES}/data", f"{SHARES}/docs"])
-        configure_host(cluster, "hostA", f"share_folders: [{SHARES}]")
+        configure_host(cluster, "hostA", f"share_directories: [{SHARES}]")
         configure_host(cluster, "hostB", 'io_threads: "off"')
         yield cluster
 
@@ -34,8 +35,8 @@ def add_guest(cluster, name, *more, **config):
     return cluster.add_guest(name, "hostA", next(addresses), mb=4, rate=1, more=more, **config)
 
 
-def refusal(cluster, *words):
-    done = cluster.ctl(*words, check=False)
+def refusal(cluster, *args):
+    done = cluster.ctl(*args, check=False)
     assert done.returncode not in (0, 64), done
     return done.stderr + done.stdout
 
@@ -98,7 +99,7 @@ def test_busy_guest_with_iothreads_supports_hotplug_snapshot_and_save(cluster):
         assert threads(cluster, "busy") == {"xvda", "xvdb"} and is_limited(cluster, "busy", 20, "/dev/vdb")
         cluster.ctl("block-detach", "busy", "xvdb")
     cluster.ctl("network-attach", "busy", "mac=00:16:3e:77:00:01")
-    wait_until("the card has queues", lambda: "rx-1" in shell(cluster, "busy", "ls /sys/class/net/eth1/queues"), 30)
+    wait_until("the NIC has queues", lambda: "rx-1" in shell(cluster, "busy", "ls /sys/class/net/eth1/queues"), 30)
     cluster.ctl("vol", "resize", "vms/busy", "+16M")
     cluster.ctl("snapshot", "create", "busy", "one", "--memory")
     cluster.ctl("snapshot", "revert", "busy", "one", "--force")
@@ -145,7 +146,7 @@ def test_local_raw_files_use_io_uring(cluster, tmp_path):
     assert load(cluster, "aio", "write 4096 4 200 /dev/vda /dev/vdb")[0] > 0
     remove(cluster, "aio")
     if not engines:
-        pytest.fail("this machine has no io_uring for its temporary folder, so QEMU uses threads for all files")
+        pytest.fail("this machine has no io_uring for its temporary directory, so QEMU uses threads for all files")
     assert engines == {"xvda": "io_uring", "xvdb": "io_uring"}
 
 
@@ -174,7 +175,7 @@ def test_discards_and_zeroes_free_space_in_the_file(cluster, tmp_path, volume_fo
     remove(cluster, name)
 
 
-# ---- shared folders
+# ---- shared directories
 
 
 def test_virtiofs_share_works_and_blocks_migration(cluster):
@@ -189,7 +190,7 @@ def test_virtiofs_share_works_and_blocks_migration(cluster):
 
     assert "virtiofs" in refusal(cluster, "migrate", "files", "hostB", "--dry-run")
     assert "virtiofs" in refusal(cluster, "save", "files")
-    assert "shares folders" in cluster.ctl("host", "drain", "hostA", "--dry-run").stderr
+    assert "shares directories" in cluster.ctl("host", "drain", "hostA", "--dry-run").stderr
     assert has_virtiofsd(cluster)
     remove(cluster, "files")
     wait_until("virtiofsd has ended", lambda: not has_virtiofsd(cluster), 30)
@@ -221,8 +222,8 @@ def test_virtiofs_share_outside_allowed_paths_is_rejected(cluster):
         return text
 
     cluster.lab.exec("hostA", ["ln", "-s", "/etc", f"{SHARES}/data/link"])
-    assert "cannot be migrated" in (text := start("/etc")) and "share_folders" in text
-    assert "share_folders" in start(f"{SHARES}/data", "hostB")
+    assert "cannot be migrated" in (text := start("/etc")) and "share_directories" in text
+    assert "share_directories" in start(f"{SHARES}/data", "hostB")
     assert "without '.', '..'" in start(f"{SHARES}/../agent")
     assert "symbolic link" in start(f"{SHARES}/data/link/gantry")
     cluster.lab.exec("hostA", ["chmod", "755", SHARES])

@@ -81,7 +81,7 @@ def test_sysrq_nmi_keys_and_dumps_work_on_running_domain(cluster, guest):
 
 
 @contextlib.contextmanager
-def typed(cluster, guest, word):
+def typed(cluster, guest, line):
     """The console stays open meanwhile: clusterctl leaves it a second after the end of its input, and what has not
     arrived by then is lost."""
     console = cluster.lab.spawn(
@@ -92,7 +92,7 @@ def typed(cluster, guest, word):
         text=True,
     )
     try:
-        console.stdin.write(word + "\n")
+        console.stdin.write(line + "\n")
         console.stdin.flush()
         yield
     finally:
@@ -101,10 +101,10 @@ def typed(cluster, guest, word):
 
 
 def test_guest_initiated_reboot_is_logged_as_event(cluster, guest):
-    told, old, since = cluster.events()[-1]["id"], boots(cluster, guest, 0)[-1], time.monotonic()
+    last_event, old, since = cluster.events()[-1]["id"], boots(cluster, guest, 0)[-1], time.monotonic()
     with typed(cluster, guest, "reboot"):
         wait_boot(cluster, guest, old, since)
-    news = [e["text"] for e in cluster.events() if int(e["id"]) > int(told) and e["subject"] == f"domain {guest}"]
+    news = [e["text"] for e in cluster.events() if int(e["id"]) > int(last_event) and e["subject"] == f"domain {guest}"]
     assert news == [f"{guest}: its guest restarted itself (on {HOME})"]
 
 
@@ -123,15 +123,15 @@ class Viewer:
             text=True,
         )
 
-    def say(self, word):
+    def send_command(self, line):
         try:
-            self.eye.stdin.write(word + "\n")
+            self.eye.stdin.write(line + "\n")
             self.eye.stdin.flush()
         except BrokenPipeError:
             raise AssertionError(f"the viewer has ended: {self.eye.stderr.read()}; {self.door.stderr.read()}") from None
 
     def picture(self):
-        self.say("picture")
+        self.send_command("picture")
         width, height, pixels = self.eye.stdout.readline().split()
         return int(width), int(height), zlib.decompress(bytes.fromhex(pixels))
 
@@ -159,11 +159,11 @@ def test_console_and_vnc_sessions_survive_migration_and_failover(cluster, guest)
     )
     viewer = Viewer(cluster, AWAY, guest, "sesame")
     first = wait_until("there is a picture", lambda: (lambda p: p if any(p[2]) else None)(viewer.picture()), 60)
-    viewer.say("forget")
+    viewer.send_command("forget")
     cluster.ctl("migrate", guest, "hostC")
     wait_until("the same picture comes from the new host", lambda: viewer.shows(first), 60)
     assert console_talk(watcher, "echo still-$((40 + 2))", "still-42", 30, again=60) == "still-42"
-    viewer.say("forget")
+    viewer.send_command("forget")
     cluster.lab.kill("hostC")
     killed = time.monotonic()
     wait_until("it boots elsewhere, before the eyes of the viewer", lambda: viewer.shows(first), 90)
@@ -191,8 +191,8 @@ def test_edit_stays_pending_until_restart_and_crash_dumps_core(cluster, guest):
     wait_until("it runs again", lambda: cluster.domain(guest)["state"] == "running", 60)
     domain = cluster.domain(guest)
     assert domain["spec"]["memory_bytes"] == 144 << 20 and not domain["pending"] and domain["generation"] > 1
-    told = next(event["text"] for event in reversed(cluster.events()) if "panicked" in event["text"])
-    core = told.split("its memory is in ")[1].split(" on ")[0]
+    last_event = next(event["text"] for event in reversed(cluster.events()) if "panicked" in event["text"])
+    core = last_event.split("its memory is in ")[1].split(" on ")[0]
     assert cluster.lab.exec(HOME, ["head", "-c", "4", core], text=False).stdout == b"\x7fELF"
 
     # Now it is kept.
@@ -270,8 +270,8 @@ def test_rolling_maintenance_keeps_guest_tcp_connection(cluster, guest):
         assert talk.stdout.readline() == "connected\n"
         done = cluster.ctl("cluster", "roll", "--reason", "new firmware", host=AWAY, timeout=180)
         over = time.monotonic()
-        answers = (line.split() for line in iter(talk.stdout.readline, ""))
-        assert any(int(n) > 10 and float(at) > over for n, at in answers), "the connection did not last"
+        replies = (line.split() for line in iter(talk.stdout.readline, ""))
+        assert any(int(n) > 10 and float(at) > over for n, at in replies), "the connection did not last"
         talk.terminate()
     cluster.ctl("cluster", "set", "migration-bandwidth=0")
     assert "3 hosts are maintained" in done.stdout and f"{HOME} (2 of 3): draining 0 of 1" in done.stderr, done

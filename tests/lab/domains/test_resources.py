@@ -20,14 +20,14 @@ def guest(cluster):
 def allowed(cluster, guest):
     """The processors on which the vCPU's thread may run, by the kernel's own word."""
     domain = cluster.domain(guest)
-    look = (
+    script = (
         "import os, sys\n"
         "for tid in os.listdir(f'/proc/{sys.argv[1]}/task'):\n"
         "    if open(f'/proc/{sys.argv[1]}/task/{tid}/comm').read().startswith('CPU 0/'):\n"
         "        print(*sorted(os.sched_getaffinity(int(tid))))\n"
     )
     return cluster.lab.exec(
-        domain["host"], ["python3", "-c", look, str(domain.get("report", {}).get("pid"))], check=False
+        domain["host"], ["python3", "-c", script, str(domain.get("report", {}).get("pid"))], check=False
     ).stdout.strip()
 
 

@@ -126,8 +126,8 @@ def test_guest_survives_agent_crash_during_restore(cluster, guest, point):
 def test_host_failure_during_save_leaves_no_partial_image(cluster, guest):
     home = cluster.domain(guest)["host"]
     cluster.put_file(home, FAULT, "save.copy=pause\n")
-    asker = next(host for host in cluster.lab.hosts if host != home)
-    save = cluster.start_ctl("save", guest, host=asker)
+    client_host = next(host for host in cluster.lab.hosts if host != home)
+    save = cluster.start_ctl("save", guest, host=client_host)
     wait_until(
         "the copy has begun", lambda: cluster.lab.exec(home, ["test", "-e", FAULT], check=False).returncode != 0, 60
     )

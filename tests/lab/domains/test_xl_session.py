@@ -26,9 +26,9 @@ def config(cluster):
     return "/run/own.cfg"
 
 
-def refused(cluster, status, words, *command):
+def refused(cluster, status, expected, *command):
     done = cluster.ctl(*command, check=False, host=HERE)
-    assert done.returncode == status and words in done.stderr, done
+    assert done.returncode == status and expected in done.stderr, done
 
 
 def test_create_restarts_existing_domain_with_updated_config(cluster, config):
@@ -61,9 +61,9 @@ def own(cluster, config):
 
 
 def test_unwritable_output_file_does_not_crash_agent(cluster, own):
-    """The agent once ended whenever it was to clean up in a folder that is not there."""
+    """The agent once ended whenever it was to clean up in a directory that is not there."""
     starts = agent_starts(cluster, HERE)
-    why = f"on {HERE}, where the folder /nowhere cannot be used"
+    why = f"on {HERE}, where the directory /nowhere cannot be used"
     refused(cluster, Status.FAILED, why, "save", "own", "/nowhere/own.save")
     wait_until("the image is forgotten", lambda: "/nowhere" not in cluster.ctl("image", "list", host=HERE).stdout, 20)
     assert agent_starts(cluster, HERE) == starts and cluster.domain("own", HERE)["state"] == "running"
@@ -82,18 +82,18 @@ def test_start_waits_for_free_space_in_pool(cluster):
     cluster.lab.exec(HERE, ["dd", "if=/dev/zero", "of=/run/small/filler", "bs=4096"], check=False)
     start = cluster.start_ctl("create", "/run/small.cfg", "--host", HERE, host=HERE)
     wait_until(
-        "it waits", lambda: "it starts when there is room" in (cluster.domain("small") or {}).get("reason", ""), 30
+        "it waits", lambda: "it starts when there is capacity" in (cluster.domain("small") or {}).get("reason", ""), 30
     )
     cluster.lab.exec(HERE, ["rm", "/run/small/filler"])
     out, err = start.communicate(timeout=90)
     assert start.returncode == 0 and "pool 'small' is full" in err and f"running on {HERE}" in out, (out, err)
-    for words in (
+    for expected in (
         ["destroy", "small"],
         ["undefine", "small"],
         ["vol", "delete", "small/v"],
         ["pool", "delete", "small"],
     ):
-        cluster.ctl(*words)
+        cluster.ctl(*expected)
 
 
 def test_mounted_disk_is_not_detached(cluster):
@@ -124,8 +124,8 @@ def test_shutdown_all_stops_every_domain(cluster, own):
         and cluster.domain("own")["state"] == "running"
     ), done
     cluster.ctl("start", "mounts", "--host", "hostA")
-    said = cluster.ctl("shutdown", "-a", "--no-wait", "-o", "json", host="hostA").stdout
-    assert json.loads(said)["task_id"], said
+    output = cluster.ctl("shutdown", "-a", "--no-wait", "-o", "json", host="hostA").stdout
+    assert json.loads(output)["task_id"], output
 
 
 def test_xl_config_gets_hints_about_differences_from_xen(cluster):
@@ -181,6 +181,6 @@ def test_machine_readable_output_matches_man_page(cluster):
         (at_once, "mem-set mounts 110 --no-wait"),
         (waited, "destroy mounts"),
     ):
-        said = json.loads(cluster.ctl(*command.split(), "-o", "json", host="hostC").stdout)
-        assert keys <= set(said), (command, said)
-        assert "task" not in said or said["task"]["state"] == "done", said
+        output = json.loads(cluster.ctl(*command.split(), "-o", "json", host="hostC").stdout)
+        assert keys <= set(output), (command, output)
+        assert "task" not in output or output["task"]["state"] == "done", output

@@ -28,10 +28,10 @@ def linux(n, options="", **more):
     )
 
 
-def console_of(box, n, word="READY"):
+def console_of(box, n, expected="READY"):
     c = Poke(box, "test")
     c.send({"console_open": {"domain": f"dom{n}", "history_bytes": 65536}})
-    wait_until(word, lambda: word in c.console, 40)
+    wait_until(expected, lambda: expected in c.console, 40)
     return c
 
 
@@ -143,7 +143,7 @@ def test_enospc_pauses_guest_until_space_is_freed(box, poke):
     console_of(box, 1, "DISK ok").close()
     box.run("dd", "if=/dev/zero", "of=/run/small/filler", "bs=4096", check=False, stderr=subprocess.DEVNULL)
     paused = poke.wait_domain(uuid_of(1), "paused")
-    assert paused["reason"].startswith("pool 'small' is full, and volume 'small/v1' (xvda) needs room"), paused
+    assert paused["reason"].startswith("pool 'small' is full, and volume 'small/v1' (xvda) needs space"), paused
     seen = len(poke.reports)
     wait_until("a try", lambda: box.log().count("paused, now starting") >= 2)
     time.sleep(0.5)

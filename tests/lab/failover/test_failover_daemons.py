@@ -164,8 +164,8 @@ def test_brief_corosync_stall_causes_no_failover(cluster, nobody_is_fenced):
         cluster.lab.service(host, "cont", "corosync")
         print(f"{host} stalled for {seconds} s: ring {before}, now {rings(cluster)}")
         time.sleep(1)
-    said = migration.communicate(timeout=120)
-    assert migration.returncode == 0, said
+    output = migration.communicate(timeout=120)
+    assert migration.returncode == 0, output
     watch.check(on={"web2": "hostC"})
 
 

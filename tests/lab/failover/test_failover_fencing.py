@@ -6,7 +6,7 @@ import time
 import pytest
 
 from conftest import make_lab
-from lab.support.failover import Watch, at_home, confirm_dead, look, make_cluster, power, qemus, whole_again
+from lab.support.failover import Watch, at_home, confirm_dead, query_domain, make_cluster, power, qemus, whole_again
 from labkit.cluster import STORE, wait_until
 from labkit.layout import host_address
 
@@ -31,7 +31,7 @@ def homes(cluster):
 def not_started(cluster, watch, deadline):
     """Until then the lost domain stays where it was; an answer that comes later says nothing."""
     while True:
-        domain = look(cluster, "web2", "hostA")
+        domain = query_domain(cluster, "web2", "hostA")
         if time.monotonic() >= deadline:
             return
         assert domain["starts"] == watch.before["web2"]["starts"] and domain["host"] == LOST, "started unfenced"

@@ -5,7 +5,7 @@ import time
 import pytest
 
 from conftest import make_lab
-from lab.support.failover import Watch, at_home, look, make_cluster, power, qemus, whole_again
+from lab.support.failover import Watch, at_home, query_domain, make_cluster, power, qemus, whole_again
 from labkit.cluster import wait_until
 from labkit.layout import host_address
 from test_two_hosts import DEVICE, Device
@@ -81,7 +81,7 @@ def test_even_split_without_qdevice_starts_nothing(cluster):
     for guest in HOMES:
         for host in ("hostA", "hostC"):
             assert (
-                look(cluster, guest, host)["starts"] == watch.before[guest]["starts"]
+                query_domain(cluster, guest, host)["starts"] == watch.before[guest]["starts"]
             ), f"{guest} was started without a quorum"
     part(cluster, "del")
     watch.check(started=dict.fromkeys(HOMES, 1))
@@ -100,7 +100,7 @@ def test_failover_survives_power_loss_of_its_destination(cluster, device):
     cluster.lab.kill("hostD")
 
     def placed():
-        domain = look(cluster, "web4", "hostB")
+        domain = query_domain(cluster, "web4", "hostB")
         return domain["host"] if domain and domain.get("host", "") not in ("", "hostD") else None
 
     new = wait_until("web4 has a new owner", placed, 60, interval=0.02)

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from conftest import make_lab
-from lab.support.failover import Watch, at_home, look, make_cluster, move, power, quorate_host, whole_again
+from lab.support.failover import Watch, at_home, query_domain, make_cluster, move, power, quorate_host, whole_again
 from labkit.cluster import STORE, wait_until
 from labkit.codes import Reason, Status, assert_refused, reason_codes
 
@@ -119,8 +119,8 @@ def test_ha_start_order_waits_for_readiness(cluster):
 
 
 def test_preemptible_domain_is_stopped_for_higher_priority_and_restarts_later(cluster):
-    """Room for one on what is left: the one of the higher priority has it; the other one runs again when there is
-    room."""
+    """Capacity for one on what is left: the one of the higher priority has it; the other one runs again when there is
+    capacity."""
     before = {host: settings(cluster, host, memory_mib=200) for host in ("hostA", "hostB")}
     wait_until(
         "their memory is known",
@@ -131,14 +131,15 @@ def test_preemptible_domain_is_stopped_for_higher_priority_and_restarts_later(cl
     ctl(cluster, "ha", "set", "web3", "--priority", "200")
     watch = begin(cluster)
     try:
-        said = ctl(cluster, "whatif", "fail", "hostC", "-o", "json", check=False)
-        plan = json.loads(said.stdout)
-        assert said.returncode == Status.CONSTRAINT, "for scripts"
+        output = ctl(cluster, "whatif", "fail", "hostC", "-o", "json", check=False)
+        plan = json.loads(output.stdout)
+        assert output.returncode == Status.CONSTRAINT, "for scripts"
         assert {move["domain"]: move.get("to", "") for move in plan["moves"]} == {"web3": "hostA", "web1": ""}
         cluster.lab.kill("hostC")
 
         def is_so(guest, **fields):
-            return fields.items() <= (look(cluster, guest) or {}).items()  # nobody is in the quorum just after the kill
+            # nobody is in the quorum just after the kill
+            return fields.items() <= (query_domain(cluster, guest) or {}).items()
 
         wait_until("web3 has web1's place", lambda: is_so("web3", host="hostA", state="running"), 60)
         wait_until("web1 waits", lambda: is_so("web1", state="waiting"), 30)
@@ -159,7 +160,7 @@ def test_host_failure_pauses_rolling_maintenance_and_fails_over(cluster):
         roll = pool.submit(cluster.ctl, "cluster", "roll", "--hosts", "hostA,hostB", host="hostB", check=False)
         wait_until("hostA is empty", lambda: cluster.host("hostA", "hostB")["mode"] == "maintenance", 60)
         watch = Watch(cluster)
-        lost = [guest for guest in HOMES if look(cluster, guest, "hostB")["host"] == "hostC"]
+        lost = [guest for guest in HOMES if query_domain(cluster, guest, "hostB")["host"] == "hostC"]
         assert "web3" in lost
         cluster.lab.kill("hostC")
         watch.check(started=dict.fromkeys(lost, 1), not_on=["hostA", "hostC"], seen_from="hostB")
@@ -179,7 +180,9 @@ def test_disarmed_ha_does_no_failover(cluster):
     cluster.lab.kill("hostC")
     wait_until("hostC is known to be lost", lambda: cluster.host("hostC", "hostA")["state"] == "lost", 60)
     time.sleep(4)
-    assert cluster.host("hostC", "hostA")["state"] == "lost" and look(cluster, "web3", "hostA")["host"] == "hostC"
+    assert (
+        cluster.host("hostC", "hostA")["state"] == "lost" and query_domain(cluster, "web3", "hostA")["host"] == "hostC"
+    )
     assert "DISARMED" in cluster.ctl("cluster", "status", host="hostA").stdout
     cluster.ctl("ha", "arm", host="hostA")
     watch.check(started={"web3": 1}, not_on=["hostC"], seen_from="hostA")
@@ -269,7 +272,9 @@ def test_domain_that_keeps_crashing_hosts_is_quarantined(cluster):
         wait_until(f"{victim} is dead", lambda: cluster.host(victim, other)["state"] == "dead", 60)
         cluster.switch_on(victim)
     domain = wait_until(
-        "it is given up", lambda: (lambda d: d if d and d["state"] == "failed" else None)(look(cluster, "web3")), 30
+        "it is given up",
+        lambda: (lambda d: d if d and d["state"] == "failed" else None)(query_domain(cluster, "web3")),
+        30,
     )
     assert domain["quarantined"], domain
     assert Reason.QUARANTINED in reason_codes(domain) and "start web3" in domain["reason"]

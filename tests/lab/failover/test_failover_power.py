@@ -5,7 +5,7 @@ import time
 import pytest
 
 from conftest import make_lab
-from lab.support.failover import Watch, at_home, leader, look, make_cluster, move, power, whole_again
+from lab.support.failover import Watch, at_home, leader, query_domain, make_cluster, move, power, whole_again
 from labkit.cluster import wait_until
 from labkit.codes import Status
 from labkit.layout import host_address
@@ -62,14 +62,16 @@ def test_two_of_three_lose_power_and_nothing_starts_without_quorum(cluster):
     while time.monotonic() < deadline:
         for guest in HOMES:
             assert (
-                look(cluster, guest, "hostC")["starts"] == watch.before[guest]["starts"]
+                query_domain(cluster, guest, "hostC")["starts"] == watch.before[guest]["starts"]
             ), f"{guest} was started without a quorum"
         time.sleep(1)
     cluster.lab.power("fail on")  # else the leader would have its confirmation once hostA has had time to boot
     cluster.lab.on("hostB")
     watch.check_guest("web2", (1,), seen_from="hostC")
     watch.check_guest("web3", (0,), seen_from="hostC")
-    assert look(cluster, "web1", "hostC")["starts"] == watch.before["web1"]["starts"], "nobody has confirmed hostA dead"
+    assert (
+        query_domain(cluster, "web1", "hostC")["starts"] == watch.before["web1"]["starts"]
+    ), "nobody has confirmed hostA dead"
     cluster.lab.power("fail off")
     cluster.lab.on("hostA")
     watch.check(started={"web1": 1, "web2": 1}, seen_from="hostC")
@@ -110,11 +112,11 @@ def test_last_host_is_recovered_manually_after_permanent_quorum_loss(cluster):
     watch = Watch(cluster)
     cluster.lab.kill("hostB", "hostC")
     wait_until("hostA misses them", lambda: "hostB, hostC are missing" in state(cluster, "hostA"), 30)
-    asked = cluster.ctl("cluster", "recover", host="hostA", check=False)
+    result = cluster.ctl("cluster", "recover", host="hostA", check=False)
     assert (
-        asked.returncode == Status.NEEDS_FORCE
-        and "clusterctl cluster recover hostB hostC --yes" in asked.stderr
-        and "may be lost" in asked.stdout
+        result.returncode == Status.NEEDS_FORCE
+        and "clusterctl cluster recover hostB hostC --yes" in result.stderr
+        and "may be lost" in result.stdout
     )
     cluster.ctl("cluster", "recover", "hostB", "hostC", "--yes", host="hostA")
     for guest in ("web2", "web3"):
@@ -155,4 +157,4 @@ def test_last_host_is_recovered_manually_after_permanent_quorum_loss(cluster):
         cluster.lab.service("hostB", "start", service)
     assert joins.wait(90) == 0
     cluster.wait_synced(2)
-    assert {guest: look(cluster, guest, "hostB")["host"] for guest in HOMES} == dict.fromkeys(HOMES, "hostA")
+    assert {guest: query_domain(cluster, guest, "hostB")["host"] for guest in HOMES} == dict.fromkeys(HOMES, "hostA")

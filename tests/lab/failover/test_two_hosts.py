@@ -42,8 +42,8 @@ def status(cluster, host):
     return cluster.json("cluster", "status", host=host)
 
 
-def words(cluster, host):
-    return cluster.word_of(host).get("log_state", "")
+def log_state(cluster, host):
+    return cluster.cluster_status(host).get("log_state", "")
 
 
 def voters(cluster, host):
@@ -126,12 +126,12 @@ def test_stopped_clusterd_does_not_get_its_host_fenced(cluster):
     move_to(cluster, "hostB")
     boots = {h["name"]: h["boots"] for h in cluster.lab.status()["hosts"]}
     cluster.lab.service("hostB", "stop", "clusterd")
-    said = wait_until(
+    output = wait_until(
         "hostA says so",
-        lambda: (lambda text: text if "corosync runs there" in text else None)(words(cluster, "hostA")),
+        lambda: (lambda text: text if "corosync runs there" in text else None)(log_state(cluster, "hostA")),
         40,
     )
-    assert "1 of 2 voters is here (hostA); hostB is missing" in said
+    assert "1 of 2 voters is here (hostA); hostB is missing" in output
     time.sleep(2)
     assert power(cluster, "hostB") == "on"
     cluster.lab.service("hostB", "start", "clusterd")
@@ -235,12 +235,14 @@ def test_host_booting_alone_waits_for_administrator(cluster):
     cluster.ctl("pool", "create", "before-dark", "dir:/srv")
     cluster.lab.kill(*cluster.lab.hosts)
     cluster.lab.on("hostB")
-    said = wait_until(
+    output = wait_until(
         "hostB says what it waits for",
-        lambda: (lambda text: text if "just begun" in text else None)(words(cluster, "hostB")),
+        lambda: (lambda text: text if "just begun" in text else None)(log_state(cluster, "hostB")),
         60,
     )
-    assert "1 of 2 voters is here (hostB); hostA is missing" in said and "clusterctl fence confirm hostA --yes" in said
+    assert (
+        "1 of 2 voters is here (hostB); hostA is missing" in output and "clusterctl fence confirm hostA --yes" in output
+    )
     refused = cluster.ctl("pool", "create", "dark", "dir:/srv", host="hostB", check=False)
     assert_refused(refused, Status.NO_QUORUM, "fence confirm hostA")
     time.sleep(15)
@@ -263,12 +265,12 @@ def test_two_node_cluster_blocks_without_fence_confirmation(cluster):
     move_to(cluster, "hostB")
     cluster.lab.power("fail on")
     cluster.lab.kill("hostB")
-    said = wait_until(
+    output = wait_until(
         "hostA says that the fence failed",
-        lambda: (lambda text: text if "could not be confirmed dead" in text else None)(words(cluster, "hostA")),
+        lambda: (lambda text: text if "could not be confirmed dead" in text else None)(log_state(cluster, "hostA")),
         60,
     )
-    assert "hostB" in said and "clusterctl fence confirm hostB --yes" in said
+    assert "hostB" in output and "clusterctl fence confirm hostB --yes" in output
     refused = cluster.ctl("pool", "create", "unproven", "dir:/srv", host="hostA", check=False)
     assert_refused(refused, Status.NO_QUORUM, "could not be confirmed dead")
     time.sleep(12)
@@ -383,12 +385,12 @@ def test_no_partition_continues_without_qdevice_vote(cluster, device):
     found = cluster.ctl("cluster", "verify", host="hostA", check=False).stdout
     assert f"corosync-qnetd on {STORE} does not respond" in found, found
     cluster.lab.kill("hostB")
-    said = wait_until(
+    output = wait_until(
         "hostA says what it waits for",
-        lambda: (lambda text: text if "has not given its vote" in text else None)(words(cluster, "hostA")),
+        lambda: (lambda text: text if "has not given its vote" in text else None)(log_state(cluster, "hostA")),
         60,
     )
-    assert "quorum device" in said and "fence confirm hostB" in said
+    assert "quorum device" in output and "fence confirm hostB" in output
     time.sleep(12)
     assert not voters(cluster, "hostA") and cluster.domain(GUEST, "hostA")["host"] == "hostB"
     began = time.monotonic()

@@ -20,27 +20,27 @@ def image(cluster, name):
     return domain["host"], f"/run/gantry/domains/{domain['spec']['uuid']}/cloud-init.iso"
 
 
-def disc(cluster, name):
-    """The files of the disc that the domain's QEMU has now, and a digest of all its bytes."""
+def read_seed_image(cluster, name):
+    """The files of the CD-ROM that the domain's QEMU has now, and a digest of all its bytes."""
     host, path = image(cluster, name)
     assert cluster.lab.exec(host, ["blkid", "-p", "-s", "LABEL", "-o", "value", path]).stdout.strip() == "cidata"
-    folder = f"/run/disc-{time.monotonic_ns()}"
-    cluster.lab.exec(host, ["xorriso", "-osirrox", "on", "-indev", path, "-extract", "/", folder])
+    directory = f"/run/disc-{time.monotonic_ns()}"
+    cluster.lab.exec(host, ["xorriso", "-osirrox", "on", "-indev", path, "-extract", "/", directory])
     files = {
-        file: cluster.lab.exec(host, ["cat", f"{folder}/{file}"]).stdout
-        for file in cluster.lab.exec(host, ["ls", folder]).stdout.split()
+        file: cluster.lab.exec(host, ["cat", f"{directory}/{file}"]).stdout
+        for file in cluster.lab.exec(host, ["ls", directory]).stdout.split()
     }
     whole = cluster.lab.exec(host, ["cat", path], text=False).stdout
     return files, hashlib.sha256(whole).hexdigest()
 
 
 def instance(cluster, name):
-    return json.loads(disc(cluster, name)[0]["meta-data"])["instance-id"]
+    return json.loads(read_seed_image(cluster, name)[0]["meta-data"])["instance-id"]
 
 
 @pytest.fixture(scope="module")
 def guest(cluster):
-    """A guest of the lab, which looks at no disc."""
+    """A guest of the lab, which looks at no CD-ROM."""
     address = cluster.guests["web1"] = "10.80.0.51"
     cluster.ctl("vol", "create", f"{POOL}/web1", "8M", "--format", "raw", host="hostA")
     cluster.put_file("hostA", "/run/web1.cfg", cluster.guest_config("web1", address, memory=96, mb=8))
@@ -53,7 +53,7 @@ def guest(cluster):
 
 
 def test_cloud_init_drive_follows_domain_across_hosts(cluster, guest):
-    files, digest = disc(cluster, guest)
+    files, digest = read_seed_image(cluster, guest)
     uuid = cluster.domain(guest)["spec"]["uuid"]
     assert json.loads(files["meta-data"]) == {"instance-id": uuid, "local-hostname": "web1", "public-keys": [KEY]}
     assert files["user-data"] == f"#!/bin/sh\n{SECRET}\n"
@@ -61,12 +61,12 @@ def test_cloud_init_drive_follows_domain_across_hosts(cluster, guest):
     began = time.monotonic()
     cluster.ctl("migrate", guest, "hostB")
     assert cluster.lab.observer.wait_tick(cluster.guests[guest], since=began)
-    assert cluster.domain(guest)["host"] == "hostB" and disc(cluster, guest)[1] == digest
+    assert cluster.domain(guest)["host"] == "hostB" and read_seed_image(cluster, guest)[1] == digest
     cluster.ctl("save", guest)
     began = time.monotonic()
     cluster.ctl("restore", guest, "--host", "hostC")
     assert cluster.lab.observer.wait_tick(cluster.guests[guest], since=began)
-    assert disc(cluster, guest)[1] == digest
+    assert read_seed_image(cluster, guest)[1] == digest
 
 
 def test_cloud_init_secrets_are_shown_only_on_request(cluster, guest):
@@ -90,7 +90,7 @@ def test_cloud_init_change_renews_instance_id_at_next_start(cluster, guest):
     assert instance(cluster, guest) == uuid
     cluster.ctl("shutdown", guest)
     cluster.ctl("create", "/run/web1.cfg", host="hostA")  # its file says nothing of cloud-init, and takes nothing away
-    files, _ = disc(cluster, guest)
+    files, _ = read_seed_image(cluster, guest)
     assert json.loads(files["meta-data"])["instance-id"] == f"{uuid}-2" and SECRET in files["user-data"]
     assert json.loads(files["meta-data"])["local-hostname"] == "other"
     cluster.ctl("cloud-init", guest, "--forget")
@@ -102,12 +102,12 @@ def test_cloud_init_change_renews_instance_id_at_next_start(cluster, guest):
     cluster.ctl("clone", guest, "own[1-2]", "--no-start", *own)
     for name, address, hostname in (("own1", "192.0.2.8/24", "w5"), ("own2", "192.0.2.9/24", "w6")):
         shown = cluster.ctl("cloud-init", name, "--show").stdout
-        assert all(word in shown for word in (address, hostname, "192.0.2.1")), shown
+        assert all(expected in shown for expected in (address, hostname, "192.0.2.1")), shown
         cluster.ctl("undefine", name)
     cluster.ctl("clone", guest, "web2")
     cluster.ctl("start", guest)
     assert instance(cluster, guest) == f"{uuid}-2", "what was forgotten is not done again"
-    files, _ = disc(cluster, "web2")
+    files, _ = read_seed_image(cluster, "web2")
     assert json.loads(files["meta-data"]) == {
         "instance-id": cluster.domain("web2")["spec"]["uuid"], "local-hostname": "web2", "public-keys": [KEY]}
     assert "network-config" not in files, "two machines with one address"
@@ -152,7 +152,7 @@ def test_cloud_init_sets_ssh_key_and_hostname_in_debian(cluster, base, tmp_path)
 
 
 def test_debian_gets_its_assigned_address_by_dhcp(cluster, base, tmp_path):
-    """In a network of the cluster: what cloud-init leaves to DHCP is the address that the cluster has for the card."""
+    """In a network of the cluster: what cloud-init leaves to DHCP is the address that the cluster has for the NIC."""
     disk = cloud_guest.overlay(base, base.with_name("asks.qcow2"))
     key = cloud_guest.new_key(tmp_path / "key")
     cluster.ctl("net", "create", "lan", "nat:10.5.0.0/24")
@@ -165,7 +165,7 @@ def test_debian_gets_its_assigned_address_by_dhcp(cluster, base, tmp_path):
 
 
 def test_twenty_debian_clones_get_distinct_identities(cluster, base, tmp_path):
-    """From one image, by one command: all start, each with its own name and address on its disc. Only the first and
+    """From one image, by one command: all start, each with its own name and address on its CD-ROM. Only the first and
     the last boot to the end, because each boot takes the emulator two minutes."""
     key = cloud_guest.new_key(tmp_path / "key")
     names = [f"node{number}" for number in range(1, 21)]
@@ -178,7 +178,7 @@ def test_twenty_debian_clones_get_distinct_identities(cluster, base, tmp_path):
         cluster.ctl("pause", name)
     assert {cluster.domain(name)["host"] for name in names} == set(cluster.lab.hosts)
     for number, name in enumerate(names, 101):
-        files, _ = disc(cluster, name)
+        files, _ = read_seed_image(cluster, name)
         meta = json.loads(files["meta-data"])
         assert (meta["local-hostname"], meta["instance-id"]) == (name, cluster.domain(name)["spec"]["uuid"])
         assert json.loads(files["network-config"])["config"][0]["subnets"][0]["address"] == f"10.80.0.{number}/24"

@@ -59,10 +59,10 @@ def key_of(cluster, name):
 
 def identity(path, key):
     """The public key that a swtpm of this test derives from the state in the store; None if it cannot read that."""
-    with tempfile.TemporaryDirectory() as folder:
-        Path(folder, "tpm2-00.permall").write_bytes(newest(path.read_bytes())[1])
-        Path(folder, "key").write_text(key or "")
-        return identity_in(f"dir={folder}", *(["--key", f"file={folder}/key,mode=aes-256-cbc"] if key else []))
+    with tempfile.TemporaryDirectory() as directory:
+        Path(directory, "tpm2-00.permall").write_bytes(newest(path.read_bytes())[1])
+        Path(directory, "key").write_text(key or "")
+        return identity_in(f"dir={directory}", *(["--key", f"file={directory}/key,mode=aes-256-cbc"] if key else []))
 
 
 def identity_in(state, *options):
@@ -75,12 +75,12 @@ def identity_in(state, *options):
         with its:
             swtpm = subprocess.Popen(argv, pass_fds=[its.fileno()], stderr=subprocess.DEVNULL)
         try:
-            answer = ours.recv(4096)
+            reply = ours.recv(4096)
         except ConnectionResetError:
-            answer = b""
+            reply = b""
         swtpm.kill()
         swtpm.wait()
-    return answer[18:106] if answer[6:10] == bytes(4) else None
+    return reply[18:106] if reply[6:10] == bytes(4) else None
 
 
 def helpers(cluster, host):
@@ -138,8 +138,8 @@ def test_existing_domain_gains_secure_boot_keys_and_tpm(cluster):
     path = store(cluster, "old")
     cluster.ctl("destroy", "old")
     assert [name in path.read_bytes() for name in KEYS] == [True, True, False, False, False, False]
-    asked = cluster.ctl("enroll-keys", "old", check=False)
-    assert asked.returncode != 0 and "BitLocker" in asked.stderr and "--yes" in asked.stderr, asked.stderr
+    result = cluster.ctl("enroll-keys", "old", check=False)
+    assert result.returncode != 0 and "BitLocker" in result.stderr and "--yes" in result.stderr, result.stderr
     assert "BitLocker" in cluster.ctl("enroll-keys", "old", "--yes").stderr
     cluster.ctl("edit", "old", "tpm=1")
     cluster.ctl("start", "old")
@@ -213,7 +213,7 @@ def test_backup_restarts_if_firmware_state_changes_and_restores_via_api(cluster)
     boss = Api(cluster, "hostB", cluster.ctl("token", "create", "boss-t", "--user", "boss").stdout.strip())
     wait_until("it answers", lambda: boss.send("GET", "/api/v1/hosts").stdout.startswith("200"), 30, 1)
     time_ms = boss.get("domains/kept/backups")[0]["backups"][0]["time_ms"]
-    status, task = boss.ask("POST", f"domains/kept/backups/nas/{time_ms}/restore", {"as": "again", "start": True})
+    status, task = boss.request("POST", f"domains/kept/backups/nas/{time_ms}/restore", {"as": "again", "start": True})
     assert status == 202, task
     cluster.ctl("task", "watch", str(task["task"]), timeout=300)
     assert key_of(cluster, "again") == key

@@ -34,11 +34,11 @@ def cluster(tmp_path_factory):
         cluster.put_file("hostA", "/run/win.cfg", CONFIG)
         cluster.ctl("create", "/run/win.cfg", "--host", "hostA", host="hostA")
         assert at_boot(cluster) == "DISK locked"
-        assert ask(cluster, "seal first", "PUT") == "PUT 0"
+        assert run_in_guest(cluster, "seal first", "PUT") == "PUT 0"
         yield cluster
 
 
-def ask(cluster, command, expect, name="win"):
+def run_in_guest(cluster, command, expect, name="win"):
     line = cluster.console(name, command, expect, timeout=BOOT_S, again=BOOT_S)
     return line[line.index(expect) :]
 
@@ -53,13 +53,15 @@ def at_boot(cluster, name="win"):
 
 def now(cluster):
     """Whether the disk opens now, with the values that the TPM has measured at the boot."""
-    ask(cluster, "look > /at-boot; echo LOOKED $?", "LOOKED 0")
+    run_in_guest(cluster, "look > /at-boot; echo LOOKED $?", "LOOKED 0")
     return at_boot(cluster)
 
 
 def test_secure_boot_has_old_and_new_microsoft_keys(cluster):
-    assert ask(cluster, "mokutil --sb-state", "SecureBoot") == "SecureBoot enabled"
-    names = ask(cluster, "echo KEYS $( (mokutil --db; mokutil --kek) | sed -n 's/.*Subject:.*CN=//p')", "KEYS Mic")
+    assert run_in_guest(cluster, "mokutil --sb-state", "SecureBoot") == "SecureBoot enabled"
+    names = run_in_guest(
+        cluster, "echo KEYS $( (mokutil --db; mokutil --kek) | sed -n 's/.*Subject:.*CN=//p')", "KEYS Mic"
+    )
     for name in ("Production PCA 2011", "Windows UEFI CA 2023", "KEK CA 2011", "KEK 2K CA 2023"):
         assert name in names
 
@@ -88,7 +90,7 @@ def test_tpm_sealed_disk_unlocks_after_upgrade(cluster):
 
 def test_tpm_state_written_during_agent_downtime_survives_failover(cluster):
     """A cleared TPM has a new seed: the disk opens only with the very last state."""
-    ask(cluster, "(sleep 8; clear_tpm && seal first | sed s/PUT/LATER/) & echo BEGUN $?", "BEGUN 0")
+    run_in_guest(cluster, "(sleep 8; clear_tpm && seal first | sed s/PUT/LATER/) & echo BEGUN $?", "BEGUN 0")
     cluster.lab.service("hostC", "stop", "gantry-agent")
     log = cluster.lab.host_path("hostC", "/var/log/gantry/console-win.log")
     assert b"CLEARED 0" not in log.read_bytes()
@@ -103,7 +105,7 @@ def test_tpm_state_written_during_agent_downtime_survives_failover(cluster):
 @pytest.mark.parametrize("how", [["--memory"], []], ids=["memory", "disks"])
 def test_tpm_sealed_disk_unlocks_after_reverting_cleared_tpm(cluster, how):
     cluster.ctl("snapshot", "create", "win", "before", *how, timeout=300)
-    ask(cluster, f"clear_tpm | sed s/CLEARED/CLEARED{len(how)}/", f"CLEARED{len(how)} 0")
+    run_in_guest(cluster, f"clear_tpm | sed s/CLEARED/CLEARED{len(how)}/", f"CLEARED{len(how)} 0")
     assert now(cluster) == "DISK locked"
     cluster.ctl("snapshot", "revert", "win", "before", "--force", timeout=300)
     assert (now(cluster) if how else at_boot(cluster)) == "DISK open first"
@@ -124,9 +126,9 @@ def test_tpm_sealed_disk_unlocks_after_backup_restore(cluster):
 def test_tpm_sealed_disk_stays_locked_on_clone(cluster):
     cluster.ctl("clone", "win", "twin", timeout=300)
     assert at_boot(cluster, "twin") == "DISK locked"
-    assert ask(cluster, "echo $(mokutil --sb-state) $(cryptsetup luksDump /dev/vdb | grep -c systemd-tpm2)",
+    assert run_in_guest(cluster, "echo $(mokutil --sb-state) $(cryptsetup luksDump /dev/vdb | grep -c systemd-tpm2)",
                "SecureBoot", "twin") == "SecureBoot enabled 1"
-    assert ask(cluster, "seal twin | sed s/PUT/TWIN/", "TWIN", "twin") == "TWIN 0"
+    assert run_in_guest(cluster, "seal twin | sed s/PUT/TWIN/", "TWIN", "twin") == "TWIN 0"
     cluster.ctl("destroy", "twin")
     cluster.ctl("start", "win", "--host", "hostA")
     assert at_boot(cluster) == "DISK open first"

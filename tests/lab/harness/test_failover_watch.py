@@ -37,7 +37,7 @@ FAILOVER = [*(tick(2 + n / 100, OLD, n) for n in range(10)), *(tick(5 + n / 100,
 
 
 @pytest.mark.parametrize(
-    "more, started, overlap, says",
+    "more, started, overlap, expected",
     [
         ([], 1, False, None),
         ([], 0, False, "2 boots ticked, but it was started 0 times"),
@@ -49,11 +49,11 @@ FAILOVER = [*(tick(2 + n / 100, OLD, n) for n in range(10)), *(tick(5 + n / 100,
         ([tick(6, NEW, 3)], 1, False, "seq=3"),
     ],
 )
-def test_failover_checker_validates_guest_heartbeats(tmp_path, more, started, overlap, says):
+def test_failover_checker_validates_guest_heartbeats(tmp_path, more, started, overlap, expected):
     made = watch(tmp_path, FAILOVER + more)
-    if says is None:
+    if expected is None:
         return made.check_ticks("web1", NEW, started, overlap)
-    with pytest.raises(AssertionError, match=says):
+    with pytest.raises(AssertionError, match=expected):
         made.check_ticks("web1", NEW, started, overlap)
 
 
@@ -72,7 +72,7 @@ def write_volume(path, boots, forget=None):
 
 
 @pytest.mark.parametrize(
-    "boots, forget, says",
+    "boots, forget, expected",
     [
         ([OLD, OLD, NEW, NEW], None, None),
         ([OLD, NEW, NEW, OLD], None, "1 wrote last, but 2 runs"),
@@ -80,9 +80,9 @@ def write_volume(path, boots, forget=None):
         ([OLD, NEW, NEW, NEW], 2, "record 2: the chain is broken"),
     ],
 )
-def test_failover_checker_validates_volume_contents(tmp_path, boots, forget, says):
+def test_failover_checker_validates_volume_contents(tmp_path, boots, forget, expected):
     write_volume(tmp_path / "web1.raw", boots, forget)
-    if says is None:
+    if expected is None:
         return watch(tmp_path).check_volume("web1", NEW)
-    with pytest.raises(AssertionError, match=says):
+    with pytest.raises(AssertionError, match=expected):
         watch(tmp_path).check_volume("web1", NEW)

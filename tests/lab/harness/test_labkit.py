@@ -37,8 +37,8 @@ def wait_until(what, condition, timeout=60):
 
 def members(lab, host):
     """Names of the hosts that corosync on `host` sees in a quorate membership, else an empty set."""
-    said = lab.exec(host, ["corosync-quorumtool", "-s"], check=False).stdout
-    return {name for name in lab.hosts if f" {name}" in said} if "Quorate:          Yes" in said else set()
+    output = lab.exec(host, ["corosync-quorumtool", "-s"], check=False).stdout
+    return {name for name in lab.hosts if f" {name}" in output} if "Quorate:          Yes" in output else set()
 
 
 def wait_itself(lab, host):
@@ -133,7 +133,7 @@ def test_lab_host_kill_acts_as_power_loss(lab):
 
 
 def test_rebooted_lab_host_is_reachable_immediately(lab):
-    """Cards and bridges keep their addresses: whatever the others remember of a neighbour stays true."""
+    """NICs and bridges keep their addresses: whatever the others remember of a neighbour stays true."""
     for _ in range(3):
         for host in ("hostB", "10.79.0.254"):
             assert reachable(lab, "hostA", host)
@@ -181,12 +181,12 @@ def test_packet_capture_records_host_traffic(lab):
         "socket.socket(socket.AF_INET, socket.SOCK_DGRAM).sendto(word.encode() * 50, (there, 7))"
     )
     with lab.capture("hostB") as wire:
-        for host, word, there in (
+        for host, marker, there in (
             ("hostA", "heard-by-B", "hostB"),
             ("hostB", "said-by-B", "hostC"),
             ("hostA", "not-for-B", "hostC"),
         ):
-            lab.exec(host, ["/usr/bin/python3", "-ISEc", send, word, there])
+            lab.exec(host, ["/usr/bin/python3", "-ISEc", send, marker, there])
     assert wire.holds(b"heard-by-B", b"said-by-B") == 2
     assert wire.holds(b"not-for-B") == 0
 
@@ -268,9 +268,9 @@ FEED = (
 )
 
 
-def tool(*words):
+def tool(*args):
     return subprocess.run(
-        [TREE / "tools" / "lab", "--name", NAME, *words], capture_output=True, text=True, check=True
+        [TREE / "tools" / "lab", "--name", NAME, *args], capture_output=True, text=True, check=True
     ).stdout
 
 
@@ -456,11 +456,11 @@ def running_guest(lab, host, volume="guest.qcow2"):
         guest.wait()
 
 
-def read_console(guest, word):
+def read_console(guest, marker):
     for line in guest.stdout:
-        if word in line:
+        if marker in line:
             return line.strip()
-    raise AssertionError(f"the guest ended before it said {word}")
+    raise AssertionError(f"the guest ended before it said {marker}")
 
 
 def ticks_sent(guest):
@@ -549,7 +549,7 @@ def test_disklog_detects_corruption(tmp_path):
     zero = bytes(512)
     hole = [*blocks[:4], zero, *blocks[5:]]
     swapped = [*blocks[:4], blocks[5], blocks[4], *blocks[6:]]
-    for content, ok, word in (
+    for content, ok, marker in (
         (blocks, True, None),
         ([zero], True, None),
         (hole, False, "missing"),
@@ -560,12 +560,12 @@ def test_disklog_detects_corruption(tmp_path):
         volume.write_bytes(b"".join(content).ljust(1 << 20, b"\0"))
         result = disklog.check_volume(volume)
         assert result["ok"] is ok, result
-        assert ok or word in result["error"]
+        assert ok or marker in result["error"]
     assert disklog.check(open(tmp_path / "volume.raw", "rb"))["records"] == 0
 
 
 def processes_of(state):
-    """Pids of all processes of the machine that have the lab's folder on their command line."""
+    """Pids of all processes of the machine that have the lab's directory on their command line."""
     found = []
     for process in Path("/proc").iterdir():
         with contextlib.suppress(OSError):
@@ -601,7 +601,7 @@ def test_lab_stops_when_parent_process_exits():
         assert lab.exec("hostA", ["hostname"]).stdout == "hostA\n"
         parent.kill()
         parent.wait()
-        wait_until("it is gone with its folder", lambda: not lab.state.exists() and not processes_of(lab.state))
+        wait_until("it is gone with its directory", lambda: not lab.state.exists() and not processes_of(lab.state))
     finally:
         lab.down()
 
@@ -649,8 +649,8 @@ def test_web_console_of_a_private_build_directory_is_readable_without_root(tmp_p
 
 
 def test_lab_command_line_controls_hosts():
-    def run(*words):
-        return subprocess.run([TREE / "tools/lab", "--name", NAME + "c", *words], capture_output=True, text=True)
+    def run(*args):
+        return subprocess.run([TREE / "tools/lab", "--name", NAME + "c", *args], capture_output=True, text=True)
 
     try:
         assert "is not up" in run("status").stderr

@@ -147,12 +147,12 @@ def test_shares_it(lab): assert lab == 2
 def test_exclusive_test_never_overlaps_other_files(run, tmp_path):
     text = TIMED.format(log=str(tmp_path / "log"))
     assert_ends(run(test_one=text, test_two=text), passed=10, failed=0)
-    words = (tmp_path / "log").read_text().splitlines()
-    assert words.count("alone") == 2 and len(words) == 20
+    entries = (tmp_path / "log").read_text().splitlines()
+    assert entries.count("alone") == 2 and len(entries) == 20
     under_way = 0
-    for word, following in zip(words, [*words[1:], ""]):
-        under_way += {"begin": 1, "end": -1}.get(word, 0)
-        assert word != "alone" or (under_way == 0 and following == "alone ends"), words
+    for entry, following in zip(entries, [*entries[1:], ""]):
+        under_way += {"begin": 1, "end": -1}.get(entry, 0)
+        assert entry != "alone" or (under_way == 0 and following == "alone ends"), entries
 
 
 @pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL])

@@ -1,4 +1,4 @@
-"""A Debian disk as it could be on ESXi: it boots through GRUB, its initramfs knows only SATA, and its network card is
+"""A Debian disk as it could be on ESXi: it boots through GRUB, its initramfs knows only SATA, and its NIC is
 configured by VMware's name. It reports on its serial port what it finds after the boot."""
 
 import shutil
@@ -14,7 +14,7 @@ ROOT_UUID = "6f0a1c52-9d3e-4b7a-8c21-5e4d3b2a1f00"
 ROOT_MIB = 1023
 ADDRESS = "10.80.0.77"
 KERNEL_OPTIONS = "console=ttyS0 quiet"
-# The name of the disk with the root file system, and each card with its IPv4 address.
+# The name of the disk with the root file system, and each NIC with its IPv4 address.
 REPORT = """#!/bin/sh
 echo "REPORT $(findmnt -no SOURCE /) $(ip -4 -o address show scope global | tr -s ' ' | cut -d ' ' -f 2,4) END"
 """
@@ -44,9 +44,9 @@ def boot_code(root):
     return first + table + b"\x55\xaa" + (root / "boot/core.img").read_bytes()
 
 
-def sata_only_image(folder):
-    """Makes folder/sata.img and returns its path. It takes some minutes."""
-    root, files, disk = folder / "root", folder / "files", folder / "sata.img"
+def sata_only_image(directory):
+    """Makes directory/sata.img and returns its path. It takes some minutes."""
+    root, files, disk = directory / "root", directory / "files", directory / "sata.img"
     for name, text in FILES.items():
         (files / name).parent.mkdir(parents=True, exist_ok=True)
         (files / name).write_text(text)

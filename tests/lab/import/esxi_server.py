@@ -136,7 +136,7 @@ class Handler(BaseHTTPRequestHandler):
     def log_message(self, *_):
         pass
 
-    def answer(self, status, body=b"", headers=None):
+    def respond(self, status, body=b"", headers=None):
         self.send_response(status)
         for name, value in {"Content-Length": len(body), **(headers or {})}.items():
             self.send_header(name, value)
@@ -149,10 +149,10 @@ class Handler(BaseHTTPRequestHandler):
             esxi.requests.append(what)
             try:
                 status = esxi.before(what)
-                answer = (status, b"") if status else reply()
+                respond = (status, b"") if status else reply()
             except Cut:
-                answer, self.close_connection = (200, b"<", {"Content-Length": 1000}), True
-        self.answer(*answer)
+                respond, self.close_connection = (200, b"<", {"Content-Length": 1000}), True
+        self.respond(*respond)
 
     def has_session(self):
         return self.headers["Cookie"] in self.server.sessions
@@ -208,8 +208,8 @@ class Handler(BaseHTTPRequestHandler):
 class Esxi(ThreadingHTTPServer):
     """Listens on the loopback address of a host of the lab."""
 
-    def __init__(self, lab, host, folder):
-        self.datastore, self.certificate = folder / "datastore", folder / "rui.crt"
+    def __init__(self, lab, host, directory):
+        self.datastore, self.certificate = directory / "datastore", directory / "rui.crt"
         self.datastore.mkdir()
         self.turn, self.sessions, self.logins = threading.Lock(), set(), itertools.count()
         self.reset()
@@ -217,10 +217,10 @@ class Esxi(ThreadingHTTPServer):
             thread.submit(self.listen_in, lab.enter_argv(host, [])[2]).result()
         subprocess.run(
             ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
-             "/CN=esx1", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", folder / "rui.key", "-out",
+             "/CN=esx1", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", directory / "rui.key", "-out",
              self.certificate], check=True, capture_output=True)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        context.load_cert_chain(self.certificate, folder / "rui.key")
+        context.load_cert_chain(self.certificate, directory / "rui.key")
         self.socket = context.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
         self.url = f"esxi://root@127.0.0.1:{self.server_port}"
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()

@@ -31,35 +31,35 @@ ENVELOPE = """<?xml version="1.0"?>
 """
 
 
-def boot_disk(path, says):
+def boot_disk(path, expected):
     """A disk whose guest says so."""
-    sector = (BOOT_SECTOR + f"{says}\r\n\0".encode()).ljust(510, b"\0") + b"\x55\xaa"
+    sector = (BOOT_SECTOR + f"{expected}\r\n\0".encode()).ljust(510, b"\0") + b"\x55\xaa"
     path.write_bytes(sector.ljust(DISK_BYTES, b"\0"))
     return path
 
 
-def make_ova(folder, says):
-    raw, vmdk = boot_disk(folder / "disk.raw", says), folder / "disk1.vmdk"
+def make_ova(directory, expected):
+    raw, vmdk = boot_disk(directory / "disk.raw", expected), directory / "disk1.vmdk"
     convert = ["qemu-img", "convert", "-f", "raw", "-O", "vmdk", "-o", "subformat=streamOptimized"]
     subprocess.run([*convert, raw, vmdk], check=True)
-    (folder / "moved.ovf").write_text(ENVELOPE)
+    (directory / "moved.ovf").write_text(ENVELOPE)
     names = ["moved.ovf", "disk1.vmdk"]
-    sums = [f"SHA256({name})= {hashlib.sha256((folder / name).read_bytes()).hexdigest()}\n" for name in names]
-    (folder / "moved.mf").write_text("".join(sums))
-    with tarfile.open(folder / "moved.ova", "w", format=tarfile.USTAR_FORMAT) as archive:
+    sums = [f"SHA256({name})= {hashlib.sha256((directory / name).read_bytes()).hexdigest()}\n" for name in names]
+    (directory / "moved.mf").write_text("".join(sums))
+    with tarfile.open(directory / "moved.ova", "w", format=tarfile.USTAR_FORMAT) as archive:
         for name in ["moved.ovf", "moved.mf", "disk1.vmdk"]:
-            archive.add(folder / name, name)
-    return folder / "moved.ova"
+            archive.add(directory / name, name)
+    return directory / "moved.ova"
 
 
-def wait_boot(cluster, name, says):
+def wait_boot(cluster, name, expected):
     """Its guest says this once and halts: it stands in what its host keeps of the console."""
     log = f"/var/log/gantry/console-{name}.log"
 
-    def said():
-        return says in cluster.lab.exec(cluster.domain(name)["host"], ["cat", log], check=False).stdout
+    def has_output():
+        return expected in cluster.lab.exec(cluster.domain(name)["host"], ["cat", log], check=False).stdout
 
-    wait_until(f"{name} says '{says}'", said, 60, interval=0.5)
+    wait_until(f"{name} says '{expected}'", has_output, 60, interval=0.5)
 
 
 def volumes(cluster):
@@ -101,9 +101,9 @@ def rpc(value):
     return str(value)
 
 
-def make_xva(path, says):
+def make_xva(path, expected):
     """A disk of 5 MiB, whose pieces of zeros are left out but for the last."""
-    disk = boot_disk(path.with_suffix(".raw"), says).read_bytes() + bytes(4 << 20)
+    disk = boot_disk(path.with_suffix(".raw"), expected).read_bytes() + bytes(4 << 20)
     vm = {"name_label": "From Xen", "memory_static_max": 64 << 20, "VCPUs_max": 1, "HVM_boot_policy": "BIOS order"}
     vbd = {"VM": "Ref:0", "VDI": "Ref:2", "userdevice": 0, "type": "Disk", "mode": "RW"}
     found = [("VM", "Ref:0", vm), ("VBD", "Ref:1", vbd), ("VDI", "Ref:2", {"virtual_size": len(disk)})]
@@ -131,9 +131,9 @@ def test_xenserver_xva_is_imported_and_boots(cluster, tmp_path):
     whole = xva.read_bytes()
     (tmp_path / "half.xva").write_bytes(whole[: whole.index(b"Ref:2/00000004")])
     subprocess.run(["gzip", xva], check=True)
-    for name, says in (("half.xva", "is incomplete: Ref:2 ends after 1 of 5 MiB"), ("xen.xva.gz", "'gunzip < ")):
+    for name, expected in (("half.xva", "is incomplete: Ref:2 ends after 1 of 5 MiB"), ("xen.xva.gz", "'gunzip < ")):
         done = cluster.ctl("import", tmp_path / name, "--pool", "vms", "--name", "x", host="hostA", check=False)
-        assert done.returncode == Status.BAD_DATA and says in done.stderr, done
+        assert done.returncode == Status.BAD_DATA and expected in done.stderr, done
 
 
 def test_xl_directory_import_continues_past_broken_config(cluster, tmp_path):
@@ -143,17 +143,17 @@ def test_xl_directory_import_continues_past_broken_config(cluster, tmp_path):
         text = f"name='{name}'\ntype='hvm'\nmemory=64\nvif=['']\ndisk=['{disk},raw,hda,rw']\n"
         (tmp_path / f"{name}.cfg").write_text(text)
     (tmp_path / "xen3.img").rename(tmp_path / "away")
-    words = ["import", tmp_path, "--pool", "vms"]
-    shown = cluster.ctl(*words, "--dry-run", "-o", "json", host="hostA", check=False)
+    args = ["import", tmp_path, "--pool", "vms"]
+    shown = cluster.ctl(*args, "--dry-run", "-o", "json", host="hostA", check=False)
     plans = [json.loads(line) for line in shown.stdout.splitlines()]
     assert [plan["disks"][0]["volume"] for plan in plans] == ["vms/xen1", "vms/xen2", "vms/xen3"]
     assert "xen3.img" in plans[2]["problem"] and plans[0]["problem"] is None
     assert not {"vms/xen1", "vms/xen2"} & volumes(cluster)
 
-    done = cluster.ctl(*words, host="hostA", check=False)
+    done = cluster.ctl(*args, host="hostA", check=False)
     assert done.returncode != 0 and done.stdout.count("imported") == 2 and "xen3.img" in done.stdout, done
     (tmp_path / "away").rename(tmp_path / "xen3.img")
-    done = cluster.ctl(*words, host="hostA")
+    done = cluster.ctl(*args, host="hostA")
     assert done.stdout.count("already exists") == 2 and done.stdout.count("imported") == 1, done
     for name in ("xen1", "xen2"):
         cluster.ctl("start", name)
@@ -164,12 +164,12 @@ def test_ova_export_and_import_round_trip(cluster, ova, tmp_path):
     """What is exported is an OVA to us, and boots again; a domain that runs is not exported."""
     back = tmp_path / "back.ova"
     cluster.ctl("import", ova, "--pool", "vms", "--name", "first", "--start", host="hostA")
-    words = ["export", "first", "--format", "ova", "-O", back]
-    done = cluster.ctl(*words, host="hostA", check=False)
+    args = ["export", "first", "--format", "ova", "-O", back]
+    done = cluster.ctl(*args, host="hostA", check=False)
     assert_refused(done, Status.CONSTRAINT, "first", cluster.domain("first")["host"])
     assert not back.exists()
     cluster.ctl("destroy", "first")
-    cluster.ctl(*words, host="hostA")
+    cluster.ctl(*args, host="hostA")
     assert [path.name for path in tmp_path.iterdir()] == ["back.ova"]
     with tarfile.open(back) as archive:
         assert archive.getnames() == ["first.ovf", "first.mf", "first-disk1.vmdk"]
@@ -178,10 +178,10 @@ def test_ova_export_and_import_round_trip(cluster, ova, tmp_path):
 
 
 def test_uploaded_iso_is_shared_by_domains(cluster, tmp_path):
-    disc = tmp_path / "tools 1.iso"
-    disc.write_bytes(bytes(32769) + b"CD001" + bytes(65536 - 32774))
-    done = cluster.ctl("image", "create", disc, "--pool", "vms", "--name", "tools", host="hostB")
-    checksum = hashlib.sha256(disc.read_bytes()).hexdigest()
+    iso = tmp_path / "tools 1.iso"
+    iso.write_bytes(bytes(32769) + b"CD001" + bytes(65536 - 32774))
+    done = cluster.ctl("image", "create", iso, "--pool", "vms", "--name", "tools", host="hostB")
+    checksum = hashlib.sha256(iso.read_bytes()).hexdigest()
     assert checksum in done.stdout, done
     cluster.put_file("hostA", "/run/cd.cfg", "name='cd'\ntype='hvm'\nmemory=64\ndisk=[',,hdc,cdrom']\n")
     cluster.ctl("create", "--no-start", "/run/cd.cfg", host="hostA")
@@ -204,12 +204,12 @@ def test_uploaded_iso_is_shared_by_domains(cluster, tmp_path):
 
 def test_ova_is_imported_as_template(cluster, ova):
     """What is set goes before what the OVA says, and its clones boot."""
-    words = ["--from", ova, "--pool", "vms", "memory=96"]
-    cluster.ctl("template", "create", "mould", *words, host="hostA")
+    args = ["--from", ova, "--pool", "vms", "memory=96"]
+    cluster.ctl("template", "create", "mould", *args, host="hostA")
     shown = cluster.json("template", "show", "mould")
     assert shown["volumes"] == ["vms/mould"] and int(shown["spec"]["memory_bytes"]) == 96 << 20, shown
     before = volumes(cluster)
-    again = cluster.ctl("template", "create", "mould", *words, host="hostA", check=False)
+    again = cluster.ctl("template", "create", "mould", *args, host="hostA", check=False)
     assert_refused(again, Status.EXISTS, "'mould'")
     assert volumes(cluster) == before
     cluster.ctl("clone", "mould", "cast[1-2]")
@@ -224,10 +224,10 @@ LIBVIRT = """<domain type='kvm'>
   <os><type arch='x86_64' machine='pc-q35-7.2'>hvm</type><boot dev='hd'/></os>
   <devices>
     <disk type='file' device='disk'>
-      <driver name='qemu' type='qcow2'/><source file='{folder}/a disk.qcow2'/><target dev='vda' bus='virtio'/>
+      <driver name='qemu' type='qcow2'/><source file='{directory}/a disk.qcow2'/><target dev='vda' bus='virtio'/>
     </disk>
     <disk type='file' device='disk'>
-      <driver name='qemu' type='raw'/><source file='{folder}/data.raw'/><target dev='vdb' bus='virtio'/>
+      <driver name='qemu' type='raw'/><source file='{directory}/data.raw'/><target dev='vdb' bus='virtio'/>
     </disk>
     <disk type='file' device='cdrom'>
       <driver name='qemu' type='raw'/><source file='/nowhere/tools.iso'/><target dev='sda' bus='sata'/><readonly/>
@@ -243,7 +243,7 @@ LIBVIRT = """<domain type='kvm'>
 def test_libvirt_domain_is_imported_and_boots(cluster, tmp_path):
     raw = boot_disk(tmp_path / "disk.raw", "libvirt's has booted")
     subprocess.run(["qemu-img", "convert", "-O", "qcow2", raw, tmp_path / "a disk.qcow2"], check=True)
-    (tmp_path / "web.xml").write_text(LIBVIRT.format(folder=tmp_path))
+    (tmp_path / "web.xml").write_text(LIBVIRT.format(directory=tmp_path))
     before = volumes(cluster)
     lacking = cluster.ctl("import", tmp_path / "web.xml", "--pool", "vms", host="hostA", check=False)
     assert lacking.returncode != 0 and "data.raw" in lacking.stderr, lacking

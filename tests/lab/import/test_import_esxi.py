@@ -49,13 +49,13 @@ exec qemu-nbd --read-only --format vmdk "$DATASTORE/$file"
 
 
 class World:
-    def __init__(self, cluster, folder):
-        self.cluster, self.folder = cluster, folder
-        self.esxi = Esxi(cluster.lab, HOST, folder)
-        self.pool, self.spool = folder / "pool", folder / "spool"
+    def __init__(self, cluster, directory):
+        self.cluster, self.directory = cluster, directory
+        self.esxi = Esxi(cluster.lab, HOST, directory)
+        self.pool, self.spool = directory / "pool", directory / "spool"
         self.pool.mkdir()
         self.spool.mkdir()
-        (folder / "password").write_text(PASSWORD + "\n")
+        (directory / "password").write_text(PASSWORD + "\n")
         cluster.ctl("pool", "create", "own", f"dir:{self.pool}")
         self.shell(f"mount -t tmpfs -o mode=755 tmpfs {STAND_INS}")
         for name, text in {"guestfish": GUESTFISH, "virt-v2v-in-place": VIRT_V2V, "nbdkit": NBDKIT}.items():
@@ -66,7 +66,7 @@ class World:
 
     def machine(self, name, sample="debian", sizes=(36 * MIB,)):
         """Its disks have data in the first half of each MiB. Its guest says its name."""
-        images = [boot_disk(self.folder / f"image{i}", f"{name} has booted") for i in range(len(sizes))]
+        images = [boot_disk(self.directory / f"image{i}", f"{name} has booted") for i in range(len(sizes))]
         for image, size in zip(images, sizes):
             data = random.Random(image.name).randbytes(MIB // 2)
             with image.open("ab") as file:
@@ -74,25 +74,25 @@ class World:
                     file.write((bytes([number]) + data).ljust(MIB, b"\0"))
         return self.esxi.add(name, *images, sample=sample)
 
-    def start(self, machine, *words, pool="own", trust=None, path=f"{STAND_INS}:$PATH", network="VM Network="):
+    def start(self, machine, *args, pool="own", trust=None, path=f"{STAND_INS}:$PATH", network="VM Network="):
         settings = f"TMPDIR={self.spool} DATASTORE={self.esxi.datastore} VIRT_TOOLS_DATA_DIR={STAND_INS}"
         argv = ["sh", "-c", f'PATH={path} {settings} exec clusterctl import "$@"', "-"]
         argv += [f"{self.esxi.url}/{machine.name}" if machine else self.esxi.url, "--pool", pool, "--network", network]
         argv += ["--thumbprint", self.esxi.thumbprint()] if trust is None else trust
-        argv += ["--password-file", self.folder / "password", *words]
+        argv += ["--password-file", self.directory / "password", *args]
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "stdin": subprocess.DEVNULL}
         self.process = self.cluster.lab.spawn(HOST, list(map(str, argv)), text=True, **pipes)
 
     def finish(self, status=0, timeout=90):
         """Returns all that it has printed. status: None: any but 0."""
-        said = "".join(self.process.communicate(timeout=patience(timeout)))
+        output = "".join(self.process.communicate(timeout=patience(timeout)))
         with self.esxi.turn:  # the server may still carry out the request of a client that was killed
-            assert self.process.returncode != 0 if status is None else self.process.returncode == status, said
-        assert PASSWORD not in said
-        return said
+            assert self.process.returncode != 0 if status is None else self.process.returncode == status, output
+        assert PASSWORD not in output
+        return output
 
-    def run(self, machine, *words, status=0, timeout=90, **options):
-        self.start(machine, *words, **options)
+    def run(self, machine, *args, status=0, timeout=90, **options):
+        self.start(machine, *args, **options)
         return self.finish(status, timeout)
 
     def signal(self, number):
@@ -110,8 +110,8 @@ class World:
 
         self.esxi.before = before
 
-    def findings(self, machine, *words, **options):
-        self.start(machine, "--dry-run", "-o", "json", *words, **options)
+    def findings(self, machine, *args, **options):
+        self.start(machine, "--dry-run", "-o", "json", *args, **options)
         plan, found = self.process.communicate(timeout=patience(90))[0].split("\n", 1)
         assert json.loads(plan)["spec"]["name"]
         return {finding["kind"] for finding in json.loads(found)["findings"]}
@@ -122,8 +122,8 @@ class World:
         file = self.pool / f"{name}.qcow2" if pool == "own" else self.cluster.lab.store_path(f"{name}.qcow2")
         images = []
         for path in (disk.top.descriptor, file):
-            subprocess.run(["qemu-img", "convert", "-U", path, self.folder / "raw"], check=True)
-            images.append(bytearray((self.folder / "raw").read_bytes()))
+            subprocess.run(["qemu-img", "convert", "-U", path, self.directory / "raw"], check=True)
+            images.append(bytearray((self.directory / "raw").read_bytes()))
         if converted:
             images[0][MIB // 2 : MIB // 2 + 4096] = b"v" * 4096
         same = images[0] == images[1]  # pytest would try to show the difference
@@ -166,8 +166,8 @@ def test_esxi_password_is_sent_only_after_thumbprint_check(world):
     for name in ("a", "b & c", "d"):
         world.machine(name, sizes=[2 * MIB])
     assert f"--thumbprint {esxi.thumbprint()}" in world.run(None, "--list", trust=[], status=Status.PERMISSION)
-    said = world.run(None, "--list", trust=["--thumbprint", "00:11"], status=Status.PERMISSION)
-    assert "has another SHA-256 thumbprint" in said
+    output = world.run(None, "--list", trust=["--thumbprint", "00:11"], status=Status.PERMISSION)
+    assert "has another SHA-256 thumbprint" in output
     url, esxi.url = esxi.url, esxi.url.replace("127.0.0.1", "localhost")
     world.run(None, "--list", trust=["--ca-file", esxi.certificate], status=Status.PERMISSION)
     esxi.url = url
@@ -178,9 +178,9 @@ def test_esxi_password_is_sent_only_after_thumbprint_check(world):
         (name, "off", 512 * MIB) for name in ("a", "b & c", "d")
     ]
     assert esxi.requests[-1] == "Logout"
-    (world.folder / "password").write_text("wrong")
+    (world.directory / "password").write_text("wrong")
     assert "incorrect user name or password" in world.run(None, "--list", status=Status.PERMISSION)
-    (world.folder / "password").write_text(PASSWORD)
+    (world.directory / "password").write_text(PASSWORD)
 
 
 def test_esxi_precheck_lists_missing_prerequisites(world):
@@ -198,9 +198,9 @@ def test_esxi_precheck_lists_missing_prerequisites(world):
     huge = world.machine("huge", sizes=[2 * MIB])
     huge.stored = huge.disks[0].size = huge.disks[0].top.size = 60 << 40
     huge.shut_down()
-    assert world.findings(huge) == {"room"}
-    said = world.run(huge, path=HOST_BIN, status=Status.CONSTRAINT)
-    assert "install the package virt-v2v" in said and "install the package guestfish" in said
+    assert world.findings(huge) == {"capacity"}
+    output = world.run(huge, path=HOST_BIN, status=Status.CONSTRAINT)
+    assert "install the package virt-v2v" in output and "install the package guestfish" in output
     assert web.running
     world.check_tidy()
 
@@ -233,9 +233,9 @@ def test_warm_import_follows_trial_import(world):
     cluster.ctl("undefine", "warm-trial")
 
     web.take_snapshot()
-    said = world.run(web, "--warm", "--start", "--set", "memory=64")
-    assert re.search(r"Hard disk 1: .* of .*/s", said)
-    assert "warning: 1899999998 0 " in said, "virt-v2v runs without rights and without an address"
+    output = world.run(web, "--warm", "--start", "--set", "memory=64")
+    assert re.search(r"Hard disk 1: .* of .*/s", output)
+    assert "warning: 1899999998 0 " in output, "virt-v2v runs without rights and without an address"
     wait_boot(cluster, "warm", "warm has booted")
     assert not web.running
     world.check_copy(web.disks[0], "own/warm", converted=True)
@@ -258,9 +258,9 @@ def test_import_resumes_after_interruption_in_each_phase(world):
         world.signal(signal.SIGKILL)
 
     def fails(status, *, running):
-        said = world.run(web, "--warm", status=status)
+        output = world.run(web, "--warm", status=status)
         assert web.running == running and cluster.domain("cut") is None
-        return said
+        return output
 
     world.at(f"GET cut-flat.vmdk {PART}-", kill)
     fails(None, running=True)
@@ -308,19 +308,19 @@ def test_import_handles_flaky_network_and_free_esxi_license(world):
     def cut():
         raise Cut
 
-    troubles = {f"GET free-flat.vmdk {PART}-": cut, f"GET free-flat.vmdk {2 * PART}-": lambda: 503,
+    faults = {f"GET free-flat.vmdk {PART}-": cut, f"GET free-flat.vmdk {2 * PART}-": lambda: 503,
                 "GET free-flat.vmdk 0-1": esxi.sessions.clear, "ShutdownGuest": esxi.sessions.clear}
 
     def before(request):
-        for begin in list(troubles):
+        for begin in list(faults):
             if request.startswith(begin):
-                return troubles.pop(begin)()
+                return faults.pop(begin)()
         if web.running and "ShutdownGuest" in esxi.requests and esxi.requests[-2:] == ["RetrievePropertiesEx"] * 2:
             web.shut_down()  # by its administrator
 
     esxi.before = before
     assert "shut down free yourself" in world.run(web, "--warm", "--no-convert")
-    assert not troubles
+    assert not faults
     world.check_copy(web.disks[0], "own/free")
 
 
@@ -380,25 +380,25 @@ def test_import_reads_locked_snapshots_through_fallback(world):
 def test_import_follows_no_symlink_out_of_datastore(world):
     web = world.machine("thief", sizes=[2 * MIB])
     extent = web.disks[0].top.extent
-    extent.rename(world.folder / "secret")
-    extent.symlink_to(world.folder / "secret")
+    extent.rename(world.directory / "secret")
+    extent.symlink_to(world.directory / "secret")
     mounted = f"{DATASTORE}={world.esxi.datastore}"
-    said = world.run(web, "--no-convert", "--datastore", mounted, status=Status.CONSTRAINT)
-    assert "cannot open" in said and "thief-flat.vmdk" in said
+    output = world.run(web, "--no-convert", "--datastore", mounted, status=Status.CONSTRAINT)
+    assert "cannot open" in output and "thief-flat.vmdk" in output
 
 
 def test_imported_windows_gets_virtio_drivers_and_keeps_address(world):
     sql = world.machine("SQL Server", "windows", [2 * MIB, 4 * MIB]).power_on().take_snapshot()
     networks = "Office=,dvportgroup-1014="
-    drivers = world.folder / "virtio-win.iso"
-    words = ["--warm", "--virtio-win", drivers]
-    assert world.findings(sql, *words, network=networks) == {"virtio-win", "rhsrvany"}
+    drivers = world.directory / "virtio-win.iso"
+    args = ["--warm", "--virtio-win", drivers]
+    assert world.findings(sql, *args, network=networks) == {"virtio-win", "rhsrvany"}
     drivers.write_text("the drivers")
     drivers.chmod(0o644)
     world.shell(f"touch {STAND_INS}/rhsrvany.exe")
-    said = world.run(sql, *words, network=networks)
-    assert "the drivers" in said and f"--mac={sql.macs[0]}:ip:192.0.2.40,192.0.2.1,24,192.0.2.10,192.0.2.11" in said
-    assert "the contents of the TPM are not imported" in said
+    output = world.run(sql, *args, network=networks)
+    assert "the drivers" in output and f"--mac={sql.macs[0]}:ip:192.0.2.40,192.0.2.1,24,192.0.2.10,192.0.2.11" in output
+    assert "the contents of the TPM are not imported" in output
     world.check_copy(sql.disks[1], "own/SQL-Server", converted=True)
     world.check_copy(sql.disks[0], "own/SQL-Server-xvdb")
 

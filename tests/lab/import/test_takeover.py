@@ -1,4 +1,4 @@
-"""`clusterctl takeover` and `hand-back` against a ForeignHost. The folder takeover/ has its configurations."""
+"""`clusterctl takeover` and `hand-back` against a ForeignHost. The directory takeover/ has its configurations."""
 
 import itertools
 import json
@@ -152,8 +152,8 @@ def source():
         cluster.create_all(fence=False)
         cluster.ctl("net", "create", "lan", "bridge:gbr0")
         with ForeignHost(cluster) as source:
-            for folder in ("pve", "xen"):
-                shutil.copytree(DATA / folder, source.path(f"/etc/{folder}"), dirs_exist_ok=True)
+            for directory in ("pve", "xen"):
+                shutil.copytree(DATA / directory, source.path(f"/etc/{directory}"), dirs_exist_ok=True)
             source.write_json("storage", json.loads((DATA / "storage.json").read_text()))
             source.machines = {}
             yield source
@@ -205,9 +205,9 @@ def test_takeover_plan_lists_blockers_and_lost_settings(source, web1):
 
 
 def test_takeover_source_cannot_reference_cluster_files_or_volumes(source):
-    thief = plan(source, "xen", "--network", "xenbr0=lan")["thief"]
-    assert has(thief["obstacles"], "/etc/shadow", "host.key", "disk xvda", "another host may run it"), thief
-    assert has(thief["losses"], "vif-evil")
+    attacker = plan(source, "xen", "--network", "xenbr0=lan")["attacker"]
+    assert has(attacker["obstacles"], "/etc/shadow", "host.key", "disk xvda", "another host may run it"), attacker
+    assert has(attacker["losses"], "vif-evil")
 
 
 def test_takeover_rehearsal_leaves_source_vm_untouched(source, web1):
@@ -366,8 +366,8 @@ def test_hand_back_writes_changed_config_that_libvirt_accepts(source):
     wiki, cluster = machine_of(source, Libvirt), source.cluster
     wiki.do("takeover")
     wiki.check_here()
-    cards = "vif=['mac=52:54:00:5e:7a:22,bridge=lan,model=e1000']"
-    cluster.ctl("edit", "wiki", "memory=96", "maxmem=96", "vcpus=2", "maxvcpus=2", cards)
+    nics = "vif=['mac=52:54:00:5e:7a:22,bridge=lan,model=e1000']"
+    cluster.ctl("edit", "wiki", "memory=96", "maxmem=96", "vcpus=2", "maxvcpus=2", nics)
     wiki.do("hand-back")
     wiki.check_there(same=False)
     wiki.as_defined = wiki.state_there()
@@ -443,9 +443,9 @@ def variables_with_a_mark(template):
 
 def identity_at_source(file):
     """Asks a copy, because swtpm writes when it starts."""
-    with tempfile.TemporaryDirectory() as folder:
-        shutil.copy(file, folder)
-        return identity_in(f"dir={folder}")
+    with tempfile.TemporaryDirectory() as directory:
+        shutil.copy(file, directory)
+        return identity_in(f"dir={directory}")
 
 
 def check_firmware(cluster, name, expected):
@@ -464,9 +464,9 @@ def check_firmware(cluster, name, expected):
 
 
 def test_proxmox_windows_takeover_keeps_uefi_variables_and_tpm(source):
-    cluster, folder = source.cluster, source.path(f"{STORAGE}/images/120")
-    variables, state = folder / "vm-120-disk-0.qcow2", folder / "vm-120-disk-2.raw"
-    make_boot_disk(folder / "vm-120-disk-1.raw")
+    cluster, directory = source.cluster, source.path(f"{STORAGE}/images/120")
+    variables, state = directory / "vm-120-disk-0.qcow2", directory / "vm-120-disk-2.raw"
+    make_boot_disk(directory / "vm-120-disk-1.raw")
     state.write_bytes(variables_with_a_mark("OVMF_VARS_4M.ms.fd"))
     subprocess.run(["qemu-img", "convert", "-f", "raw", "-O", "qcow2", state, variables], check=True)
     state.write_bytes(bytes(4 << 20))

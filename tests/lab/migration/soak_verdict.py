@@ -11,7 +11,7 @@ import time
 from collections import Counter
 from pathlib import Path
 
-from lab.support.failover import LATE_TICK_S, disklog, look, qemus, quorate_host
+from lab.support.failover import LATE_TICK_S, disklog, query_domain, qemus, quorate_host
 from labkit.cluster import wait_until
 from labkit.layout import LabError
 
@@ -32,7 +32,7 @@ class Verdict:
     def __init__(self, cluster):
         self.cluster, self.observer = cluster, cluster.lab.observer
         self.began = time.monotonic()
-        self.before = {guest: look(cluster, guest) for guest in cluster.guests}
+        self.before = {guest: query_domain(cluster, guest) for guest in cluster.guests}
         self.ticks = {guest: self.observer.wait_tick(address) for guest, address in cluster.guests.items()}
         self.last_task = max(int(task["id"]) for task in cluster.json("task", "list"))
 
@@ -80,8 +80,8 @@ class Verdict:
             assert domain["host"] == home, f"{guest} is on {domain['host']}, but it was moved to {home}"
         self.check_volume(guest, boot)
         wait_until(f"the lease of {guest} is with its owner alone", lambda: self.lease_is_right(guest), CLEAN_S)
-        said = wait_until(f"{guest} speaks", lambda: self.verify(guest), 90)
-        assert "VERIFY ok" in said, f"{guest}: {said}"
+        output = wait_until(f"{guest} speaks", lambda: self.verify(guest), 90)
+        assert "VERIFY ok" in output, f"{guest}: {output}"
         return restarts
 
     def verify(self, guest):
@@ -100,7 +100,7 @@ class Verdict:
         ]
 
     def runs(self, guest):
-        domain = look(self.cluster, guest)
+        domain = query_domain(self.cluster, guest)
         return domain if domain and domain["state"] == "running" else None
 
     def writes(self, guest):
@@ -117,7 +117,7 @@ class Verdict:
 
     def one_qemu(self, guest):
         found = qemus(self.cluster, guest)
-        return [(host, len(pids)) for host, pids in found.items()] == [(look(self.cluster, guest)["host"], 1)]
+        return [(host, len(pids)) for host, pids in found.items()] == [(query_domain(self.cluster, guest)["host"], 1)]
 
     def check_ticks(self, guest, boot):
         """No fault in memory, disk or order, no two boots at once, the last one runs. How often the guest booted
@@ -155,7 +155,7 @@ class Verdict:
         ), f"{guest}: {boot:x} runs, wrote: {[f'{one:x}' for one in writers]}"
 
     def lease_is_right(self, guest):
-        domain = look(self.cluster, guest)
+        domain = query_domain(self.cluster, guest)
         live = []
         for record in self.cluster.lab.store_path(f".gantry/{guest}").glob("lease.*"):
             _, generation, _, _, host = record.name.split(".")
@@ -164,10 +164,11 @@ class Verdict:
         return live == [(domain["host"], int(domain["generation"]), "held")]
 
     def check_hosts(self):
-        """Each host has the folders, taps and memory of its own domains and nothing else; the pool holds no image."""
+        """Each host has the directories, taps and memory of its own domains and nothing else; the pool holds no
+        image."""
 
         def homes():
-            return {guest: look(self.cluster, guest) for guest in self.cluster.guests}
+            return {guest: query_domain(self.cluster, guest) for guest in self.cluster.guests}
 
         for host in self.cluster.lab.hosts:
             wait_until(f"nothing is left over on {host}", lambda: leftovers(self.cluster, host, homes()) == [], CLEAN_S)
@@ -201,8 +202,8 @@ def leftovers(cluster, host, domains):
     """What a host has that it should not have, as texts."""
     here = [domain for domain in domains.values() if domain["host"] == host]
     listed = cluster.lab.exec(host, ["sh", "-c", LIST]).stdout.split("--\n")
-    folders, taps, connections = (part.splitlines() for part in listed)
-    wrong = sorted(set(folders) ^ {domain["spec"]["uuid"] for domain in here})
+    directories, taps, connections = (part.splitlines() for part in listed)
+    wrong = sorted(set(directories) ^ {domain["spec"]["uuid"] for domain in here})
     if len(taps) != len(here):
         wrong.append(f"{len(taps)} taps for {len(here)} domains")
     seen = cluster.host(host, quorate_host(cluster))
@@ -218,8 +219,8 @@ def leftovers(cluster, host, domains):
 
 def read_volume(volume):
     """disklog's verdict, and the boots that wrote, each as often as it took over from another one."""
-    with tempfile.TemporaryDirectory() as folder:
-        raw = Path(folder) / "raw"
+    with tempfile.TemporaryDirectory() as directory:
+        raw = Path(directory) / "raw"
         subprocess.run(["qemu-img", "convert", "-U", "-O", "raw", str(volume), str(raw)], check=True)
         with open(raw, "rb") as opened:
             found = disklog.check(opened)

@@ -6,7 +6,7 @@ import subprocess
 import threading
 import time
 
-from lab.support.failover import leader, look, qemus, quorate_host
+from lab.support.failover import leader, query_domain, qemus, quorate_host
 from labkit.cluster import wait_until
 from labkit.layout import LabError
 from soak_plan import FOLLOWS, WAYS
@@ -60,14 +60,14 @@ class Commands:
 class Performance:
     """One step as it happens. `parts`: which host each part of its first move fell to."""
 
-    def __init__(self, cluster, step, say):
-        self.cluster, self.step, self.say = cluster, step, say
+    def __init__(self, cluster, step, progress):
+        self.cluster, self.step, self.progress = cluster, step, progress
         self.commands = Commands(cluster)
         self.began = time.monotonic()
         self.killed = []  # (guest, host, wall time) of each QEMU
         self.emptied = set()
         first = step.moves[0]
-        source = look(cluster, first.guest)["host"]
+        source = query_domain(cluster, first.guest)["host"]
         destination, third = self.others(source, first.to)
         self.parts = {"source": source, "destination": destination, "third": third, "leader": leader(cluster)}
 
@@ -93,32 +93,34 @@ class Performance:
         return ended
 
     def start(self, move):
-        home = look(self.cluster, move.guest)["host"]
-        there, asker = self.others(home, move.to)
-        self.say(f"{move.guest}: {home} -> {there}, {move.way}")
+        home = query_domain(self.cluster, move.guest)["host"]
+        there, client_host = self.others(home, move.to)
+        self.progress(f"{move.guest}: {home} -> {there}, {move.way}")
         if move.way == "saved":
-            self.commands.start(asker, ["save", move.guest], ["restore", move.guest, "--host", there])
+            self.commands.start(client_host, ["save", move.guest], ["restore", move.guest, "--host", there])
         elif move.way == "host drain --migrate-only":
-            self.commands.start(asker, ["host", "drain", "--migrate-only", home])
+            self.commands.start(client_host, ["host", "drain", "--migrate-only", home])
             self.emptied.add(home)
         elif move.way == "host drain":
-            self.commands.start(asker, ["host", "drain", "--until-boot", home])
+            self.commands.start(client_host, ["host", "drain", "--until-boot", home])
             self.emptied.add(home)
         else:
-            self.commands.start(asker, ["migrate", move.guest, there, *WAYS[move.way][1]])
+            self.commands.start(client_host, ["migrate", move.guest, there, *WAYS[move.way][1]])
         if move.way == "cancelled":
             self.commands.join(
-                threading.Thread(target=self.cancel, args=(move.guest, asker, self.commands.running[-1]), daemon=True)
+                threading.Thread(
+                    target=self.cancel, args=(move.guest, client_host, self.commands.running[-1]), daemon=True
+                )
             )
 
-    def cancel(self, guest, asker, migration):
+    def cancel(self, guest, client_host, migration):
         """Once it has copied for a moment; not if it ends before."""
         while migration.is_alive():
             with contextlib.suppress(LabError, ValueError):
-                tasks = self.cluster.json("task", "list", "--running", host=asker)
+                tasks = self.cluster.json("task", "list", "--running", host=client_host)
                 for task in tasks:
                     if task["domain_name"] == guest and task["stage"] == "pre_copy":
-                        self.commands.run(asker, [["task", "cancel", task["id"]]])
+                        self.commands.run(client_host, [["task", "cancel", task["id"]]])
                         return
             time.sleep(0.1)
 
@@ -128,7 +130,7 @@ class Performance:
             self.wait_point(fault.point)
         else:
             time.sleep(fault.after_s)
-        self.say(f"{time.monotonic() - self.began:5.1f} s  {fault.kind}: {host}")
+        self.progress(f"{time.monotonic() - self.began:5.1f} s  {fault.kind}: {host}")
         # A host may be off by then: the other fault, or a fence that it brought about.
         with contextlib.suppress(LabError):
             getattr(self, "fault_" + fault.kind.replace(" ", "_"))(host, fault.lasts_s)
@@ -142,7 +144,7 @@ class Performance:
                 if self.memory_follows() if point == FOLLOWS else self.stands_still(self.parts[point.split(".")[1]]):
                     return
             time.sleep(0.05)
-        self.say(f"{point} was not reached")
+        self.progress(f"{point} was not reached")
 
     def stands_still(self, host):
         return self.cluster.lab.exec(host, ["test", "-e", FAULT], check=False).returncode != 0
@@ -232,7 +234,7 @@ def start_stopped(cluster, step):
 
 
 def settled(cluster, guest):
-    domain = look(cluster, guest)
+    domain = query_domain(cluster, guest)
     running = [
         task
         for task in cluster.json("task", "list", host=quorate_host(cluster))

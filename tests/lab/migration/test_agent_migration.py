@@ -42,7 +42,7 @@ def runs_only_on(pair, box, generation, s=None):
     s = s or {"uuid": DOM, "name": "dom1"}
     pair.pokes[box.name].wait_domain(s["uuid"], "running", generation)
     wait_until("one QEMU", lambda: len(box.qemus()) == 1 and not pair.other(box).qemus())
-    wait_until("a clean folder", lambda: not os.listdir(pair.other(box).path("/run/gantry/domains")))
+    wait_until("a clean directory", lambda: not os.listdir(pair.other(box).path("/run/gantry/domains")))
     console = Poke(box, "test")
     console.open_console(s["name"], read_only=True)
     wait_until("signs of life", lambda: len(console.console) > 2, 15)
@@ -98,21 +98,21 @@ with tls.wrap_socket(socket.create_connection((sys.argv[1], 8002), 20)) as conne
 
 
 def test_certificate_of_a_removed_host_opens_no_console(pair, dom):
-    def ask():
+    def open_console():
         return pair.b.run("/usr/bin/python3", "-c", OPEN_CONSOLE, pair.a.address)
 
-    assert ask().startswith("2 ")
+    assert open_console().startswith("2 ")
     a_(pair).push(peers=[{"name": "hostC", "address": pair.b.address}])
-    assert "does not belong to the cluster" in ask()
+    assert "does not belong to the cluster" in open_console()
 
 
 def test_agent_denies_console_before_first_cluster_sync(pair, dom):
     """It does not know yet which hosts were removed."""
     pair.a.kill_agent()
     pair.a.start_agent()
-    answer = wait_until("an answer", lambda: pair.b.run("/usr/bin/python3", "-c", OPEN_CONSOLE, pair.a.address,
+    reply = wait_until("an answer", lambda: pair.b.run("/usr/bin/python3", "-c", OPEN_CONSOLE, pair.a.address,
                                                         check=False))
-    assert "does not know the cluster's hosts yet" in answer
+    assert "does not know the cluster's hosts yet" in reply
 
 
 def test_migrated_linux_guest_keeps_memory_and_disk(pair):
@@ -267,7 +267,7 @@ def test_migration_reports_lack_of_capacity_on_destination(pair, dom):
 
 def test_migration_handles_pool_too_full_for_leases():
     """Known before it starts; or, if the pool fills up while the guest is paused between two hosts, it waits for
-    room, says so, and goes on by itself."""
+    capacity, says so, and goes on by itself."""
     with Pair(pool_mib=8) as pair:
         s = spec(1, disks=[pair.volume("v1", BOOT_SECTOR)])
         pair.run(s, pair.a, 1)

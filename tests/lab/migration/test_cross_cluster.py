@@ -17,7 +17,7 @@ from lab.storage.test_thin_volumes import pool_of_loop_devices
 from lab.guests.test_windows import KEYS, VARS_BYTES, identity, key_of, newest
 
 FAULT, CONTINUE = "/run/gantry/fault", "/run/gantry/fault-continue"
-FOLDER = "/var/lib/gantry/own"
+DIRECTORY = "/var/lib/gantry/own"
 DISK_MIB = 4
 Stamp = namedtuple("Stamp", "counter boots faults")
 
@@ -47,7 +47,7 @@ class Site(Cluster):
         return self.only
 
     def stamp(self):
-        with open(self.lab.host_path(self.only, f"{FOLDER}/web1.raw"), "rb") as disk:
+        with open(self.lab.host_path(self.only, f"{DIRECTORY}/web1.raw"), "rb") as disk:
             return Stamp(*struct.unpack("<III", disk.read(524)[512:]))
 
     def wait_stamps(self, after=0):
@@ -96,11 +96,11 @@ def introduce(source, destination, *options):
     return token.strip()
 
 
-def create_guest(site, folder):
-    subprocess.run(["as", "-o", folder / "boot.o", Path(__file__).with_name("stamp_guest.s")], check=True)
-    subprocess.run(["objcopy", "-O", "binary", "-j", ".text", folder / "boot.o", folder / "disk"], check=True)
+def create_guest(site, directory):
+    subprocess.run(["as", "-o", directory / "boot.o", Path(__file__).with_name("stamp_guest.s")], check=True)
+    subprocess.run(["objcopy", "-O", "binary", "-j", ".text", directory / "boot.o", directory / "disk"], check=True)
     # Not zeros, which are not sent.
-    image = (folder / "disk").read_bytes().ljust(1024, b"\0").ljust(DISK_MIB << 20, b"x")
+    image = (directory / "disk").read_bytes().ljust(1024, b"\0").ljust(DISK_MIB << 20, b"x")
     site.lab.host_path(site.only, "/var/lib/gantry/web1.img").write_bytes(image)
     site.ctl("vol", "import", "own/web1", "/var/lib/gantry/web1.img", "--format", "raw", "--to", "raw")
     config = "name = 'web1'\ntype = 'hvm'\nmemory = 32\nvif = ['bridge=lan']\ndisk = ['own/web1,raw,xvda,rw']\n"
@@ -115,8 +115,8 @@ def both(tmp_path_factory):
         north, south = Site(lab, "north", "hostA"), Site(lab, "south", "hostB")
         for site in north, south:
             site.init()
-            lab.exec(site.only, ["mkdir", FOLDER])
-            site.ctl("pool", "create", "own", f"dir:{FOLDER}")
+            lab.exec(site.only, ["mkdir", DIRECTORY])
+            site.ctl("pool", "create", "own", f"dir:{DIRECTORY}")
             site.ctl("net", "create", "lan", f"bridge:{site.host(site.only)['default_bridge']}")
         introduce(north, south)
         introduce(south, north)
@@ -166,12 +166,14 @@ def test_cross_cluster_migration_with_disk_round_trip(sites):
     assert there.domain("web1")["spec"]["uuid"] == uuid and there.domain("web1")["state"] == "running"
     assert [volume["pool"] for volume in there.json("vol", "list")] == ["nas"]
     wait_until("the source has deleted its copy", here.is_empty, 60)
-    assert not here.lab.host_path(here.only, f"{FOLDER}/web1.raw").exists()
+    assert not here.lab.host_path(here.only, f"{DIRECTORY}/web1.raw").exists()
 
     there.send(here, "--storage", "own", "--channels", "2")
     assert settled(here, there) == (here, there)
     assert here.wait_stamps(before.counter).boots == before.boots
-    assert here.lab.host_path(here.only, f"{FOLDER}/web1.raw").read_bytes()[1024:] == b"x" * ((DISK_MIB << 20) - 1024)
+    assert here.lab.host_path(here.only, f"{DIRECTORY}/web1.raw").read_bytes()[1024:] == b"x" * (
+        (DISK_MIB << 20) - 1024
+    )
     there.ctl("pool", "delete", "nas")
 
 
@@ -217,7 +219,7 @@ class Windows:
         site.ctl("image", "create", path, "--pool", "own")
 
     def store(self, site):
-        return site.lab.host_path(site.only, f"{FOLDER}/{self.file}")
+        return site.lab.host_path(site.only, f"{DIRECTORY}/{self.file}")
 
     def tpm(self, site):
         return identity(self.store(site), key_of(site, "win"))
@@ -330,12 +332,12 @@ def test_api_pairs_and_checks_peer_clusters(sites):
     here, there = sites
     source, destination = here.api(), there.api()
     allowed = {"pools": ["own"], "networks": ["lan"], "change": True}
-    token = destination.ask("POST", f"peers/{here.name}/allow", allowed)[1]["token"]
+    token = destination.request("POST", f"peers/{here.name}/allow", allowed)[1]["token"]
     added = {"name": there.name, "addresses": [host_address(there.only)], "token": token, "change": True}
-    assert source.ask("POST", "peers", added)[0] < 300
+    assert source.request("POST", "peers", added)[0] < 300
     listed = json.dumps(source.get("peers"))
     assert host_address(there.only) in listed and token.split(".")[1] not in listed
-    _, checked = source.ask("POST", "domains/web1/migrate?dry_run=true", {"options": {"cluster": there.name}})
+    _, checked = source.request("POST", "domains/web1/migrate?dry_run=true", {"options": {"cluster": there.name}})
     assert checked["destination"] == f"{there.name}/{there.only}" and not checked["failed"], checked
 
 

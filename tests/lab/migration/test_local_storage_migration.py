@@ -10,16 +10,16 @@ from labkit.codes import Status, assert_refused
 from labkit.layout import LabError
 
 FAULT = "/run/gantry/fault"
-FOLDER = "/var/lib/gantry/own"
-FOLDERS = {"local": FOLDER, "fast": f"{FOLDER}/fast"}
+DIRECTORY = "/var/lib/gantry/own"
+DIRECTORIES = {"local": DIRECTORY, "fast": f"{DIRECTORY}/fast"}
 
 
 @pytest.fixture(scope="module")
 def guest(cluster):
     for host in cluster.lab.hosts:
-        cluster.lab.exec(host, ["mkdir", "-p", FOLDERS["fast"]])
-    for pool, folder in FOLDERS.items():
-        cluster.ctl("pool", "create", pool, f"dir:{folder}")
+        cluster.lab.exec(host, ["mkdir", "-p", DIRECTORIES["fast"]])
+    for pool, directory in DIRECTORIES.items():
+        cluster.ctl("pool", "create", pool, f"dir:{directory}")
     cluster.add_guest("shop", host="hostA", memory=160, mb=16, rate=1, volume_format="qcow2", extra="gw.disk_ms=10")
     cluster.ctl("vol", "move", f"{POOL}/shop", "local")
     return "shop"
@@ -55,8 +55,8 @@ def place(cluster, guest):
 def images(cluster, guest):
     found = set()
     for host in cluster.lab.hosts:
-        for pool, folder in FOLDERS.items():
-            names = cluster.lab.exec(host, ["ls", folder]).stdout.split()
+        for pool, directory in DIRECTORIES.items():
+            names = cluster.lab.exec(host, ["ls", directory]).stdout.split()
             found |= {(host, pool, name.removesuffix(".qcow2")) for name in names if name.startswith(guest)}
     return found
 
@@ -75,7 +75,7 @@ def test_local_storage_migration_round_trip(cluster, guest):
     assert place(cluster, guest) == ("hostB", "fast", guest)
     is_sound(cluster, guest, began)
     only_its_own_is_left(cluster, guest)
-    # The pool of that name is another folder on each host. Several channels must not stall the disks.
+    # The pool of that name is another directory on each host. Several channels must not stall the disks.
     cluster.ctl("migrate", guest, "hostA", "--storage", "fast", "--channels", "2")
     assert place(cluster, guest) == ("hostA", "fast", f"{guest}.1")
     is_sound(cluster, guest, began)

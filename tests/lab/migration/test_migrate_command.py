@@ -111,11 +111,11 @@ def test_migration_uses_dedicated_network(cluster, guests):
             "except ConnectionError: print('dropped')\n"
             "except TimeoutError: print('heard')"
         )
-        said = {
+        output = {
             source: cluster.lab.exec("hostB", ["python3", "-c", probe, source, patience]).stdout.strip()
             for source, patience in (("10.82.0.2", "2"), ("10.82.0.9", "30"))
         }
-        assert said == {"10.82.0.2": "heard", "10.82.0.9": "dropped"}
+        assert output == {"10.82.0.2": "heard", "10.82.0.9": "dropped"}
     finally:
         for host in hosts:
             confs[host].write_text(texts[host])

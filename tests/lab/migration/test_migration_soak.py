@@ -21,7 +21,7 @@ from soak_verdict import Verdict, count, restarts_allowed
 from soak_world import Performance, start_stopped, take_back
 
 
-def say(text):
+def progress(text):
     print(f"{time.strftime('%H:%M:%S')} {text}", flush=True)
 
 
@@ -35,8 +35,8 @@ def guests(cluster):
 
 def check_commands(step, ended):
     """Where nothing fails, every command succeeds, but for the migration that was cancelled."""
-    for text, status, said in ended:
-        say(f"  {text}: {status}{f' ({said.splitlines()[-1]})' if status and said else ''}")
+    for text, status, output in ended:
+        progress(f"  {text}: {status}{f' ({output.splitlines()[-1]})' if status and output else ''}")
     if not step.faults and not any(move.way == "cancelled" for move in step.moves):
         assert not [text for text, status, _ in ended if status != 0], ended
 
@@ -84,10 +84,10 @@ def test_guests_stay_intact_under_random_migrations_and_faults(cluster, guests, 
         if time.monotonic() > end:
             break
         step = draw_step(seed, number, request.config.getoption("--soak-fault"))
-        say(f"seed {seed} step {number}: {step}")
+        progress(f"seed {seed} step {number}: {step}")
         try:
             verdict = Verdict(cluster)
-            performance = Performance(cluster, step, lambda text: say(f"  {text}"))
+            performance = Performance(cluster, step, lambda text: progress(f"  {text}"))
             ended = performance.run()
             take_back(cluster)
             start_stopped(cluster, step)
@@ -102,5 +102,5 @@ def test_guests_stay_intact_under_random_migrations_and_faults(cluster, guests, 
             + Counter(fault.kind for fault in step.faults)
             + Counter({"guests booted anew": restarts})
         )
-        say(f"  whole: {dict(count(tasks))}, {restarts} booted anew, {time.monotonic() - verdict.began:.1f} s")
-    say(f"seed {seed}, from step {first} on: {json.dumps(dict(sorted(total.items())))}")
+        progress(f"  whole: {dict(count(tasks))}, {restarts} booted anew, {time.monotonic() - verdict.began:.1f} s")
+    progress(f"seed {seed}, from step {first} on: {json.dumps(dict(sorted(total.items())))}")

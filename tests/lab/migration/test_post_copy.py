@@ -37,9 +37,9 @@ def last_task(cluster, seen_from=None):
 
 def move(cluster, destination, *options):
     """The figures of a whole move. What it said on its way is printed with a failure."""
-    said = cluster.ctl("migrate", GUEST, destination, "--progress", "json", *options).stdout
-    print(said)
-    return json.loads(said.splitlines()[-1])["figures"]
+    output = cluster.ctl("migrate", GUEST, destination, "--progress", "json", *options).stdout
+    print(output)
+    return json.loads(output.splitlines()[-1])["figures"]
 
 
 def begin_post_copy(cluster, rate):

@@ -16,8 +16,8 @@ marks = itertools.count(100)
 def can(cluster, guest, command):
     """Whether the command succeeds in the guest. It may be typed twice. The mark tells the answer from the echo."""
     mark = f"end{next(marks)}"
-    said = cluster.console(guest, f"{command}; echo {mark[:2]}''{mark[2:]}=$?", f"{mark}=", timeout=60)
-    return f"{mark}=0" in said
+    output = cluster.console(guest, f"{command}; echo {mark[:2]}''{mark[2:]}=$?", f"{mark}=", timeout=60)
+    return f"{mark}=0" in output
 
 
 def keep_running(cluster, guest, command):
@@ -64,17 +64,17 @@ def wait_refused(cluster, *wanted):
 
 def assert_walls_hold(cluster):
     """All have tried, and none has got through."""
-    thief = ("10.80.0.63", "fd00::63")
-    wait_refused(cluster, *itertools.product(("app", "db"), ("in", "out"), thief))
+    attacker = ("10.80.0.63", "fd00::63")
+    wait_refused(cluster, *itertools.product(("app", "db"), ("in", "out"), attacker))
     assert not [guest for guest in NUMBERS if was_pinged(cluster, guest)]
     assert not cluster.lab.observer.ticks("10.80.0.61") and not cluster.lab.observer.ticks("10.80.0.62")
 
 
 def speak(cluster):
     """db sends a word over the idle connection. The server speaks first, so the hosts have to know the connection."""
-    word = f"word{next(marks)}"
-    assert can(cluster, "db", f"echo {word} >/tmp/say")
-    return lambda: can(cluster, "app", f"grep -q {word} /tmp/heard")
+    marker = f"word{next(marks)}"
+    assert can(cluster, "db", f"echo {marker} >/tmp/say")
+    return lambda: can(cluster, "app", f"grep -q {marker} /tmp/heard")
 
 
 def assert_connection_lives(cluster):
@@ -172,11 +172,11 @@ def test_firewall_filters_overlay_traffic_between_hosts(cluster, guests):
     for name, other in (("db", "thief"), ("thief", "db")):
         me, to, mac = NUMBERS[name], NUMBERS[other], f"00:16:3e:06:00:{NUMBERS[name]}"
         cluster.ctl("network-attach", name, f"bridge=far,mac={mac}")
-        card = f"cd /sys/class/net; until card=$(grep -l {mac} */address); do sleep 0.2; done; card=${{card%/*}}"
-        addresses = f"ip addr add 10.6.0.{me}/24 dev $card; ip addr add fd06::{me}/64 dev $card"
+        nic = f"cd /sys/class/net; until nic=$(grep -l {mac} */address); do sleep 0.2; done; nic=${{nic%/*}}"
+        addresses = f"ip addr add 10.6.0.{me}/24 dev $nic; ip addr add fd06::{me}/64 dev $nic"
         pings = f"for to in 10.6.0.{to} fd06::{to}; do while :; do ping -q -i 0.1 $to; sleep 1; done & done"
-        no_dad = "echo 0 >/proc/sys/net/ipv6/conf/$card/accept_dad"
-        keep_running(cluster, name, f"{card}; {no_dad}; ip link set $card up; {addresses}; {pings}")
+        no_dad = "echo 0 >/proc/sys/net/ipv6/conf/$nic/accept_dad"
+        keep_running(cluster, name, f"{nic}; {no_dad}; ip link set $nic up; {addresses}; {pings}")
     wait_refused(cluster, *itertools.product(("db",), ("in", "out"), ("10.6.0.63", "fd06::63")))
     assert not was_pinged(cluster, "db") and not was_pinged(cluster, "thief")
 

@@ -1,4 +1,4 @@
-"""Moves a host's only network card to a bridge: connections survive, and without a confirmation the change is
+"""Moves a host's only NIC to a bridge: connections survive, and without a confirmation the change is
 reverted."""
 
 import contextlib
@@ -20,7 +20,7 @@ print("listens", flush=True)
 one = server.accept()[0]
 while data := one.recv(1): one.sendall(data)
 """
-ASK = f"""
+CLIENT_SCRIPT = f"""
 import socket, sys
 server = socket.create_connection(("{ADDRESS}", 7000), timeout=60)
 for line in sys.stdin:
@@ -31,11 +31,11 @@ for line in sys.stdin:
 
 @pytest.fixture(scope="module")
 def lab():
-    """Two hosts; of hostA ifupdown sets the card up."""
+    """Two hosts; of hostA ifupdown sets the NIC up."""
     with Lab(f"make-bridge-{os.getpid()}", hosts=2, with_parent=os.getpid()) as lab:
         # Its own files, and not those of the machine.
-        folders = " ".join(f"/run/etc-network/if-{step}.d" for step in ("pre-up", "up", "down", "post-down"))
-        lab.exec("hostA", ["sh", "-c", f"mkdir -p {folders} && mount --bind /run/etc-network /etc/network"])
+        directories = " ".join(f"/run/etc-network/if-{step}.d" for step in ("pre-up", "up", "down", "post-down"))
+        lab.exec("hostA", ["sh", "-c", f"mkdir -p {directories} && mount --bind /run/etc-network /etc/network"])
         lab.exec("hostA", ["sh", "-c", "cat > /etc/network/interfaces"], input=FILE)
         yield lab
 
@@ -46,16 +46,16 @@ def session(lab):
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
     with lab.spawn("hostA", ["/usr/bin/python3", "-c", ECHO], **pipes) as server:
         assert server.stdout.readline() == "listens\n"
-        with lab.spawn("hostB", ["/usr/bin/python3", "-c", ASK], **pipes) as client:
+        with lab.spawn("hostB", ["/usr/bin/python3", "-c", CLIENT_SCRIPT], **pipes) as client:
 
-            def answers():
+            def is_responding():
                 client.stdin.write("\n")
                 client.stdin.flush()
                 return client.stdout.readline() == "x\n"
 
             try:
-                assert answers()
-                yield answers
+                assert is_responding()
+                yield is_responding
             finally:
                 server.kill()
 
@@ -64,25 +64,25 @@ def addresses(lab, interface):
     return lab.exec("hostA", ["ip", "-4", "address", "show", interface], check=False).stdout
 
 
-def make_bridge(lab, *words):
-    return lab.exec("hostA", ["clusterctl", "cluster", "make-bridge", *words], timeout=60)
+def make_bridge(lab, *args):
+    return lab.exec("hostA", ["clusterctl", "cluster", "make-bridge", *args], timeout=60)
 
 
 def test_unconfirmed_bridge_change_is_rolled_back(lab):
-    with session(lab) as answers:
+    with session(lab) as is_responding:
         assert "make-bridge --keep" in make_bridge(lab, "br0", "eth0").stdout
         assert ADDRESS in addresses(lab, "br0") and ADDRESS not in addresses(lab, "eth0")
-        assert answers()
-        wait_until("the card has its address again", lambda: ADDRESS in addresses(lab, "eth0"), 90, 1)
-        assert not addresses(lab, "br0") and answers()
+        assert is_responding()
+        wait_until("the NIC has its address again", lambda: ADDRESS in addresses(lab, "eth0"), 90, 1)
+        assert not addresses(lab, "br0") and is_responding()
     assert lab.exec("hostA", ["cat", "/etc/network/interfaces"]).stdout == FILE
 
 
 def test_confirmed_bridge_persists_across_reboot(lab):
-    with session(lab) as answers:
+    with session(lab) as is_responding:
         make_bridge(lab, "br0", "eth0")
         make_bridge(lab, "--keep")
-        assert answers()
+        assert is_responding()
     assert lab.exec("hostA", ["cat", "/etc/network/interfaces.gantry-before"]).stdout == FILE
     lab.exec("hostA", ["ifdown", "br0"])
     assert not addresses(lab, "br0")

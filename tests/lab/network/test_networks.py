@@ -10,7 +10,7 @@ from labkit.cluster import wait_until
 from labkit.codes import Status, assert_refused
 from labkit.layout import HUB_ADDRESS
 
-CARD_UP = "until ip link set eth1 up; do sleep 0.2; done"  # the guest takes a moment to find a new card
+NIC_UP = "until ip link set eth1 up; do sleep 0.2; done"  # the guest takes a moment to find a new NIC
 marks = itertools.count(100)
 
 
@@ -30,8 +30,8 @@ def unused_address(cluster, guests, first):
 def can(cluster, guest, command):
     """Whether the guest itself succeeds. The mark tells the answer from the echo."""
     mark = f"end{next(marks)}"
-    said = cluster.console(guest, f"{command}; echo {mark[:2]}''{mark[2:]}=$?", f"{mark}=", timeout=60)
-    return f"{mark}=0" in said
+    output = cluster.console(guest, f"{command}; echo {mark[:2]}''{mark[2:]}=$?", f"{mark}=", timeout=60)
+    return f"{mark}=0" in output
 
 
 def reaches(cluster, guest, whom):
@@ -40,14 +40,14 @@ def reaches(cluster, guest, whom):
 
 @pytest.fixture(scope="module")
 def guests(cluster):
-    """Two hosts' domains, with a second card in the network `lan`, which takes its address by DHCP."""
+    """Two hosts' domains, with a second NIC in the network `lan`, which takes its address by DHCP."""
     cluster.ctl("net", "create", "lan", "nat:10.5.0.0/24")
     wait_until("it has a gateway", lambda: network(cluster, "lan")["gateway"], 30)
     for name, host in (("one", "hostA"), ("two", "hostB")):
         cluster.add_guest(name, host=host, memory=160, mb=16)
         cluster.ctl("network-attach", name, "bridge=lan")
         mine = address(cluster, name)
-        assert can(cluster, name, CARD_UP)
+        assert can(cluster, name, NIC_UP)
         wait_until("it has a lease", lambda name=name, mine=mine: can(
             cluster, name, f"udhcpc -i eth1 -n -q -f -s /bin/true 2>&1 | grep -q 'lease of {mine} '"), 30, 1)
         assert can(cluster, name, f"ip addr add {mine}/24 dev eth1 && ip route add {HUB_ADDRESS} via 10.5.0.1")
@@ -92,14 +92,14 @@ def test_nic_address_changes_on_running_domain(cluster, guests):
 
 def test_new_nic_reuses_address_of_detached_nic_immediately(cluster, guests):
     two = guests[1]
-    card = cluster.domain(two)["spec"]["nics"][1]
-    cluster.ctl("network-detach", two, card["mac"])
-    cluster.ctl("network-attach", two, f"bridge=lan,ip={card['ip']}")
-    assert cluster.domain(two)["spec"]["nics"][1]["mac"] != card["mac"]
-    assert can(cluster, two, CARD_UP)
+    nic = cluster.domain(two)["spec"]["nics"][1]
+    cluster.ctl("network-detach", two, nic["mac"])
+    cluster.ctl("network-attach", two, f"bridge=lan,ip={nic['ip']}")
+    assert cluster.domain(two)["spec"]["nics"][1]["mac"] != nic["mac"]
+    assert can(cluster, two, NIC_UP)
     wait_until("it has the lease", lambda: can(
-        cluster, two, f"udhcpc -i eth1 -n -q -f -s /bin/true 2>&1 | grep -q 'lease of {card['ip']} '"), 30, 1)
-    assert can(cluster, two, f"ip addr add {card['ip']}/24 dev eth1 && ip route add {HUB_ADDRESS} via 10.5.0.1")
+        cluster, two, f"udhcpc -i eth1 -n -q -f -s /bin/true 2>&1 | grep -q 'lease of {nic['ip']} '"), 30, 1)
+    assert can(cluster, two, f"ip addr add {nic['ip']}/24 dev eth1 && ip route add {HUB_ADDRESS} via 10.5.0.1")
 
 
 def test_clone_has_an_address_of_its_own(cluster, guests):
@@ -121,8 +121,8 @@ def test_network_gateway_fails_over(cluster, guests):
 
 def found(cluster, name):
     """What `net check` finds: kind, subject."""
-    said = cluster.ctl("net", "check", name, "-o", "json", check=False)
-    return {(finding["kind"], finding["subject"]) for finding in json.loads(said.stdout)["findings"]}
+    output = cluster.ctl("net", "check", name, "-o", "json", check=False)
+    return {(finding["kind"], finding["subject"]) for finding in json.loads(output.stdout)["findings"]}
 
 
 def test_net_check_reports_faults_between_hosts(cluster, guests):
@@ -176,8 +176,8 @@ def test_invalid_network_definitions_are_rejected(cluster, guests):
 
 
 def ovs_ports(cluster, host):
-    said = cluster.lab.exec(host, ["ovs-vsctl", "--bare", "--columns=name,tag", "find", "port", "tag>0"])
-    return dict(zip(*[iter(said.stdout.split())] * 2))
+    output = cluster.lab.exec(host, ["ovs-vsctl", "--bare", "--columns=name,tag", "find", "port", "tag>0"])
+    return dict(zip(*[iter(output.stdout.split())] * 2))
 
 
 def test_open_vswitch_isolates_vlans(cluster):
@@ -201,7 +201,7 @@ def test_open_vswitch_isolates_vlans(cluster):
     guests = {"red1": ("hostA", "red"), "red2": ("hostB", "red"), "blue1": ("hostB", "ovs0,script=vif-openvswitch")}
     for number, (name, (host, where)) in enumerate(guests.items(), 1):
         cluster.add_guest(name, host=host, memory=160, mb=16, more=[f"vif = ['', 'bridge={where}']"])
-        up = f"{CARD_UP}; ip addr add 10.9.0.{number}/24 dev eth1"
+        up = f"{NIC_UP}; ip addr add 10.9.0.{number}/24 dev eth1"
         assert can(cluster, name, f"ip addr flush dev eth1; {up}")  # a slow guest gets it twice
     wait_until("they reach each other", lambda: reaches(cluster, "red2", "10.9.0.1"), 10, 1)
     assert not reaches(cluster, "blue1", "10.9.0.1")

@@ -4,8 +4,8 @@ from test_packages import cluster, home, is_alive, packages  # noqa: F401 (clust
 
 
 def main_pids(cluster, host):
-    ask = ["systemctl", "show", "-P", "MainPID", "clusterd", "gantry-agent"]
-    return set(cluster.lab.exec(host, ask).stdout.split())
+    argv = ["systemctl", "show", "-P", "MainPID", "clusterd", "gantry-agent"]
+    return set(cluster.lab.exec(host, argv).stdout.split())
 
 
 def test_package_upgrade_leaves_guests_running(cluster):

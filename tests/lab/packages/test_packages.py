@@ -12,7 +12,7 @@ from labkit.cluster import Cluster, wait_until
 from labkit.vm_lab import SystemdLab
 
 GUEST = "10.80.0.51"
-ASK_HTTPD = """
+QUERY_HTTPD = """
 import http.client, ssl
 door = http.client.HTTPSConnection("127.0.0.1", 8443, context=ssl._create_unverified_context())
 door.request("GET", "/api/v1/hosts", headers={"Authorization": "Bearer none"})
@@ -20,9 +20,9 @@ print(door.getresponse().status)
 """
 
 
-def packages(folder="build-packages"):
+def packages(directory="build-packages"):
     """What tools/package has made: gantry and gantry-client."""
-    return [next(Path(folder).glob(f"{name}_*.deb")) for name in ("gantry-client", "gantry")]
+    return [next(Path(directory).glob(f"{name}_*.deb")) for name in ("gantry-client", "gantry")]
 
 
 def is_alive(cluster):
@@ -45,10 +45,10 @@ def home(cluster, seen_from=None):
 def wait_in_xenstore(cluster):
     """Until the store of its host has web1, and the daemon has reached the port of its QEMU from within its sandbox."""
     domain = cluster.domain("web1")
-    look = f"xenstore-read /local/domain/{domain['id']}/name; grep -c ' 03 .*/xenstore.sock$' /proc/net/unix"
+    script = f"xenstore-read /local/domain/{domain['id']}/name; grep -c ' 03 .*/xenstore.sock$' /proc/net/unix"
 
     def is_there():
-        return cluster.lab.exec(domain["host"], ["sh", "-c", look], check=False).stdout == "web1\n1\n"
+        return cluster.lab.exec(domain["host"], ["sh", "-c", script], check=False).stdout == "web1\n1\n"
 
     wait_until(f"XenStore on {domain['host']} has web1 and its port", is_there, 120, 1)
 
@@ -126,17 +126,17 @@ def test_https_is_served_without_root(cluster):
     pid = cluster.lab.exec("hostA", ["systemctl", "show", "-P", "MainPID", "gantry-httpd"]).stdout.strip()
     assert cluster.lab.exec("hostA", ["stat", "-c", "%U", f"/proc/{pid}"]).stdout == "gantry-httpd\n"
     # 401 is clusterd's answer, which knows no such token.
-    assert cluster.lab.exec("hostA", ["python3", "-c", ASK_HTTPD]).stdout == "401\n"
+    assert cluster.lab.exec("hostA", ["python3", "-c", QUERY_HTTPD]).stdout == "401\n"
 
 
 def test_clusterd_sandbox_permits_backups(cluster):
-    """Its child gantry-backup writes into a folder, and guestfish makes a virtual machine of the host's kernel."""
+    """Its child gantry-backup writes into a directory, and guestfish makes a virtual machine of the host's kernel."""
     cluster.lab.exec("hostA", ["mkdir", "-p", "/srv/gantry-test"])
     cluster.ctl("repo", "create", "here", "dir:/srv/gantry-test", "--key-file", "/etc/gantry/here.key", host="hostA")
     cluster.ctl("repo", "delete", "here")
     pid = cluster.lab.exec("hostA", ["systemctl", "show", "-P", "MainPID", "clusterd"]).stdout.strip()
-    look = ["nsenter", "-t", pid, "-m", "sh", "-c", "ls /boot/vmlinuz-* /lib/modules/*/modules.dep"]
-    assert "modules.dep" in cluster.lab.exec("hostA", look).stdout
+    script = ["nsenter", "-t", pid, "-m", "sh", "-c", "ls /boot/vmlinuz-* /lib/modules/*/modules.dep"]
+    assert "modules.dep" in cluster.lab.exec("hostA", script).stdout
 
 
 def test_rebooting_host_is_drained_first_and_rejoins(cluster):

@@ -6,11 +6,11 @@ import time
 import pytest
 
 from conftest import make_lab
-from lab.support.failover import disklog, look, qemus, quorate_host, whole_again, writers
+from lab.support.failover import disklog, query_domain, qemus, quorate_host, whole_again, writers
 from labkit.cluster import POOL, Cluster, wait_until
 from labkit.codes import Status
 
-FOLDER = "/var/lib/gantry/own"
+DIRECTORY = "/var/lib/gantry/own"
 JOURNALS = "/var/lib/gantry/async-replicas"
 FAULT, CONTINUE = "/run/gantry/fault", "/run/gantry/fault-continue"
 DATA_MIB = 16
@@ -24,11 +24,11 @@ def cluster():
         cluster = Cluster(lab)
         cluster.create_all(pool=False)
         for host in lab.hosts:
-            lab.exec(host, ["mkdir", "-p", FOLDER])
-        cluster.ctl("pool", "create", POOL, f"dir:{FOLDER}")
+            lab.exec(host, ["mkdir", "-p", DIRECTORY])
+        cluster.ctl("pool", "create", POOL, f"dir:{DIRECTORY}")
         cluster.ctl("vol", "create", f"{POOL}/db", "64M", "--format", "raw", host="hostA")
         cluster.ctl("vol", "create", f"{POOL}/data", "1G", host="hostA")
-        lab.exec("hostA", ["qemu-io", "-c", f"write -P 7 100M {DATA_MIB}M", f"{FOLDER}/data.qcow2"])
+        lab.exec("hostA", ["qemu-io", "-c", f"write -P 7 100M {DATA_MIB}M", f"{DIRECTORY}/data.qcow2"])
         disks = f"disk = ['{POOL}/db,raw,xvda,rw', '{POOL}/data,qcow2,xvdb,rw']"
         cluster.add_guest("db", memory=128, mb=8, rate=1, disk=False, extra="gw.disk_ms=20", more=[disks])
         cluster.ctl("replication", "set", "db", "--to", "hostC", "--every", "5s", "--rpo", "10m")
@@ -66,7 +66,7 @@ def writes_on(cluster):
 
 
 def image(cluster, host, name="db.raw"):
-    return cluster.lab.host_path(host, f"{FOLDER}/{name}")
+    return cluster.lab.host_path(host, f"{DIRECTORY}/{name}")
 
 
 def files(cluster, host):
@@ -89,7 +89,7 @@ def stop_at(cluster, host, point):
 def runs_from_replica(cluster, host, records):
     """The guest has booted there, and continues the log on its disk behind at least so many records."""
     there = {"state": "running", "host": host}
-    wait_until(f"db runs on {host}", lambda: there.items() <= (look(cluster, "db") or {}).items(), 90)
+    wait_until(f"db runs on {host}", lambda: there.items() <= (query_domain(cluster, "db") or {}).items(), 90)
     writes_on(cluster)
     boot = last_tick(cluster).boot
     # Its count of records also jumps when it has only read the log.
@@ -168,8 +168,8 @@ def test_replica_older_than_rpo_requires_manual_failover(cluster):
     assert "more than --rpo 6s" in ctl(cluster, "cluster", "verify", check=False).stdout
     assert "confirmed dead" in ctl(cluster, "replication", "promote", "db", check=False).stderr
     cluster.lab.kill(home)
-    wait_until("db waits", lambda: "replication promote" in (look(cluster, "db") or {}).get("reason", ""), 60)
-    assert look(cluster, "db")["state"] == "waiting" and not qemus(cluster, "db")
+    wait_until("db waits", lambda: "replication promote" in (query_domain(cluster, "db") or {}).get("reason", ""), 60)
+    assert query_domain(cluster, "db")["state"] == "waiting" and not qemus(cluster, "db")
     assert ctl(cluster, "replication", "delete", "db", check=False).returncode == Status.NEEDS_FORCE
     ctl(cluster, "replication", "promote", "db")
     runs_from_replica(cluster, there, records)
@@ -209,8 +209,8 @@ def test_disabling_replication_deletes_replica(cluster):
     was = replica(cluster)
     ctl(cluster, "replication", "delete", "db")
     assert cluster.json("replication", "list", host=quorate_host(cluster)) == []
-    folder = cluster.lab.host_path(was["to"], FOLDER)
-    wait_until("nothing is left", lambda: not [*folder.glob("d*"), *files(cluster, was["to"])], 60)
+    directory = cluster.lab.host_path(was["to"], DIRECTORY)
+    wait_until("nothing is left", lambda: not [*directory.glob("d*"), *files(cluster, was["to"])], 60)
     writes_on(cluster)
     ctl(cluster, "replication", "set", "db", "--to", was["to"], "--every", "5s", "--rpo", "10m")
 
@@ -239,7 +239,7 @@ def test_uefi_variables_are_replicated(cluster):
     config = f"name = 'efi'\ntype = 'hvm'\nmemory = 128\nfirmware = 'uefi'\ndisk = ['{POOL}/efi,qcow2,xvda,rw']\n"
     cluster.put_file(home, "/run/efi.cfg", config)
     cluster.ctl("create", "/run/efi.cfg", "--paused", host=home)
-    store = f"{look(cluster, 'efi')['spec']['uuid']}.uefi"
+    store = f"{query_domain(cluster, 'efi')['spec']['uuid']}.uefi"
     with open(image(cluster, home, store), "r+b") as variables:
         variables.seek(-16, 2)
         variables.write(b"only on its host")
@@ -247,6 +247,6 @@ def test_uefi_variables_are_replicated(cluster):
     wait_until("it has a replica", lambda: cluster.json("replication", "list", "efi")[0]["complete"], 120)
     cluster.lab.kill(home)
     started = {"state": "paused", "host": there}
-    wait_until("efi is there", lambda: started.items() <= (look(cluster, "efi") or {}).items(), 90)
+    wait_until("efi is there", lambda: started.items() <= (query_domain(cluster, "efi") or {}).items(), 90)
     assert image(cluster, there, store).read_bytes().endswith(b"only on its host")
     ctl(cluster, "destroy", "efi")

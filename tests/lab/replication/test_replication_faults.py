@@ -16,7 +16,7 @@ import pytest
 
 from lab.support import replicated_disks
 from conftest import keep_logs, make_lab
-from lab.support.replicated_disks import FOLDER, GUEST, OwnDisks
+from lab.support.replicated_disks import DIRECTORY, GUEST, OwnDisks
 from lab.support.failover import power, quorate_host, whole_again
 from labkit.cluster import POOL, Cluster, wait_until
 from labkit.layout import LabError
@@ -35,7 +35,7 @@ def cluster(request, tmp_path_factory):
     with make_lab("replicas-orders") as lab, contextlib.ExitStack() as stack:
         cluster = Cluster(lab)
         cluster.disks = OwnDisks(lab, tmp_path_factory.mktemp("disks"))
-        place = FOLDER if request.param == "dir" else stack.enter_context(cluster.disks.as_volume_groups())
+        place = DIRECTORY if request.param == "dir" else stack.enter_context(cluster.disks.as_volume_groups())
         cluster.disks.boot_hosts()
         cluster.create_all(pool=False)
         cluster.ctl("pool", "create", POOL, f"{request.param}:{place}", "--replicas", "2")
@@ -71,7 +71,7 @@ def cause(cluster, fault, host, draw):
     return lambda: power(cluster, host) == "on" or lab.on(host)
 
 
-def tell(cluster, story, seed):
+def run_story(cluster, story, seed):
     draw = random.Random(f"{story} {seed}")
     replicated_disks.wait_replica(cluster, "current")
     replicated_disks.wait_writes(cluster)
@@ -98,7 +98,7 @@ def tell(cluster, story, seed):
     "story", [(("fill", "second"), ("kill", "home")), (("migrate", "third"), ("cut", "second"))], ids=str
 )
 def test_replicas_survive_two_consecutive_faults(cluster, story):
-    tell(cluster, story, 0)
+    run_story(cluster, story, 0)
 
 
 def test_migration_fails_if_destination_cannot_write_replica(cluster):
@@ -124,7 +124,7 @@ def test_replicas_survive_every_order_of_faults(cluster, request):
             break
         print(f"--soak-seed {seed} --soak-first {number}", flush=True)
         try:
-            tell(cluster, story, seed)
+            run_story(cluster, story, seed)
         except BaseException:
             keep_logs(cluster, option("--soak-logs"))
             raise

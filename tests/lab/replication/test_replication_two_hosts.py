@@ -7,8 +7,8 @@ import pytest
 
 from lab.support import replicated_disks
 from conftest import make_lab
-from lab.support.replicated_disks import FOLDER, GUEST, assert_both_have_all, roles, wait_replica, wait_writes
-from lab.support.failover import look, power, whole_again
+from lab.support.replicated_disks import DIRECTORY, GUEST, assert_both_have_all, roles, wait_replica, wait_writes
+from lab.support.failover import query_domain, power, whole_again
 from labkit.cluster import STORE, Cluster, wait_until
 from labkit.layout import TREE, host_address
 
@@ -18,24 +18,24 @@ ADDRESS = "10.80.0.51"
 
 def follow(cluster, heading, first=0, last=None):
     """Runs the commands under this heading, with the lab's devices; returns their outputs."""
-    section, said = PAGE.split(f"## {heading}\n")[1].split("\n## ")[0], []
+    section, output = PAGE.split(f"## {heading}\n")[1].split("\n## ")[0], []
     for host, command in re.findall(r"^    (host.)# clusterctl (.*?)(?:  .*)?$", section, re.M)[first:last]:
         own = f"--address {host_address(host)} --host-name {host} --uplink eth1 --accel tcg"
         for page, lab in {
             "init pair": f"init pair --token {cluster.lab.token}",
             "--bridge br0": own,
             r"192\.0\.2\.1 ": f"{host_address('hostA')} ",
-            "TOKEN": re.search(r"--token (\S+)", said[0])[1] if "TOKEN" in command else "",
+            "TOKEN": re.search(r"--token (\S+)", output[0])[1] if "TOKEN" in command else "",
             r"(host.) fence_ipmilan .*": rf"\1 fence_lab ip={STORE} ipport=6230 plug=\1",
-            "lvm:vg0": f"dir:{FOLDER}",
+            "lvm:vg0": f"dir:{DIRECTORY}",
             "20G": "64M",
             "db1.cfg": f"/run/{GUEST}.cfg",
             "db1": GUEST,
         }.items():
             command = re.sub(page, lab, command)
-        said.append(cluster.ctl(*command.split(), host=host).stdout)
-    assert said, heading
-    return said
+        output.append(cluster.ctl(*command.split(), host=host).stdout)
+    assert output, heading
+    return output
 
 
 @pytest.fixture(scope="module")
@@ -44,7 +44,7 @@ def cluster():
         cluster = Cluster(lab)
         cluster.guests[GUEST] = ADDRESS
         for host in lab.hosts:
-            lab.exec(host, ["mkdir", "-p", FOLDER])
+            lab.exec(host, ["mkdir", "-p", DIRECTORY])
         cluster.put_file("hostA", f"/run/{GUEST}.cfg", cluster.guest_config(GUEST, ADDRESS, **replicated_disks.CONFIG))
         follow(cluster, "2. Form the cluster")
         follow(cluster, "3. Let each host switch the other one off")
@@ -64,7 +64,7 @@ def nothing_is_lost(cluster):
 
 def runs_on(cluster, host):
     def there():
-        domain = look(cluster, GUEST, host) or {}
+        domain = query_domain(cluster, GUEST, host) or {}
         return (domain.get("state"), domain.get("host")) == ("running", host)
 
     wait_until(f"the domain runs on {host}", there, 90)

@@ -6,7 +6,7 @@ import pytest
 
 from conftest import make_lab
 from lab.support.replicated_disks import (
-    FOLDER,
+    DIRECTORY,
     acknowledged,
     add_guest,
     assert_both_have_all,
@@ -18,13 +18,13 @@ from lab.support.replicated_disks import (
     wait_replica,
     wait_writes,
 )
-from lab.support.failover import Watch, look, qemus, whole_again
+from lab.support.failover import Watch, query_domain, qemus, whole_again
 from labkit.cluster import POOL, Cluster, wait_until
 
 
 class ReplicasWatch(Watch):
     def image(self, guest):
-        return image(self.cluster, look(self.cluster, guest)["host"])
+        return image(self.cluster, query_domain(self.cluster, guest)["host"])
 
 
 @pytest.fixture(scope="module")
@@ -33,8 +33,8 @@ def cluster():
         cluster = Cluster(lab)
         cluster.create_all(pool=False)
         for host in lab.hosts:
-            lab.exec(host, ["mkdir", "-p", FOLDER])
-        cluster.ctl("pool", "create", POOL, f"dir:{FOLDER}", "--replicas", "2")
+            lab.exec(host, ["mkdir", "-p", DIRECTORY])
+        cluster.ctl("pool", "create", POOL, f"dir:{DIRECTORY}", "--replicas", "2")
         add_guest(cluster)
         yield cluster
 
@@ -72,7 +72,7 @@ def test_primary_host_failure_loses_no_writes(cluster):
     watch = ReplicasWatch(cluster)
     cluster.lab.kill(home)
     print(f"it runs again after {watch.wait_elsewhere('shop'):.2f} s")
-    assert look(cluster, "shop")["host"] == second
+    assert query_domain(cluster, "shop")["host"] == second
     watch.check(started={"shop": 1}, on={"shop": second})
     assert_nothing_lost(acknowledged(cluster, watch.began - 1), image(cluster, second))
 
@@ -85,8 +85,8 @@ def test_guest_survives_secondary_host_failure(cluster):
     # Whoever dies next: the old replica is never started.
     cluster.lab.kill(home)
     cluster.lab.on(second)
-    wait_until("the domain waits", lambda: (look(cluster, "shop", third) or {}).get("state") == "waiting", 60)
-    assert "old" in look(cluster, "shop", third)["reason"]
+    wait_until("the domain waits", lambda: (query_domain(cluster, "shop", third) or {}).get("state") == "waiting", 60)
+    assert "old" in query_domain(cluster, "shop", third)["reason"]
     cluster.lab.on(home)
     cluster.wait_state("shop", "running", 90, home)
     both_have_all(cluster, began)

@@ -60,7 +60,7 @@ def test_start_waits_for_space_in_full_pool():
         assert (
             d["state"] == "starting"
             and "pool 'p' is full" in d["reason"]
-            and "starts when there is room" in d["reason"]
+            and "starts when there is capacity" in d["reason"]
         ), d
         a.push(domains=[goal(s, stop_how="destroy", state="stopped")])
         a.wait_domain(DOM, "stopped")
@@ -91,7 +91,7 @@ def volume_report(poke, task):
 
 def test_agent_creates_volumes_idempotently_and_deletes_them(pair):
     a = pair.pokes["hostA"]
-    path = f"{pair.folder}/share/made.qcow2"
+    path = f"{pair.directory}/share/made.qcow2"
     a.push(volumes=[volume_goal(3)])
     assert wait_until("the report", lambda: volume_report(a, 3))["ok"] and os.path.exists(path)
     made = os.stat(path).st_ino
@@ -119,10 +119,10 @@ def test_agent_reports_pool_capacity(pair):
 
 
 def test_cdrom_is_ejected_while_its_pool_is_unavailable(pair):
-    """Its guest goes on, and the disc comes back; also to a guest that began without it."""
-    a, discs = pair.pokes["hostA"], pair.a.path("/run/discs")
-    os.mkdir(discs)
-    with open(f"{discs}/tools.raw", "wb") as f:
+    """Its guest goes on, and the CD-ROM comes back; also to a guest that began without it."""
+    a, isos = pair.pokes["hostA"], pair.a.path("/run/discs")
+    os.mkdir(isos)
+    with open(f"{isos}/tools.raw", "wb") as f:
         f.truncate(1 << 20)
     drive = {"vdev": "hdc", "pool": "discs", "volume": "tools", "format": "raw", "cdrom": True, "readonly": True}
     s = spec(1, disks=[drive])
@@ -131,28 +131,28 @@ def test_cdrom_is_ejected_while_its_pool_is_unavailable(pair):
     def drive_is(away, generation=1):
         """Of a guest that runs."""
         d = a.domain(DOM)
-        return d.get("state") == "running" and int(d["generation"]) == generation and bool(d["away_discs"]) == away
+        return d.get("state") == "running" and int(d["generation"]) == generation and bool(d["away_cdroms"]) == away
 
     a.push(pools=pools, domains=[goal(s)])
     pid = a.wait_domain(DOM, "running")["pid"]
-    os.rename(discs, f"{discs}.away")
+    os.rename(isos, f"{isos}.away")
     wait_until("its drive is empty", lambda: drive_is(True), 60)
-    os.rename(f"{discs}.away", discs)
-    wait_until("its disc is back", lambda: drive_is(False), 60)
+    os.rename(f"{isos}.away", isos)
+    wait_until("its CD-ROM is back", lambda: drive_is(False), 60)
     assert a.domain(DOM)["pid"] == pid
 
-    os.rename(discs, f"{discs}.away")
+    os.rename(isos, f"{isos}.away")
     wait_until("its drive is empty again", lambda: drive_is(True), 60)
     a.push(domains=[goal(s, 1, "stopped", stop_how="destroy")])
     a.wait_domain(DOM, "stopped")
     a.push(domains=[goal(s, 2)])
-    wait_until("it begins without its disc", lambda: drive_is(True, 2), 60)
-    os.rename(f"{discs}.away", discs)
-    wait_until("it gets its disc", lambda: drive_is(False, 2), 60)
+    wait_until("it begins without its CD-ROM", lambda: drive_is(True, 2), 60)
+    os.rename(f"{isos}.away", isos)
+    wait_until("it gets its CD-ROM", lambda: drive_is(False, 2), 60)
 
     # One that was deleted is gone for good: the cluster is told to forget it.
     a.push(domains=[goal(s, 2, "stopped", stop_how="destroy")])
     a.wait_domain(DOM, "stopped", 2)
-    os.unlink(f"{discs}/tools.raw")
+    os.unlink(f"{isos}/tools.raw")
     a.push(domains=[goal(s, 3)])
-    assert a.wait_domain(DOM, "running", 3)["lost_discs"] == ["hdc"]
+    assert a.wait_domain(DOM, "running", 3)["lost_cdroms"] == ["hdc"]

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from conftest import make_lab
-from lab.support.failover import Watch, disklog, look, whole_again
+from lab.support.failover import Watch, disklog, query_domain, whole_again
 from labkit import ceph as labs_ceph
 from labkit.cluster import POOL, STORE, Cluster, wait_until
 
@@ -82,14 +82,14 @@ def records(path):
     return log["records"]
 
 
-def refused(cluster, *words):
-    done = cluster.ctl(*words, check=False)
+def refused(cluster, *args):
+    done = cluster.ctl(*args, check=False)
     assert done.returncode not in (0, 64), done
     return done.stderr
 
 
 def other_host(cluster):
-    return next(host for host in cluster.lab.hosts if host != look(cluster, "shop")["host"])
+    return next(host for host in cluster.lab.hosts if host != query_domain(cluster, "shop")["host"])
 
 
 def images(ceph):
@@ -106,7 +106,7 @@ def snapshots(ceph, image):
 
 def qemu_of(cluster):
     """The pid that the only QEMU of `shop` has outside of its host."""
-    uuid = look(cluster, "shop")["spec"]["uuid"]
+    uuid = query_domain(cluster, "shop")["spec"]["uuid"]
     return int(subprocess.check_output(["pgrep", "-f", f"^[^ ]*qemu-system.*{uuid}"]))
 
 
@@ -145,7 +145,7 @@ def test_rbd_volume_is_resized_online(cluster, ceph):
 def test_failed_host_is_blocklisted_before_rbd_image_is_reopened(cluster, ceph):
     acknowledged = writes_on(cluster).disk_records
     watch, client = CephWatch(cluster), ceph.writer(IMAGE)
-    cluster.lab.kill(look(cluster, "shop")["host"])
+    cluster.lab.kill(query_domain(cluster, "shop")["host"])
     print(f"it runs again after {watch.wait_elsewhere('shop'):.2f} s")
     watch.check(started={"shop": 1})
     assert records(ceph.export(IMAGE)) > acknowledged
@@ -166,15 +166,15 @@ def test_ceph_pool_add_reports_configuration_errors(cluster, ceph):
     ceph.add_pool("second")
     wrong = ceph.shared / "wrong"
     wrong.write_text(f"[client.gantry]\n\tkey = {ceph.run('ceph-authtool', '--gen-print-key')}")
-    said = refused(cluster, "pool", "create", "x", f"rbd:second@{STORE}", "--user", "gantry", "--key-file", wrong)
-    assert "refuses the user 'gantry'" in said
+    output = refused(cluster, "pool", "create", "x", f"rbd:second@{STORE}", "--user", "gantry", "--key-file", wrong)
+    assert "refuses the user 'gantry'" in output
     assert "no pool 'none'" in refused(cluster, "pool", "create", "x", f"rbd:none@{STORE}", *ceph.account)
     assert "monitors" in refused(cluster, "pool", "create", "x", f"rbd:second@{STORE}:1", *ceph.account)
     assert POOL in refused(cluster, "pool", "create", "x", ceph.target, *ceph.account)
     cluster.ctl("pool", "check", POOL)
     key = ceph.key_file.read_text().split()[-1]
-    for words in (["pool", "list", "-o", "json"], ["cluster", "export"], ["events"]):
-        assert key not in cluster.ctl(*words).stdout
+    for args in (["pool", "list", "-o", "json"], ["cluster", "export"], ["events"]):
+        assert key not in cluster.ctl(*args).stdout
 
 
 def test_rbd_snapshots_are_created_and_reverted(cluster, ceph):
@@ -183,10 +183,10 @@ def test_rbd_snapshots_are_created_and_reverted(cluster, ceph):
     cluster.ctl("snapshot", "create", "shop", "all", "--memory")
     assert len(snapshots(ceph, IMAGE)) == 2
     late = writes_on(cluster, more=60)
-    asked = time.monotonic()
+    requested_at = time.monotonic()
     cluster.ctl("snapshot", "revert", "shop", "all", "--force", "--host", other_host(cluster))
     assert writes_on(cluster).boot == then.boot
-    back = min(one.disk_records for one in cluster.lab.observer.ticks(cluster.guests["shop"], since=asked))
+    back = min(one.disk_records for one in cluster.lab.observer.ticks(cluster.guests["shop"], since=requested_at))
     assert then.disk_records <= back < late.disk_records
     cluster.ctl("destroy", "shop")
     cluster.ctl("snapshot", "revert", "shop", "disks")
@@ -357,7 +357,7 @@ def test_falsely_fenced_host_cannot_write_to_ceph(cluster, ceph):
     blindly = "dd if=/dev/urandom of=/dev/vda bs=4k seek=1792 count=1 oflag=direct"
     in_guest(cluster, f"while :; do {blindly}; sleep 0.3; done >/dev/null 2>&1 &")
     wait_until("the guest overwrites the block", lambda: block() != first, 60)
-    watch, home = CephWatch(cluster), look(cluster, "shop")["host"]
+    watch, home = CephWatch(cluster), query_domain(cluster, "shop")["host"]
     qemu, client = qemu_of(cluster), ceph.writer(IMAGE)
     cluster.lab.power("lie on")
     cluster.lab.freeze(home)
@@ -379,7 +379,7 @@ def test_falsely_fenced_host_cannot_write_to_ceph(cluster, ceph):
 
 def test_host_that_has_booted_removes_its_blocklist_entries(cluster, ceph):
     writes_on(cluster, more=100)
-    watch, home, client = CephWatch(cluster), look(cluster, "shop")["host"], ceph.writer(IMAGE)
+    watch, home, client = CephWatch(cluster), query_domain(cluster, "shop")["host"], ceph.writer(IMAGE)
     cluster.lab.kill(home)
     watch.wait_elsewhere("shop")
     assert client in ceph.refused()
@@ -401,6 +401,6 @@ def test_guests_survive_loss_of_one_of_three_ceph_servers():
         whole_again(cluster)
         cluster.ctl("vol", "create", f"{POOL}/more", "8M")
         client = cluster.ceph.writer(IMAGE)
-        cluster.lab.kill(look(cluster, "shop")["host"])
+        cluster.lab.kill(query_domain(cluster, "shop")["host"])
         watch.check(started={"shop": 1})
         assert client in cluster.ceph.refused() and records(cluster.ceph.export(IMAGE)) > acknowledged

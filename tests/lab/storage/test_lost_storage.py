@@ -9,20 +9,20 @@ from labkit.codes import Status, assert_refused
 OWN = "/var/lib/gantry/own"
 
 
-def refused(cluster, *words, host=None):
-    done = cluster.ctl(*words, host=host, check=False)
+def refused(cluster, *args, host=None):
+    done = cluster.ctl(*args, host=host, check=False)
     assert done.returncode not in (0, 64), done
     return done.stderr
 
 
 def test_unmounted_pool_directory_is_detected(cluster, tmp_path):
-    folder = str(tmp_path)
-    cluster.ctl("pool", "create", "mounted", f"dir:{folder}", "--shared")
-    cluster.lab.exec("hostB", ["mount", "-t", "tmpfs", "none", folder])
+    directory = str(tmp_path)
+    cluster.ctl("pool", "create", "mounted", f"dir:{directory}", "--shared")
+    cluster.lab.exec("hostB", ["mount", "-t", "tmpfs", "none", directory])
     wait_until("hostB notices", lambda: "not mounted" in cluster.ctl("pool", "list").stdout, 60)
     assert "not mounted" in refused(cluster, "vol", "create", "mounted/disk", "8M", host="hostB")
-    assert not cluster.lab.exec("hostB", ["ls", "-A", folder]).stdout
-    cluster.lab.exec("hostB", ["umount", folder])
+    assert not cluster.lab.exec("hostB", ["ls", "-A", directory]).stdout
+    cluster.lab.exec("hostB", ["umount", directory])
     cluster.ctl("vol", "create", "mounted/disk", "8M", host="hostB")
     cluster.ctl("vol", "delete", "mounted/disk")
     cluster.ctl("pool", "delete", "mounted")
@@ -82,11 +82,11 @@ def test_volume_move_to_unresponsive_storage_can_be_cancelled(cluster, moving):
 
 
 def test_pool_forget_removes_permanently_lost_storage(cluster, tmp_path):
-    folder = tmp_path / "old"
-    folder.mkdir()
-    cluster.ctl("pool", "create", "old", f"dir:{folder}", "--shared")
+    directory = tmp_path / "old"
+    directory.mkdir()
+    cluster.ctl("pool", "create", "old", f"dir:{directory}", "--shared")
     cluster.ctl("vol", "create", "old/data", "8M")
-    folder.rename(folder.with_name("lost"))
+    directory.rename(directory.with_name("lost"))
     assert "clusterctl pool forget old" in refused(cluster, "vol", "delete", "old/data")
     assert_refused(cluster.ctl("pool", "delete", "old", check=False), Status.CONSTRAINT, "clusterctl pool forget old")
     assert_refused(cluster.ctl("pool", "forget", "old", check=False), Status.NEEDS_FORCE, "'old'", "data", "--yes")

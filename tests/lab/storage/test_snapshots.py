@@ -64,13 +64,13 @@ def test_memory_snapshot_reverts_on_another_host(cluster, guest):
     refused = cluster.ctl("snapshot", "revert", "bazaar", "before-upgrade", check=False)
     assert_refused(refused, Status.NEEDS_FORCE, "--force")
 
-    asked = time.monotonic()
+    requested_at = time.monotonic()
     cluster.ctl("snapshot", "revert", "bazaar", "before-upgrade", "--host", "hostB", "--force")
     cluster.ctl("rename", "bazaar", guest)
     began = time.monotonic()
     tick(cluster, guest)
     # Its first tick there: it writes on, and soon has as many records as before.
-    back = min(cluster.lab.observer.ticks(cluster.guests[guest], since=asked), key=lambda t: t.disk_records)
+    back = min(cluster.lab.observer.ticks(cluster.guests[guest], since=requested_at), key=lambda t: t.disk_records)
     assert cluster.domain(guest)["host"] == "hostB"
     assert back.boot == then.boot and then.disk_records <= back.disk_records < now.disk_records, (then, kept, now, back)
     writes_on(cluster, guest)

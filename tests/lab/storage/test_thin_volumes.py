@@ -23,24 +23,24 @@ GROUP_MIB = 700
 
 
 @contextlib.contextmanager
-def pool_of_loop_devices(cluster, hosts, folder):
+def pool_of_loop_devices(cluster, hosts, directory):
     """The pool `san`, on these hosts."""
     if subprocess.run(["losetup", "-f"], capture_output=True, check=False).returncode:
         pytest.fail("this machine has no loop devices")
     name = f"lab{os.getpid()}"
-    (folder / "mib").write_text(str(GROUP_MIB))
-    (folder / "shared").touch()
-    program = folder / "lvm"
-    program.write_text(f'#!/bin/sh\nexec "{STAND_IN}" {folder} "$@"\n')
+    (directory / "mib").write_text(str(GROUP_MIB))
+    (directory / "shared").touch()
+    program = directory / "lvm"
+    program.write_text(f'#!/bin/sh\nexec "{STAND_IN}" {directory} "$@"\n')
     program.chmod(0o755)
     for host in hosts:
         cluster.lab.exec(host, ["mount", "--bind", program, "/usr/sbin/lvm"])
     cluster.ctl("pool", "create", "san", f"lvm-shared:{name}")
     try:
-        yield folder
+        yield directory
     finally:
         # An agent may still be deleting a volume. Its device number could then be another test's already.
-        with (folder / "lock").open("w") as lock:
+        with (directory / "lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             for link in Path("/dev", name).glob("*"):
                 subprocess.run(["losetup", "-d", link.resolve()], check=False)
@@ -51,12 +51,12 @@ def pool_of_loop_devices(cluster, hosts, folder):
 
 @pytest.fixture(scope="module")
 def group(cluster, tmp_path_factory):
-    with pool_of_loop_devices(cluster, cluster.lab.hosts, tmp_path_factory.mktemp("group")) as folder:
-        yield folder
+    with pool_of_loop_devices(cluster, cluster.lab.hosts, tmp_path_factory.mktemp("group")) as directory:
+        yield directory
 
 
-def size_mib(folder, volume):
-    return (folder / f"{volume}.volume").stat().st_size >> 20
+def size_mib(directory, volume):
+    return (directory / f"{volume}.volume").stat().st_size >> 20
 
 
 def log(cluster, host, name="gantry-agent"):
@@ -83,14 +83,14 @@ def writer(cluster, group):
 
 
 def test_thin_volume_is_extended_before_it_fills(cluster, group, writer):
-    """While the guest stays, while it moves, and once a full group has room again."""
+    """While the guest stays, while it moves, and once a full group has capacity again."""
     wait_until("it has grown", lambda: size_mib(group, "thin.qcow2") > 80, 60)
     cluster.ctl("migrate", writer, "hostA")
     moved_at = size_mib(group, "thin.qcow2")
     wait_until("it grows there, too", lambda: size_mib(group, "thin.qcow2") > moved_at, 60)
     assert "has to grow" not in log(cluster, "hostA") + log(cluster, "hostB")
     (group / "mib").write_text("0")
-    wait_until("the guest waits for room", lambda: "is full" in cluster.domain(writer)["report"]["reason"], 120)
+    wait_until("the guest waits for space", lambda: "is full" in cluster.domain(writer)["report"]["reason"], 120)
     (group / "mib").write_text(str(GROUP_MIB))
     filled = f"DISK filled mb={DISK_MIB} bad=0"
     wait_until("all is written", lambda: filled in log(cluster, "hostA", "console-thin"), 180)

@@ -59,8 +59,8 @@ def only_one_is_left(cluster, guest):
 def test_volume_moves_while_guest_runs(cluster, guest):
     began = time.monotonic()
     boot = tick(cluster, guest).boot
-    said = cluster.ctl("vol", "move", f"{POOL}/{guest}", SECOND)
-    assert f"is now in pool {SECOND}" in said.stdout
+    output = cluster.ctl("vol", "move", f"{POOL}/{guest}", SECOND)
+    assert f"is now in pool {SECOND}" in output.stdout
     ticks = is_sound(cluster, guest, began)
     assert {t.boot for t in ticks} == {boot} and pool_of(cluster, guest) == SECOND
     only_one_is_left(cluster, guest)

@@ -27,12 +27,12 @@ def volume(cluster, name):
 def sees(cluster, guest, device, mib):
     """The guest itself says how large its disk is. The mark tells the answer from the echo."""
 
-    def said():
+    def has_output():
         mark = f"mark{next(marks)}"
         command = f"echo {mark[:2]}''{mark[2:]} `cat /sys/block/{device}/size`"
         return f"{mark} {mib * 2048}" in cluster.console(guest, command, mark + " ").replace("\r", "")
 
-    wait_until(f"{device} has {mib} MiB", said, 30)
+    wait_until(f"{device} has {mib} MiB", has_output, 30)
 
 
 def left(cluster):

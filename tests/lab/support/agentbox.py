@@ -16,10 +16,10 @@ import tempfile
 import threading
 import time
 
-from labkit.layout import build_folder
+from labkit.layout import find_build_dir
 from labkit.linux import patience
 
-FOLDERS = ("/etc/gantry", "/var/lib/gantry", "/var/log/gantry", "/run", "/dev/shm")
+DIRECTORIES = ("/etc/gantry", "/var/lib/gantry", "/var/log/gantry", "/run", "/dev/shm")
 CLUSTER = "5f0c3cde-1111-4222-8333-000000000001"
 
 # The programs end without taking their memory apart: with a sanitized build that is no leak.
@@ -39,7 +39,7 @@ BOOT_SECTOR = (
 )
 
 
-BUILD = str(build_folder())
+BUILD = str(find_build_dir())
 AGENT = os.environ.get("GANTRY_AGENT", f"{BUILD}/agent/daemon/gantry-agent")
 POKE = f"{BUILD}/tests/lab/agent_poke"
 LINUX = (f"{BUILD}/tests/lab/guest.vmlinuz", f"{BUILD}/tests/lab/guest.initrd")
@@ -68,9 +68,9 @@ def wait_until(what, test, timeout=30.0):
 class Box:
     def __init__(self, name, address="10.78.0.1", shared=None):
         self.name, self.address = name, address
-        self.folder = tempfile.mkdtemp(prefix=f"agentbox-{name}-")
+        self.directory = tempfile.mkdtemp(prefix=f"agentbox-{name}-")
         self.agent = None
-        for path in FOLDERS:
+        for path in DIRECTORIES:
             os.makedirs(path, exist_ok=True)
         init = (
             "import signal,ctypes\n"
@@ -100,7 +100,7 @@ class Box:
         self.init = wait_until("the box", lambda: children(self.outer.pid))[0]
         atexit.register(self.close)
         wait_until("the box's init", lambda: "python3" in open(f"/proc/{self.init}/comm").read())
-        for path in FOLDERS:
+        for path in DIRECTORIES:
             self.run("mount", "-t", "tmpfs", "none", path)
         if shared:
             self.run("mkdir", "/run/share")
@@ -137,7 +137,7 @@ class Box:
             return f.read()
 
     def start_agent(self, **env):
-        log = open(f"{self.folder}/agent.log", "a")
+        log = open(f"{self.directory}/agent.log", "a")
         self.agent = subprocess.Popen(
             self.nsenter(AGENT, "--debug"), stdout=log, stderr=log, env={**ENVIRONMENT, **env}
         )
@@ -161,7 +161,7 @@ class Box:
         return status
 
     def log(self):
-        with open(f"{self.folder}/agent.log", errors="replace") as f:
+        with open(f"{self.directory}/agent.log", errors="replace") as f:
             return f.read()
 
     def qemus(self):
@@ -196,7 +196,7 @@ class Box:
         if self.agent:
             self.agent.wait()
         if not os.environ.get("AGENTBOX_KEEP"):
-            shutil.rmtree(self.folder, ignore_errors=True)
+            shutil.rmtree(self.directory, ignore_errors=True)
 
     def __enter__(self):
         return self
@@ -310,13 +310,13 @@ class Poke:
         that nobody holds yet: it is typed again."""
         typed = []
 
-        def said():
+        def read_verdict():
             if not typed or time.monotonic() - typed[-1] > 5:
                 self.send("line verify")
                 typed.append(time.monotonic())
             return re.search(r"VERIFY (ok|BAD)", self.console)
 
-        return wait_until("the guest's verdict", said, 60)[1]
+        return wait_until("the guest's verdict", read_verdict, 60)[1]
 
     def first(self, test, since=0):
         """Monotonic ms of the first report after `since` for which test is true."""
@@ -341,13 +341,13 @@ def openssl(*argv):
     subprocess.run(["openssl", *argv], check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
 
-def give_certificates(boxes, folder):
+def give_certificates(boxes, directory):
     """A CA of the cluster and a certificate for each box, as `clusterctl cluster init` and `join` would make them."""
-    ca, key = f"{folder}/ca.crt", f"{folder}/ca.key"
+    ca, key = f"{directory}/ca.crt", f"{directory}/ca.key"
     ec = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes")
     openssl("req", "-x509", *ec, "-keyout", key, "-out", ca, "-days", "30", "-subj", f"/CN=bench CA/O={CLUSTER}")
     for box in boxes:
-        base = f"{folder}/{box.name}"
+        base = f"{directory}/{box.name}"
         openssl("req", *ec, "-keyout", f"{base}.key", "-out", f"{base}.csr", "-subj", f"/O={CLUSTER}/CN={box.name}")
         with open(f"{base}.ext", "w") as f:
             f.write(f"subjectAltName=DNS:{box.name}\n")
@@ -374,20 +374,20 @@ def give_certificates(boxes, folder):
 
 
 class Pair:
-    """Two boxes on one cable, with one folder as their shared pool, and a stand-in for clusterd at each."""
+    """Two boxes on one cable, with one directory as their shared pool, and a stand-in for clusterd at each."""
 
     def __init__(self, pool_mib=None):
         """pool_mib: so small is the shared pool, that it can be filled."""
-        self.folder = tempfile.mkdtemp(prefix="agentbox-pair-")
-        os.makedirs(f"{self.folder}/share")
+        self.directory = tempfile.mkdtemp(prefix="agentbox-pair-")
+        os.makedirs(f"{self.directory}/share")
         self.pool_mib = pool_mib
         if pool_mib:
             subprocess.run(
-                ["mount", "-t", "tmpfs", "-o", f"size={pool_mib}M", "none", f"{self.folder}/share"], check=True
+                ["mount", "-t", "tmpfs", "-o", f"size={pool_mib}M", "none", f"{self.directory}/share"], check=True
             )
             atexit.register(self.unmount)
-        self.a = Box("hostA", "10.78.0.1", f"{self.folder}/share")
-        self.b = Box("hostB", "10.78.0.2", f"{self.folder}/share")
+        self.a = Box("hostA", "10.78.0.1", f"{self.directory}/share")
+        self.b = Box("hostB", "10.78.0.2", f"{self.directory}/share")
         subprocess.run(
             [
                 "ip",
@@ -410,7 +410,7 @@ class Pair:
         for box in (self.a, self.b):
             box.run("ip", "address", "add", f"{box.address}/24", "dev", "box0")
             box.run("ip", "link", "set", "box0", "up")
-        give_certificates((self.a, self.b), self.folder)
+        give_certificates((self.a, self.b), self.directory)
         self.pools = [{"name": "p", "type": "dir", "target": "/run/share", "shared": True}]
         self.pokes = {}
         for box in (self.a, self.b):
@@ -436,13 +436,13 @@ class Pair:
         self.a.run("ip", "link", "set", "box0", state)
 
     def volume(self, name, data=b"", size=1 << 20):
-        with open(f"{self.folder}/share/{name}.raw", "wb") as f:
+        with open(f"{self.directory}/share/{name}.raw", "wb") as f:
             f.write(data.ljust(size, b"\0"))
         return {"vdev": "xvda", "pool": "p", "volume": name, "format": "raw"}
 
     def fill_pool(self):
         """Not a byte more goes into it. Returns what has to be deleted."""
-        path = f"{self.folder}/share/fill"
+        path = f"{self.directory}/share/fill"
         with open(path, "wb", buffering=0) as f:
             while True:
                 try:
@@ -512,7 +512,7 @@ class Pair:
 
     def unmount(self):
         atexit.unregister(self.unmount)
-        subprocess.run(["umount", "--lazy", f"{self.folder}/share"], check=False)
+        subprocess.run(["umount", "--lazy", f"{self.directory}/share"], check=False)
 
     def close(self):
         self.a.close()
@@ -520,7 +520,7 @@ class Pair:
         if self.pool_mib:
             self.unmount()
         if not os.environ.get("AGENTBOX_KEEP"):
-            shutil.rmtree(self.folder, ignore_errors=True)
+            shutil.rmtree(self.directory, ignore_errors=True)
 
     def __enter__(self):
         return self

@@ -28,12 +28,12 @@ IDENTITY = """printf '{"name": "%s", "host_key": "%s", "machine_id": "%s"}' "$(h
 
 
 def run(*argv):
-    subprocess.run([str(word) for word in argv], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run([str(arg) for arg in argv], check=True, stdout=subprocess.DEVNULL)
 
 
-def image(folder):
-    """Makes folder/debian.img, kernel and initrd; returns the image's path. It takes some minutes."""
-    root, disk = folder / "root", folder / "debian.img"
+def image(directory):
+    """Makes directory/debian.img, kernel and initrd; returns the image's path. It takes some minutes."""
+    root, disk = directory / "root", directory / "debian.img"
     run("mmdebstrap", "--quiet", "--mode=root", "--variant=minbase", f"--include={PACKAGES}",
         "--customize-hook=chroot $1 systemctl enable systemd-networkd",
         "--customize-hook=rm -f $1/etc/ssh/ssh_host_* ; : > $1/etc/machine-id", SUITE, root)
@@ -49,8 +49,8 @@ def image(folder):
     for applet in APPLETS:
         archive.add(f"bin/{applet}", 0o120777, b"busybox")
     archive.add_modules(modules, MODULES)
-    (folder / "initrd").write_bytes(archive.finish())
-    write_kernel(kernel, folder / "kernel")
+    (directory / "initrd").write_bytes(archive.finish())
+    write_kernel(kernel, directory / "kernel")
     return disk
 
 
@@ -91,8 +91,8 @@ def ssh(cluster, address, key, command, host=None):
 def wait_identity(cluster, address, key, timeout=600, host=None):
     """Who the machine says it is, once cloud-init has let its user in."""
 
-    def ask():
+    def query_identity():
         done = ssh(cluster, address, key, IDENTITY, host)
         return json.loads(done.stdout) if done.returncode == 0 else None
 
-    return wait_until(f"{address} lets its user in", ask, timeout, interval=2)
+    return wait_until(f"{address} lets its user in", query_identity, timeout, interval=2)

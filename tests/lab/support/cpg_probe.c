@@ -36,8 +36,8 @@ struct probe {
 	size_t line_len;
 };
 
-static void say(struct probe *p, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-static void say(struct probe *p, const char *fmt, ...)
+static void print_line(struct probe *p, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+static void print_line(struct probe *p, const char *fmt, ...)
 {
 	char line[512];
 	int len = snprintf(line, sizeof(line), "%" PRIu32 " ", p->node);
@@ -59,7 +59,7 @@ static bool on_connected(void *data, uint32_t node_id)
 	p->node = node_id;
 	p->seq = 0;
 	snprintf(p->life, sizeof(p->life), "%" PRIx64 ".%u", uv_hrtime(), ++p->connection);
-	say(p, "join %s", p->life);
+	print_line(p, "join %s", p->life);
 	return true;
 }
 
@@ -73,13 +73,13 @@ static void on_view(void *data, uint64_t id, const uint32_t *members, size_t n)
 
 	for (size_t i = 0; i < n; i++)
 		buf_printf(&text, "%s%" PRIu32, i ? "," : "", members[i]);
-	say(data, "view %" PRIx64 " %s", id, buf_str(&text));
+	print_line(data, "view %" PRIx64 " %s", id, buf_str(&text));
 	buf_free(&text);
 }
 
 static void on_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
 {
-	say(data, "msg %" PRIu32 " %.*s", sender, (int)len, (const char *)message);
+	print_line(data, "msg %" PRIu32 " %.*s", sender, (int)len, (const char *)message);
 }
 
 static void on_disconnected(void *data, bool ended, const char *why)
@@ -87,7 +87,7 @@ static void on_disconnected(void *data, bool ended, const char *why)
 	struct probe *p = data;
 
 	if (p->node)
-		say(p, "left");
+		print_line(p, "left");
 }
 
 static void on_closed(void *data)
@@ -105,9 +105,9 @@ static void command(struct probe *p, const char *line)
 	while (n--) {
 		int len = snprintf(message, sizeof(message), "%s %" PRIu64, p->life, p->seq + 1);
 
-		say(p, "sent %s", message);
+		print_line(p, "sent %s", message);
 		if (cpg_link_send(p->link, (const uint8_t *)message, (size_t)len) < 0) {
-			say(p, "unsent %s", message);
+			print_line(p, "unsent %s", message);
 			return;
 		}
 		p->seq++;

@@ -20,7 +20,7 @@
 #include "lib/pb/pbjson.h"
 
 #define NOBODY 65534
-#define ANSWER_MS 30000
+#define REPLY_MS 30000
 
 static void fail(const char *what, const char *why)
 {
@@ -53,15 +53,15 @@ static bool add_message(const char *line, const char *token, struct buf *out)
 	pb_pack(message, &packed);
 	spoil_texts(&packed);
 	frame_append(out, FRAME_CTL, packed.data, packed.len);
-	bool asks = message->id != 0;
+	bool is_request = message->id != 0;
 	buf_free(&packed);
 	json_decref(json);
 	gantry__ctl_message__free_unpacked(message, NULL);
-	return asks;
+	return is_request;
 }
 
 /* Returns whether it is the answer to a message with an id. */
-static bool print_answer(const struct frame *frame)
+static bool print_reply(const struct frame *frame)
 {
 	Gantry__CtlMessage *message;
 	json_t *json;
@@ -76,10 +76,10 @@ static bool print_answer(const struct frame *frame)
 	json = pbjson_from_message(&message->base, false);
 	json_dumpf(json, stdout, JSON_COMPACT);
 	putchar('\n');
-	bool answers = message->id != 0;
+	bool is_reply = message->id != 0;
 	json_decref(json);
 	gantry__ctl_message__free_unpacked(message, NULL);
-	return answers;
+	return is_reply;
 }
 
 static int connect_as_nobody(void)
@@ -103,20 +103,20 @@ int main(int argc, char **argv)
 	struct buf out = {0};
 	struct err err;
 	char *line = NULL, chunk[65536];
-	size_t room = 0, wanted = 0;
+	size_t capacity = 0, wanted = 0;
 	ssize_t n = 1;
 	int rc;
 
 	signal(SIGPIPE, SIG_IGN);
-	while (getline(&line, &room, stdin) > 0)
+	while (getline(&line, &capacity, stdin) > 0)
 		wanted += add_message(line, argc > 1 ? argv[1] : NULL, &out);
 	for (size_t sent = 0; sent < out.len && n > 0; sent += (size_t)n)
 		n = write(clusterd.fd, out.data + sent, out.len - sent);
 	frame_parser_init(&parser, LIMIT_FRAME_BYTES, 1u << FRAME_CTL);
-	while (wanted > 0 && poll(&clusterd, 1, ANSWER_MS) == 1 && (n = read(clusterd.fd, chunk, sizeof(chunk))) > 0) {
+	while (wanted > 0 && poll(&clusterd, 1, REPLY_MS) == 1 && (n = read(clusterd.fd, chunk, sizeof(chunk))) > 0) {
 		frame_parser_feed(&parser, chunk, (size_t)n);
 		while ((rc = frame_parser_next(&parser, &frame, &err)) == 1)
-			wanted -= print_answer(&frame);
+			wanted -= print_reply(&frame);
 		if (rc < 0)
 			fail("answer", err.text);
 	}

@@ -49,7 +49,7 @@ def whole_again(cluster, end_quarantine=False):
     lab = cluster.lab
 
     def runs(guest):
-        domain = look(cluster, guest) or {}
+        domain = query_domain(cluster, guest) or {}
         if end_quarantine and domain.get("quarantined"):
             cluster.ctl("start", guest, host=quorate_host(cluster))
         return domain.get("state") == "running"
@@ -93,7 +93,7 @@ def quorate_host(cluster, but=()):
     return None
 
 
-def look(cluster, guest, seen_from=None):
+def query_domain(cluster, guest, seen_from=None):
     """The domain as a host in the quorum (or `seen_from`) knows it; None while there is none to ask."""
     try:
         seen_from = seen_from or quorate_host(cluster)
@@ -108,7 +108,7 @@ def leader(cluster):
 
 
 def move(cluster, guest, host):
-    if look(cluster, guest)["host"] != host:
+    if query_domain(cluster, guest)["host"] != host:
         cluster.ctl("migrate", guest, host, host=quorate_host(cluster))
     cluster.wait_state(guest, "running", 30, host)
 
@@ -158,7 +158,7 @@ class Watch:
         self.cluster = cluster
         self.observer = cluster.lab.observer
         self.began = time.monotonic()
-        self.before = {name: look(cluster, name) for name in cluster.guests}
+        self.before = {name: query_domain(cluster, name) for name in cluster.guests}
         self.boot = {name: self.observer.last_tick(address).boot for name, address in cluster.guests.items()}
 
     def wait_elsewhere(self, guest, timeout=90, seen_from=None):
@@ -167,7 +167,7 @@ class Watch:
         seen_from = seen_from or quorate_host(self.cluster, but=[home])
 
         def there():
-            domain = look(self.cluster, guest, seen_from)
+            domain = query_domain(self.cluster, guest, seen_from)
             return domain and domain["state"] == "running" and domain["host"] != home
 
         wait_until(f"{guest} runs elsewhere than on {home}", there, timeout, interval=0.05)
@@ -197,7 +197,7 @@ class Watch:
 
     def check_guest(self, guest, started, on=None, not_on=(), timeout=90, seen_from=None, overlap=False):
         def runs():
-            domain = look(self.cluster, guest, seen_from)
+            domain = query_domain(self.cluster, guest, seen_from)
             return (
                 domain
                 if domain and domain["state"] == "running" and self.starts_of(guest, domain) >= started[0]

@@ -99,9 +99,9 @@ def a_view_is_seen_by_members_once(trace):
 
 def senders_are_members(trace):
     for view in trace.views():
-        strangers = {sender for sender, _, _ in view.messages} - set(view.members)
-        if strangers:
-            yield f"node {view.node} is given messages of {strangers} in view {view.ident} of {view.members}"
+        non_members = {sender for sender, _, _ in view.messages} - set(view.members)
+        if non_members:
+            yield f"node {view.node} is given messages of {non_members} in view {view.ident} of {view.members}"
 
 
 def in_order_without_gaps(trace):

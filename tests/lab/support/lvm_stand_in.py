@@ -2,7 +2,7 @@
 """Replaces LVM2's program where the kernel has no device-mapper: a volume group of loop devices, for the few commands
 that storage/ uses. All hosts of a lab see the same devices, and nothing is locked.
 
-    lvm_stand_in.py FOLDER COMMAND ARGUMENTS...    FOLDER has the file `mib`, the group's size, and the volumes
+    lvm_stand_in.py DIRECTORY COMMAND ARGUMENTS...    DIRECTORY has the file `mib`, the group's size, and the volumes
 """
 
 import fcntl
@@ -22,10 +22,10 @@ def refuse(text):
 
 
 class Group:
-    def __init__(self, folder):
-        self.folder = folder
-        self.volumes = {path.stem: path for path in folder.glob("*.volume")}
-        self.size = int((folder / "mib").read_text()) << 20
+    def __init__(self, directory):
+        self.directory = directory
+        self.volumes = {path.stem: path for path in directory.glob("*.volume")}
+        self.size = int((directory / "mib").read_text()) << 20
         self.free = self.size - sum(path.stat().st_size for path in self.volumes.values())
 
     def resize(self, path, size, had=0):
@@ -55,11 +55,11 @@ def option(arguments, name):
     return arguments[arguments.index(name) + 1]
 
 
-def main(folder, command, *arguments):
-    group = Group(folder)
+def main(directory, command, *arguments):
+    group = Group(directory)
     vg, _, name = arguments[-1].partition("/")
     if command == "vgs":
-        shared = folder / "shared"
+        shared = directory / "shared"
         lock = (shared.read_text() or "dlm") if shared.exists() else ""
         report("vg", [{"vg_size": str(group.size), "vg_free": str(group.free), "vg_lock_type": lock}])
     elif command == "lvs" and name:
@@ -70,7 +70,7 @@ def main(folder, command, *arguments):
         name = option(arguments, "-n")
         if name in group.volumes:
             refuse(f'Logical Volume "{name}" already exists in volume group "{vg}"')
-        path = folder / f"{name}.volume"
+        path = directory / f"{name}.volume"
         group.resize(path, bytes_of(option(arguments, "-L")))
         loop = subprocess.run(["losetup", "-f", "--show", path], check=True, stdout=subprocess.PIPE, text=True).stdout
         device(vg, name).parent.mkdir(exist_ok=True)
@@ -83,7 +83,7 @@ def main(folder, command, *arguments):
         subprocess.run(["losetup", "-c", device(vg, name).resolve()], check=True)
     elif command == "lvrename":
         vg, old, new = arguments[-3:]
-        group.volume(old).rename(folder / f"{new}.volume")
+        group.volume(old).rename(directory / f"{new}.volume")
         device(vg, old).rename(device(vg, new))
     elif command == "lvremove":
         group.volume(name).unlink()

@@ -4,12 +4,12 @@
 #include "lib/pb/pb.h"
 #include "proto/command.pb-c.h"
 
-uint32_t __wrap_level_supported(void);
+uint32_t __wrap_feature_level_supported(void);
 uint32_t __wrap_command_level(const Gantry__Command *c);
 /* Weak, because the agent has no commands. */
 uint32_t __real_command_level(const Gantry__Command *c) __attribute__((weak));
 
-uint32_t __wrap_level_supported(void)
+uint32_t __wrap_feature_level_supported(void)
 {
 	return LEVEL_NEWEST + 1;
 }
@@ -17,7 +17,7 @@ uint32_t __wrap_level_supported(void)
 uint32_t __wrap_command_level(const Gantry__Command *c)
 {
 	if (c->body_case == GANTRY__COMMAND__BODY_LABEL_SET &&
-	    pb_string_among(c->label_set->labels, c->label_set->n_labels, "feature=next"))
+	    pb_strings_contain(c->label_set->labels, c->label_set->n_labels, "feature=next"))
 		return LEVEL_NEWEST + 1;
 	return __real_command_level(c);
 }

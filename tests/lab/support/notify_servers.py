@@ -1,9 +1,9 @@
 """A mail server (aiosmtpd) and a webhook's receiver for the lab's hub.
 
-    notify_servers.py FOLDER
+    notify_servers.py DIRECTORY
 
-FOLDER has server.crt and server.key. Each message becomes a line of FOLDER/got. While FOLDER/mail-down exists, mail is
-refused; while FOLDER/hook-hangs does, the receiver takes a request and does not answer.
+DIRECTORY has server.crt and server.key. Each message becomes a line of DIRECTORY/got. While DIRECTORY/mail-down exists,
+mail is refused; while DIRECTORY/hook-hangs does, the receiver takes a request and does not answer.
 """
 
 import asyncio
@@ -21,14 +21,14 @@ SMTPS, STARTTLS, PLAIN, HTTPS = 465, 587, 25, 443
 USER, PASSWORD = "gantry@example.org", "mail-password"
 
 
-def keep(folder, **message):
-    with open(folder / "got", "a") as got:
+def keep(directory, **message):
+    with open(directory / "got", "a") as got:
         got.write(json.dumps(message) + "\n")
 
 
 class Mailbox:
-    def __init__(self, folder):
-        self.folder = folder
+    def __init__(self, directory):
+        self.directory = directory
 
     async def handle_RCPT(self, server, session, envelope, address, options):
         if address.startswith("gone@"):
@@ -37,9 +37,11 @@ class Mailbox:
         return "250 OK"
 
     async def handle_DATA(self, server, session, envelope):
-        if (self.folder / "mail-down").exists():
+        if (self.directory / "mail-down").exists():
             return "451 4.3.0 the disk is full"
-        keep(self.folder, way="mail", sender=envelope.mail_from, to=envelope.rcpt_tos, data=envelope.content.decode())
+        keep(
+            self.directory, way="mail", sender=envelope.mail_from, to=envelope.rcpt_tos, data=envelope.content.decode()
+        )
         return "250 2.0.0 queued in the hub"
 
 
@@ -52,34 +54,34 @@ class Hook(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers["Content-Length"])).decode()
         known = self.path.startswith("/hooks/")
         if known:
-            keep(self.server.folder, way="hook", path=self.path, headers=dict(self.headers), data=body)
-        while (self.server.folder / "hook-hangs").exists():
+            keep(self.server.directory, way="hook", path=self.path, headers=dict(self.headers), data=body)
+        while (self.server.directory / "hook-hangs").exists():
             time.sleep(0.1)
-        answer = b"ok" if known else f"Cannot POST {self.path}".encode()
+        reply = b"ok" if known else f"Cannot POST {self.path}".encode()
         self.send_response(200 if known else 404)
-        self.send_header("Content-Length", str(len(answer)))
+        self.send_header("Content-Length", str(len(reply)))
         self.end_headers()
-        self.wfile.write(answer)
+        self.wfile.write(reply)
 
 
-async def serve(folder):
+async def serve(directory):
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    tls.load_cert_chain(folder / "server.crt", folder / "server.key")
+    tls.load_cert_chain(directory / "server.crt", directory / "server.key")
     hook = ThreadingHTTPServer(("", HTTPS), Hook, bind_and_activate=False)
-    hook.folder = folder
+    hook.directory = directory
     hook.socket.bind(("", HTTPS))  # its own way looks the host's name up
     hook.server_activate()
     hook.socket = tls.wrap_socket(hook.socket, server_side=True)
     threading.Thread(target=hook.serve_forever, daemon=True).start()
 
     def session(**options):
-        return lambda: SMTP(Mailbox(folder), hostname="hub", authenticator=check_password, **options)
+        return lambda: SMTP(Mailbox(directory), hostname="hub", authenticator=check_password, **options)
 
     listen = asyncio.get_running_loop().create_server
     await listen(session(auth_required=True, auth_require_tls=False), "0.0.0.0", SMTPS, ssl=tls)
     await listen(session(auth_required=True, tls_context=tls, require_starttls=True), "0.0.0.0", STARTTLS)
     await listen(session(), "0.0.0.0", PLAIN)
-    (folder / "got").touch()
+    (directory / "got").touch()
     await asyncio.Event().wait()
 
 

@@ -11,31 +11,31 @@ from pathlib import Path
 from lab.support.failover import disklog, quorate_host
 from labkit.cluster import POOL, wait_until
 
-FOLDER = "/var/lib/gantry/own"
+DIRECTORY = "/var/lib/gantry/own"
 GUEST = "shop"
 CONFIG = {"memory": 128, "mb": 8, "rate": 1, "extra": "gw.disk_ms=20"}
-DISK_MIB = 160  # of each host; enough for the volume, and for the room that a pool has to have left
+DISK_MIB = 160  # of each host; enough for the volume, and for the capacity that a pool has to have left
 RECORD_BYTES = 512
 STAND_IN = Path(__file__).with_name("lvm_stand_in.py")
 
 
 class OwnDisks:
-    """A small file system for each host, at FOLDER. The hub has the mounts, so they survive a power failure."""
+    """A small file system for each host, at DIRECTORY. The hub has the mounts, so they survive a power failure."""
 
-    def __init__(self, lab, folder):
-        self.lab, self.folder = lab, folder
+    def __init__(self, lab, directory):
+        self.lab, self.directory = lab, directory
         self.hub_root = f"/proc/{json.loads((lab.state / 'supervisor.json').read_text())['pid']}/root"
         self.suffix = "raw"
         for host in lab.hosts:
-            (folder / host).mkdir()
-            self.in_hub("mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}m,mode=755", "own", folder / host)
-            lab.host_path(host, FOLDER).symlink_to(folder / host)
+            (directory / host).mkdir()
+            self.in_hub("mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}m,mode=755", "own", directory / host)
+            lab.host_path(host, DIRECTORY).symlink_to(directory / host)
 
     def in_hub(self, *argv):
         assert self.lab.spawn_in_hub(list(map(str, argv))).wait() == 0, argv
 
     def path(self, host, name):
-        return Path(f"{self.hub_root}{self.folder}/{host}/{name}")
+        return Path(f"{self.hub_root}{self.directory}/{host}/{name}")
 
     def image(self, host):
         return self.path(host, f"{GUEST}.{self.suffix}")
@@ -49,15 +49,15 @@ class OwnDisks:
     @contextlib.contextmanager
     def as_volume_groups(self):
         """Each disk is a volume group (lvm_stand_in.py); yields its name. When it is full, its volumes fail."""
-        group, program = Path(f"/dev/replicas{os.getpid()}"), self.folder / "lvm"
+        group, program = Path(f"/dev/replicas{os.getpid()}"), self.directory / "lvm"
         self.suffix = "raw.volume"
-        program.write_text(f'#!/bin/sh\nexec "{STAND_IN}" {FOLDER} "$@"\n')
+        program.write_text(f'#!/bin/sh\nexec "{STAND_IN}" {DIRECTORY} "$@"\n')
         program.chmod(0o755)
         self.in_hub("mount", "--bind", program, "/usr/sbin/lvm")
         for host in self.lab.hosts:
             self.path(host, "mib").write_text(str(DISK_MIB))
             self.path(host, "devices").mkdir()
-        group.symlink_to(f"{FOLDER}/devices")  # another folder on each host
+        group.symlink_to(f"{DIRECTORY}/devices")  # another directory on each host
         try:
             yield group.name
         finally:
@@ -88,7 +88,7 @@ def add_guest(cluster):
 
 def image(cluster, host):
     """Without OwnDisks."""
-    return cluster.lab.host_path(host, f"{FOLDER}/{GUEST}.raw")
+    return cluster.lab.host_path(host, f"{DIRECTORY}/{GUEST}.raw")
 
 
 def volume(cluster):

@@ -48,10 +48,10 @@ clear_tpm() { tpm2 clear; echo "CLEARED $?"; }
 
 
 def add_file(archive, added, name, content, mode=0o100755):
-    for folder in reversed(Path(name).parents[:-1]):
-        if folder not in added:
-            archive.add(str(folder), 0o040755)
-            added.add(folder)
+    for directory in reversed(Path(name).parents[:-1]):
+        if directory not in added:
+            archive.add(str(directory), 0o040755)
+            added.add(directory)
     archive.add(name, mode, content)
 
 
@@ -76,9 +76,9 @@ def initramfs(root, modules):
     return archive.finish()
 
 
-def image(folder):
+def image(directory):
     """Makes the guest's first disk, and returns its path. It takes about a minute."""
-    root, esp, disk = folder / "root", folder / "esp", folder / "sealed.qcow2"
+    root, esp, disk = directory / "root", directory / "esp", directory / "sealed.qcow2"
     run("mmdebstrap", "--quiet", "--mode=root", "--variant=extract", f"--include={PACKAGES},coreutils", SUITE, root)
     modules, kernel = newest_kernel("cloud-amd64")
     for name in ("EFI/BOOT", "EFI/debian"):
@@ -88,7 +88,7 @@ def image(folder):
     (esp / "EFI/debian/grub.cfg").write_text(GRUB)
     shutil.copy(kernel, esp / "vmlinuz")
     (esp / "initrd").write_bytes(initramfs(root, modules))
-    # QEMU shows a folder as a disk with a FAT partition.
+    # QEMU shows a directory as a disk with a FAT partition.
     run("qemu-img", "convert", "-O", "qcow2", f"fat:{esp}", disk)
     shutil.rmtree(root)
     shutil.rmtree(esp)

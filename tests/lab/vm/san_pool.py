@@ -34,8 +34,8 @@ def add_pool(cluster):
     where = f"iscsi://{','.join(SAN_PORTALS)}/{SAN_TARGET}"
     add = ["pool", "create", "san", where, "--lun", LUN, "--create"]
     chap = ["--chap-user", "gantry", "--chap-mutual-user", "array", "--chap-secret-file", "/run/chap"]
-    answer = cluster.ctl(*add, host="hostA", check=False, timeout=120)
-    assert "requires CHAP" in answer.stderr
+    result = cluster.ctl(*add, host="hostA", check=False, timeout=120)
+    assert "requires CHAP" in result.stderr
     cluster.put_file("hostA", "/run/chap", "ours-and-long\nits-own-one\n")
     cluster.ctl(*add, *chap, host="hostA", timeout=120)
     assert "ours-and-long" not in cluster.whole_json("pool", "list")

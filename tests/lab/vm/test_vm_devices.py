@@ -49,8 +49,8 @@ def in_guest(cluster, line):
     return shell(cluster, "inner", line, SLOW_S)
 
 
-def ctl(cluster, *words):
-    return cluster.ctl(*words, timeout=SLOW_S)
+def ctl(cluster, *args):
+    return cluster.ctl(*args, timeout=SLOW_S)
 
 
 def listed(cluster, match):
@@ -71,7 +71,7 @@ def write_guest_files(lab):
     (lab.host_state(HERE) / "inner.initrd").write_bytes(initramfs)
 
 
-def speaks(cluster):
+def assert_guest_ticks(cluster):
     assert cluster.lab.observer.wait_tick(GUEST, since=time.monotonic(), timeout=SLOW_S), "the guest is silent"
 
 
@@ -117,7 +117,7 @@ def inner(cluster):
     """
     cluster.put_file(HERE, "/run/inner.cfg", config)
     ctl(cluster, "create", "/run/inner.cfg", "--no-ha")
-    speaks(cluster)
+    assert_guest_ticks(cluster)
 
 
 def test_disk_mounted_by_host_is_not_passed_through(cluster):
@@ -159,11 +159,11 @@ def test_passthrough_devices_detach_to_host_and_reattach(cluster, inner):
 
 
 def test_vhost_net_serves_each_queue_and_hotplugged_nic(cluster, inner):
-    assert any('"vhost":true' in word for word in qemu_arguments(cluster, "inner"))
+    assert any('"vhost":true' in arg for arg in qemu_arguments(cluster, "inner"))
     assert vhost_threads(cluster, HERE) == 2
-    speaks(cluster)
+    assert_guest_ticks(cluster)
     ctl(cluster, "network-attach", "inner")
     assert vhost_threads(cluster, HERE) == 4
-    wait_until("it has the card", lambda: "eth1" in in_guest(cluster, "ls /sys/class/net"), SLOW_S, 5)
+    wait_until("it has the NIC", lambda: "eth1" in in_guest(cluster, "ls /sys/class/net"), SLOW_S, 5)
     over_it = "ip addr add 10.80.0.62/32 dev eth1; ip link set eth1 up; busybox arping -I eth1 -f -w 60 10.80.0.254"
     assert "reply from 10.80.0.254" in in_guest(cluster, over_it)

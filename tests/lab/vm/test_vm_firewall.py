@@ -11,7 +11,7 @@ from labkit.vm_lab import VmLab
 
 HOST = "hostA"
 SUBNET = "10.90.0"  # the host is .1, the guest .5
-# The bare guest derives these from those. A card in a routed network may use only link-local IPv6 addresses.
+# The bare guest derives these from those. A NIC in a routed network may use only link-local IPv6 addresses.
 HOST6, GUEST6 = "fe80::a5a:1", "fe80::a5a:5"
 MAC = "00:16:3e:90:00:05"
 
@@ -28,7 +28,7 @@ def shell(cluster, script):
     return cluster.lab.exec(HOST, ["bash", "-ec", script]).stdout
 
 
-def assert_firewall_holds(cluster, kind, link=None, card=""):
+def assert_firewall_holds(cluster, kind, link=None, nic=""):
     """The guest and its host send to each other, by IPv4 and IPv6. link: gets the host's addresses; None: the bridge
     of the network, which has the IPv4 address already."""
 
@@ -59,7 +59,7 @@ def assert_firewall_holds(cluster, kind, link=None, card=""):
     cluster.ctl("fw", "add", "jail", "out", "none")
     cluster.ctl("fw", "use", "jail", "--for", "@all")
     four, six = heard()
-    run_guest(cluster, HOST, f"bridge=lan,mac={MAC}{card}", f"{SUBNET}.5", f"{SUBNET}.1", "gw.ipv6=1")
+    run_guest(cluster, HOST, f"bridge=lan,mac={MAC}{nic}", f"{SUBNET}.5", f"{SUBNET}.1", "gw.ipv6=1")
     tried = {(*way, host) for way in (("out", "udp/7900"), ("in", "udp/9")) for host in (f"{SUBNET}.1", HOST6)}
     wait_until("both directions are refused", lambda: tried <= refused(), 120, 1)
     assert heard() == (four, six)
@@ -89,4 +89,4 @@ def test_firewall_filters_vlan_network(one_host):
 
 
 def test_firewall_filters_routed_network(one_host):
-    assert_firewall_holds(one_host, f"routed:{SUBNET}.0/24", card=f",ip={SUBNET}.5")
+    assert_firewall_holds(one_host, f"routed:{SUBNET}.0/24", nic=f",ip={SUBNET}.5")

@@ -26,8 +26,8 @@ def test_preempted_scsi_reservation_blocks_writes(cluster, disk):
     """SCSI-3, as a fence device uses it: write exclusive, registrants only."""
     path = f"/dev/disk/by-path/ip-{SAN_PORTALS[0]}:3260-iscsi-{SAN_TARGET}-lun-1"
 
-    def persist(host, *words):
-        cluster.lab.exec(host, ["sg_persist", "--out", "--prout-type=5", *words, path])
+    def persist(host, *args):
+        cluster.lab.exec(host, ["sg_persist", "--out", "--prout-type=5", *args, path])
 
     def write(host):
         command = ["dd", "if=/dev/zero", f"of={path}", "bs=4096", "seek=200000", "count=1", "oflag=direct"]

@@ -58,8 +58,8 @@ def test_local_lvm_pool_is_created_without_harming_existing_data(cluster, device
     """Made on an empty disk only; what others have in it stays as it is."""
     add = ["pool", "create", "own", "lvm:own", "--create", device]
     cluster.lab.exec("hostA", ["mkswap", device])
-    answer = cluster.ctl(*add, host="hostA", check=False)
-    assert "not empty: it has swap" in answer.stderr
+    result = cluster.ctl(*add, host="hostA", check=False)
+    assert "not empty: it has swap" in result.stderr
     cluster.lab.exec("hostA", ["wipefs", "-a", device])
     cluster.ctl(*add, host="hostA", timeout=120)
     run_guest(cluster, "own1", "own/disk", "hostA")

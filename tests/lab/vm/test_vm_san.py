@@ -15,11 +15,11 @@ FAULT = "/run/gantry/fault"
 def test_pool_add_rejects_used_or_uninitialized_lun(cluster, san):
     """A second pool on the disk; a disk without a volume group, of which nothing stays on the host."""
     where = f"iscsi://{SAN_PORTALS[0]}/{SAN_TARGET}"
-    answer = cluster.ctl("pool", "create", "twice", where, "--lun", LUN, "--vg", "other", "--force", check=False)
-    assert_refused(answer, Status.EXISTS, "'twice'", "'san'")
+    result = cluster.ctl("pool", "create", "twice", where, "--lun", LUN, "--vg", "other", "--force", check=False)
+    assert_refused(result, Status.EXISTS, "'twice'", "'san'")
     cluster.lab.san("lun", number=LUN + 1, mib=64)
-    answer = cluster.ctl("pool", "create", "empty", where, "--lun", LUN + 1, host="hostA", check=False, timeout=120)
-    assert answer.returncode and "'empty'" in answer.stderr and "--create" in answer.stderr, answer
+    result = cluster.ctl("pool", "create", "empty", where, "--lun", LUN + 1, host="hostA", check=False, timeout=120)
+    assert result.returncode and "'empty'" in result.stderr and "--create" in result.stderr, result
     assert not has_disk(cluster, "hostA", LUN + 1)
     cluster.lab.san("remove", number=LUN + 1)
 

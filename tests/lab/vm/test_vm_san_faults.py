@@ -10,21 +10,21 @@ from labkit.layout import SAN_PORTALS, SAN_TARGET, host_address
 from labkit.vm_lab import wait_pool
 
 
-def tell(cluster, guest, command):
+def send_to_console(cluster, guest, command):
     cluster.lab.exec(cluster.any_host(), ["clusterctl", "console", guest], input=f"{command}\n", timeout=120)
 
 
-def has_done(cluster, guest, command, answer):
+def has_done(cluster, guest, command, expected):
     """Since it was told to, for the last time."""
     log = cluster.lab.host_path(cluster.domain(guest)["host"], f"/var/log/gantry/console-{guest}.log")
-    said = log.read_text(errors="replace").rpartition(f"{command}\n")[2]
-    assert answer not in said or " bad=0" in said
-    return answer in said
+    output = log.read_text(errors="replace").rpartition(f"{command}\n")[2]
+    assert expected not in output or " bad=0" in output
+    return expected in output
 
 
 def fill(cluster, guest):
     """It writes its whole disk from now on, for some 16 s."""
-    tell(cluster, guest, "fill")
+    send_to_console(cluster, guest, "fill")
 
 
 def is_filled(cluster, guest):
@@ -33,7 +33,7 @@ def is_filled(cluster, guest):
 
 def check(cluster, guest):
     """All that it has written is there."""
-    tell(cluster, guest, "check")
+    send_to_console(cluster, guest, "check")
     wait_until("the guest has read all", lambda: has_done(cluster, guest, "check", "DISK checked"), 180, 1)
 
 
@@ -115,17 +115,19 @@ def test_host_is_fenced_by_scsi_reservation(cluster, san, guest):
     """It is cut off from the others and not from the SAN, and its guest goes on elsewhere."""
     home = cluster.domain(guest)["host"]
     cluster.ctl("fence", "set", home, f"storage:{san}")
-    asks = next(host for host in cluster.lab.hosts if host != home)
-    has_key = lambda: cluster.ctl("fence", "test", home, host=asks, check=False).returncode == 0  # noqa: E731
+    client_host = next(host for host in cluster.lab.hosts if host != home)
+    has_key = lambda: cluster.ctl("fence", "test", home, host=client_host, check=False).returncode == 0  # noqa: E731
     wait_until(f"{home} has its key on the disk", has_key, 120, 1)
     fill(cluster, guest)
     wait_written(cluster, guest)
     cut_off(cluster, home)
-    state = lambda: {one["name"]: one["state"] for one in cluster.json("host", "list", host=asks)}[home]  # noqa: E731
+    state = lambda: {one["name"]: one["state"] for one in cluster.json("host", "list", host=client_host)}[
+        home
+    ]  # noqa: E731
     wait_until("it is confirmed dead", lambda: state() == "dead", 180, 1)
     write = ["dd", "if=/dev/zero", f"of=/dev/{san}/web1.raw", "bs=4096", "count=1", "oflag=direct"]
     assert cluster.lab.exec(home, ["timeout", "20", *write], check=False).returncode != 0
-    moved = lambda: cluster.json("list", host=asks)[0].get("host") not in (None, home)  # noqa: E731
+    moved = lambda: cluster.json("list", host=client_host)[0].get("host") not in (None, home)  # noqa: E731
     wait_until("its guest is elsewhere", moved, 180, 1)
     cluster.lab.kill(home)
     assert cluster.lab.observer.wait_tick(GUEST, since=time.monotonic(), timeout=180)

@@ -74,12 +74,12 @@ def writer(cluster, san):
 
 
 def test_thin_san_volume_is_extended_before_it_fills(cluster, writer, san):
-    """While it stays, while it moves, and once a full group has room again."""
+    """While it stays, while it moves, and once a full group has capacity again."""
     wait_until("it has grown", lambda: device_mib(cluster, "hostB") > 80, 180, 1)
     assert f"volume '{san}/thin' (xvda) has to grow" not in log(cluster, "hostB")
     cluster.ctl("migrate", writer, "hostA", timeout=180)
     run_lvm(cluster, "lvcreate", "-y", "-an", "-Zn", "-Wn", "-l", "100%FREE", "-n", "other", san)
-    wait_until("it waits for room", lambda: "is full" in cluster.domain(writer)["report"]["reason"], 240, 1)
+    wait_until("it waits for space", lambda: "is full" in cluster.domain(writer)["report"]["reason"], 240, 1)
     run_lvm(cluster, "lvremove", "-y", f"{san}/other")
     filled = f"DISK filled mb={DISK_MIB} bad=0"
     wait_until("all is written", lambda: filled in log(cluster, "hostA", "console-thin"), 240, 1)

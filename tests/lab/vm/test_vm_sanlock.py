@@ -31,10 +31,10 @@ def status(lab, host):
 
 def is_locked_out(cluster, host, volume="san/web1.raw"):
     """Whether the host cannot open the guest's volume, because another one has its lock."""
-    answer = cluster.lab.exec(host, lvm("lvchange", "-asy", volume), check=False)
-    if answer.returncode == 0:
+    result = cluster.lab.exec(host, lvm("lvchange", "-asy", volume), check=False)
+    if result.returncode == 0:
         cluster.lab.exec(host, lvm("lvchange", "-an", volume))
-    return "locked by other host" in answer.stderr
+    return "locked by other host" in result.stderr
 
 
 def ticks(cluster, timeout=60):
@@ -114,7 +114,7 @@ def test_second_pool_uses_manually_configured_lun(cluster):
 
 def test_member_may_become_a_worker_once_its_dlm_is_stopped(cluster):
     """The lab starts dlm_controld on every member."""
-    dlm = lambda word: cluster.lab.exec("hostA", ["dlm_tool", word]).stdout  # noqa: E731
+    dlm = lambda arg: cluster.lab.exec("hostA", ["dlm_tool", arg]).stdout  # noqa: E731
     generation = cluster.domain("web1")["generation"]
     cluster.ctl("host", "promote", "hostC", timeout=240)
     wait_until("its dlm has joined", lambda: "node 3 M" in dlm("status") and cluster.host("hostC").get("runs_dlm"), 60)
@@ -146,8 +146,8 @@ def test_locks_of_a_dead_worker_are_released(cluster):
 
     def timestamp(node):
         lease = f"lvm_san:{node}:/dev/mapper/san-lvmlock:0"
-        words = cluster.lab.exec("hostA", ["sanlock", "direct", "read_leader", "-s", lease]).stdout.split()
-        return int(words[words.index("timestamp") + 1])
+        fields = cluster.lab.exec("hostA", ["sanlock", "direct", "read_leader", "-s", lease]).stdout.split()
+        return int(fields[fields.index("timestamp") + 1])
 
     began = time.monotonic()
     cluster.lab.kill("hostB")

@@ -55,7 +55,7 @@ class Page:
     def __init__(self, driver):
         self.driver = driver
 
-    def look(self, css, text=""):
+    def find_visible(self, css, text=""):
         """The first that is shown and has the text; None."""
         try:
             found = self.driver.execute_script(CANDIDATES, css, text)
@@ -64,7 +64,7 @@ class Page:
             return None
 
     def find(self, css, text="", timeout=30):
-        return wait_until(f"{css} with '{text}'", lambda: self.look(css, text), timeout)
+        return wait_until(f"{css} with '{text}'", lambda: self.find_visible(css, text), timeout)
 
     def click(self, css, text=""):
         self.find(css, text).click()
@@ -88,13 +88,15 @@ class Page:
         self.driver.execute_script("arguments[0].focus()", self.find(css, text))
         ActionChains(self.driver).send_keys(Keys.ENTER).perform()
 
-    def ask(self, css, opener, **values):
+    def submit_dialog(self, css, opener, **values):
         """Opens a dialog by a button, fills it in, confirms it, and waits until the action has closed it."""
         self.press(css, opener)
         self.fill(**values)
         self.click("dialog button[type=submit]")
-        wait_until(f"'{opener}' has ended", lambda: self.look("dialog .refused") or not self.look("dialog"), 90)
-        assert not self.look("dialog .refused"), self.find("dialog .refused").text
+        wait_until(
+            f"'{opener}' has ended", lambda: self.find_visible("dialog .refused") or not self.find_visible("dialog"), 90
+        )
+        assert not self.find_visible("dialog .refused"), self.find("dialog .refused").text
 
     def go(self, place, host="hostA"):
         self.driver.get(address_of(host) + place)
@@ -121,8 +123,8 @@ class Page:
 @pytest.fixture(scope="module")
 def browser(cluster):
     options = webdriver.ChromeOptions()
-    for word in ("headless=new", "no-sandbox", "disable-dev-shm-usage", "disable-gpu", "window-size=1440,900"):
-        options.add_argument(f"--{word}")
+    for arg in ("headless=new", "no-sandbox", "disable-dev-shm-usage", "disable-gpu", "window-size=1440,900"):
+        options.add_argument(f"--{arg}")
     # Security keys need DNS names, and a certificate without errors.
     names = {"hosta": "hostA", "hostb": "hostB", "wiki": "hostA"}
     rules = ", ".join(f"MAP {name}.lab.test {host_address(host)}" for name, host in names.items())

@@ -17,7 +17,7 @@ MAX_KEYS = 150
 WHERE = """
 const [goal] = arguments, focus = document.activeElement;
 if (focus === goal) return "here";
-if (focus.closest(".tty, .screen")) return "in a guest";
+if (focus.closest(".tty, .display")) return "in a guest";
 return focus.compareDocumentPosition(goal) & Node.DOCUMENT_POSITION_PRECEDING ? "before" : "after";
 """
 # About how many times Tab is needed to get there; never so many that a guest would get one.
@@ -26,7 +26,7 @@ const [goal] = arguments, focus = document.activeElement;
 const all = [...document.querySelectorAll("a, button:enabled, input, select, textarea, canvas, summary, [tabindex]")];
 const [from, to] = [all.indexOf(focus), all.indexOf(goal)].sort((a, b) => a - b);
 const between = all.slice(from + 1, to);
-if (from < 0 || between.some((one) => one.closest(".tty, .screen"))) return 1;
+if (from < 0 || between.some((one) => one.closest(".tty, .display"))) return 1;
 return 1 + between.filter((one) => one.tabIndex >= 0 && one.type !== "radio").length;
 """
 
@@ -47,7 +47,7 @@ class Hand:
 
         def done():
             nonlocal reason
-            element = self.page.look(css, text)
+            element = self.page.find_visible(css, text)
             reason = "it is disabled" if element else "it is not shown"
             try:
                 return element and element.is_enabled() and (action(element) or True)

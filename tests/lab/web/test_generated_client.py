@@ -72,41 +72,41 @@ def boss(cluster):
 
 
 @pytest.fixture(scope="module")
-def folder(boss, tmp_path_factory):
-    folder = tmp_path_factory.mktemp("generated")
-    subprocess.run(["node", GENERATOR, folder], input=json.dumps(boss.get("openapi.json")), text=True, check=True)
-    return folder
+def directory(boss, tmp_path_factory):
+    directory = tmp_path_factory.mktemp("generated")
+    subprocess.run(["node", GENERATOR, directory], input=json.dumps(boss.get("openapi.json")), text=True, check=True)
+    return directory
 
 
-def test_generated_client_passes_mypy(folder):
-    (folder / "use.py").write_text(USE)
+def test_generated_client_passes_mypy(directory):
+    (directory / "use.py").write_text(USE)
     for arguments in (["--follow-imports=silent", "models.py", "client.py", "use.py"], [*LENIENT, "api.py"]):
         argv = [sys.executable, "-m", "mypy", "--strict", *arguments]
-        done = subprocess.run(argv, cwd=folder, capture_output=True, text=True)
+        done = subprocess.run(argv, cwd=directory, capture_output=True, text=True)
         assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_generated_client_parses_responses_and_sends_request(boss, folder, monkeypatch):
+def test_generated_client_parses_responses_and_sends_request(boss, directory, monkeypatch):
     def send(method, path, query, body):
         given = urlencode({key: value for key, value in query.items() if value is not None})
-        status, send.answer = boss.ask(method, f"{path[1:]}?{given}".rstrip("?"), body)
-        assert status == 200, send.answer
-        return send.answer
+        status, send.reply = boss.request(method, f"{path[1:]}?{given}".rstrip("?"), body)
+        assert status == 200, send.reply
+        return send.reply
 
-    monkeypatch.syspath_prepend(folder)
+    monkeypatch.syspath_prepend(directory)
     api, client = importlib.import_module("api"), importlib.import_module("client").Client(send)
-    document, answers = boss.get("openapi.json"), {}
+    document, replies = boss.get("openapi.json"), {}
     for path, operations in document["paths"].items():
         names = re.findall("{(.*?)}", path)
         if "get" in operations and set(names) <= set(NAMES):
             name = operations["get"]["operationId"]
-            answers[name] = getattr(client, name)(*(NAMES[one] for one in names))
+            replies[name] = getattr(client, name)(*(NAMES[one] for one in names))
             # The generated classes ignore keys that the document does not have.
             schema = operations["get"]["responses"]["200"]["content"]["application/json"]["schema"]
-            assert fits(send.answer, schema, document["components"]["schemas"]), (path, send.answer)
-    assert answers["get_domains"][0].memory_bytes == 32 << 20 and answers["get_me"].user.grants[0].role == "admin"
-    assert answers["get_domain_backups"][0].backups[0].repository == "nas" and answers["get_repository_backups"]
-    assert answers["get_objective"].domains[0].domain == "web1" and answers["get_cluster_verify"].findings
+            assert fits(send.reply, schema, document["components"]["schemas"]), (path, send.reply)
+    assert replies["get_domains"][0].memory_bytes == 32 << 20 and replies["get_me"].user.grants[0].role == "admin"
+    assert replies["get_domain_backups"][0].backups[0].repository == "nas" and replies["get_repository_backups"]
+    assert replies["get_objective"].domains[0].domain == "web1" and replies["get_cluster_verify"].findings
 
     volume = api.Volume(pool="vms", name="data", format=api.Format.RAW, size_bytes=1 << 20)
     client.post_volumes(api.PostVolumesRequest(volume), wait=60)

@@ -45,7 +45,7 @@ def domains(cluster):
 @pytest.fixture(autouse=True)
 def boss(page):
     """Each test begins as the administrator."""
-    if not page.look(".user", "boss"):
+    if not page.find_visible(".user", "boss"):
         page.log_in("boss")
         page.find(".user", "boss")
 
@@ -55,30 +55,32 @@ def on_many(page, action, **values):
     page.click("[role=toolbar] button", action)
     page.fill(**values)
     page.click("dialog button[type=submit]")
-    wait_until("each has a result", lambda: page.look(".results") and not page.look(".results", "waiting"), 120)
+    wait_until(
+        "each has a result", lambda: page.find_visible(".results") and not page.find_visible(".results", "waiting"), 120
+    )
     text = page.find("dialog").text
     page.click("dialog [aria-label=Close]")
-    wait_until("the dialog is closed", lambda: not page.look("dialog"), 30)
+    wait_until("the dialog is closed", lambda: not page.find_visible("dialog"), 30)
     return text
 
 
 def test_pools_are_added_and_removed(cluster, page):
     cluster.lab.store_path("more").mkdir()
     page.go("#/storage")
-    page.ask("button", "New pool", name="more", type="nfs", nfs=f"{STORE}/pool/more")
+    page.submit_dialog("button", "New pool", name="more", type="nfs", nfs=f"{STORE}/pool/more")
     with pytest.raises(AssertionError, match="the pool is not added"):
-        page.ask("button", "New pool", name="ssd", type="lvm", lvm="none")
+        page.submit_dialog("button", "New pool", name="ssd", type="lvm", lvm="none")
     page.click("dialog [aria-label=Close]")
-    page.ask("button", "New pool", name="local", type="dir", dir="/var/lib/gantry")
+    page.submit_dialog("button", "New pool", name="local", type="dir", dir="/var/lib/gantry")
     pools = {pool["name"]: (pool["target"], pool["shared"]) for pool in cluster.json("pool", "list")}
     assert pools["more"] == (f"nfs://{STORE}/pool/more", True)
     assert pools["local"] == ("/var/lib/gantry", False)
     cluster.ctl("vol", "create", "more/first", "1M")
     page.find("[data-volume='more/first']")
-    wait_until("a pool with a volume cannot be removed", lambda: not page.look("[data-pool=more] button"), 30)
-    page.ask("[data-volume='more/first'] button", "Delete")
+    wait_until("a pool with a volume cannot be removed", lambda: not page.find_visible("[data-pool=more] button"), 30)
+    page.submit_dialog("[data-volume='more/first'] button", "Delete")
     for name in ("more", "local"):
-        page.ask(f"[data-pool={name}] button", "Remove")
+        page.submit_dialog(f"[data-pool={name}] button", "Remove")
     assert [pool["name"] for pool in cluster.json("pool", "list")] == ["vms"]
 
 
@@ -93,12 +95,12 @@ WEBHOOK = {"kind": "webhook", "url": "https://[::1]:1/hush", "ca": "-----BEGIN C
 )
 def test_notification_target_is_added_tested_and_deleted(cluster, page, fields, server):
     page.go("#/notifications")
-    page.ask("button", "New target", name="ops", **fields)
+    page.submit_dialog("button", "New target", name="ops", **fields)
     assert "hush" not in page.find("[data-target=ops]", server).text
     assert [target["ca"] for target in cluster.json("notify", "list")] == [fields.get("ca", "")]
     page.click("[data-target=ops] button", "Test")
     page.find("body", f"hostA cannot send to {server}: ")
-    page.ask("[data-target=ops] button", "Delete")
+    page.submit_dialog("[data-target=ops] button", "Delete")
     assert cluster.json("notify", "list") == []
 
 
@@ -118,7 +120,7 @@ def test_many_domains_are_labelled_snapshotted_migrated_and_deleted(cluster, pag
     page.find("th", "spare")
     page.click("[aria-label='Select all']")
     assert "Delete: 1 of 1 done" in on_many(page, "Delete")
-    wait_until("it has left the list", lambda: not page.look("th", "spare"), 30)
+    wait_until("it has left the list", lambda: not page.find_visible("th", "spare"), 30)
     assert "2 of 2 done" in on_many(page, "Set labels", labels="tier=db")
     assert "2 of 2 done" in on_many(page, "Snapshot", name="before")
     assert "It failed for 2 domains" in on_many(page, "Snapshot", name="before")
@@ -130,21 +132,21 @@ def test_many_domains_are_labelled_snapshotted_migrated_and_deleted(cluster, pag
 
 def test_placement_rule_shows_whether_it_is_violated(cluster, page):
     page.go("#/rules")
-    page.ask("button", "New rule", name="away", who="db1", kind="not-hosts", hosts="hostB")
+    page.submit_dialog("button", "New rule", name="away", who="db1", kind="not-hosts", hosts="hostB")
     page.find("[data-rule=away]", "Not on these hosts: hostB")
     page.find("[data-rule=away] .good")
-    page.ask("button", "New rule", name="dbs", who="@tier=db", kind="apart")
+    page.submit_dialog("button", "New rule", name="dbs", who="@tier=db", kind="apart")
     page.find("[data-rule=dbs] .bad", "broken")
     cluster.ctl("migrate", "db1", "hostA")
     page.find("[data-rule=dbs] .good")
-    page.ask("[data-rule=dbs] button", "Delete")
+    page.submit_dialog("[data-rule=dbs] button", "Delete")
     assert [rule["name"] for rule in cluster.json("rule", "list")] == ["away"]
 
 
 def test_firewall_rule_set_is_previewed_enabled_tested_and_deleted(cluster, page):
     panel = "[data-set=db]"
     page.go("#/firewall")
-    page.ask("button", "New rule", set="db", ports="5432", peer="db2", comment="replication")
+    page.submit_dialog("button", "New rule", set="db", ports="5432", peer="db2", comment="replication")
     assert "replication" in page.find(f"{panel} tr", "in tcp/5432 from db2").text
     page.press(f"{panel} button", "Use")
     page.fill(who="db1")
@@ -153,23 +155,23 @@ def test_firewall_rule_set_is_previewed_enabled_tested_and_deleted(cluster, page
     page.click("dialog button[type=submit]")
     page.find("[aria-label='Dry run']", "Nothing was changed")
     assert cluster.json("fw", "list")[0]["who"] == []
-    page.ask(f"{panel} button", "Use", who="db1")
+    page.submit_dialog(f"{panel} button", "Use", who="db1")
     page.find(f"{panel} a", "db1")
     page.fill(source="192.0.2.9", target="db1", service="5432")
     page.find("[aria-label='Test a connection']", "refused by db, which allows tcp/5432 only from db2")
     page.fill(source="db2")
     page.find("[aria-label='Test a connection']", "allowed by db, rule")
-    page.ask(f"{panel} tr button", "Remove")
+    page.submit_dialog(f"{panel} tr button", "Remove")
     page.find("[aria-label='Test a connection']", "which has no 'in' rule for tcp/5432")
-    page.ask(f"{panel} button", "Stop using", who="db1")
-    page.ask(f"{panel} button", "Delete")
+    page.submit_dialog(f"{panel} button", "Stop using", who="db1")
+    page.submit_dialog(f"{panel} button", "Delete")
     assert cluster.json("fw", "list") == []
 
 
 def test_exported_configuration_creates_the_same_domain(cluster, page, tmp_path):
     page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
     page.go("#/domain/db1")
-    page.ask("button", "Export")
+    page.submit_dialog("button", "Export")
     saved = tmp_path / "db1.json"
     wait_until("the file is saved", lambda: saved.exists() and saved.stat().st_size, 30)
     cluster.put_file("hostA", "/run/db1.json", saved.read_text())
@@ -197,15 +199,15 @@ def test_uploaded_image_becomes_a_domain(cluster, page, tmp_path):
     page.click("dialog button", "Cancel the upload")
     page.find("dialog .refused", "cancelled")
     page.click("dialog button", "Close")
-    folder = cluster.lab.host_path("hostA", "/var/lib/gantry/transfers")
-    wait_until("its file is deleted", lambda: not list(folder.iterdir()), 30)
+    directory = cluster.lab.host_path("hostA", "/var/lib/gantry/transfers")
+    wait_until("its file is deleted", lambda: not list(directory.iterdir()), 30)
 
     choose("my disk.raw")
     page.find("[data-progress]", "of 9 MiB uploaded")
     cluster.lab.service("hostA", "kill", "gantry-httpd")
     limit(-1)
     cluster.lab.service("hostA", "start", "gantry-httpd")
-    wait_until("the upload has ended", lambda: not page.look("dialog"), 90)
+    wait_until("the upload has ended", lambda: not page.find_visible("dialog"), 90)
     page.find("[name=image]", "vms/my_disk")
     page.fill(name="mine", memory="32", vcpus="1", network="-")
     page.click("button", "Create and start")
@@ -218,29 +220,33 @@ def test_uploaded_image_becomes_a_domain(cluster, page, tmp_path):
 
 
 def test_domain_gets_notes_and_protection_and_its_disk_is_downloaded(cluster, page, tmp_path):
-    content, folder = os.urandom(3 << 20), cluster.lab.host_path("hostA", "/var/lib/gantry/transfers")
+    content, directory = os.urandom(3 << 20), cluster.lab.host_path("hostA", "/var/lib/gantry/transfers")
     cluster.lab.host_path("hostA", "/var/lib/gantry/disk").write_bytes(content)
     cluster.ctl("vol", "import", "vms/my_disk", "/var/lib/gantry/disk", "--format", "raw", host="hostA")
     config = "name = 'mine'\ntype = 'hvm'\nmemory = 32\ndisk = ['vms/my_disk,qcow2,xvda,rw']\n"
     cluster.put_file("hostA", "/run/mine.cfg", config)
     cluster.ctl("create", "/run/mine.cfg", "--no-start", host="hostA")
     page.go("#/domain/mine")
-    page.ask("button", "Write notes", notes="one\ntwo")
-    page.ask("button", "Protect")
+    page.submit_dialog("button", "Write notes", notes="one\ntwo")
+    page.submit_dialog("button", "Protect")
     page.find("[aria-label=Notes]", "protected against deletion")
     page.find("button", "Download disks")
-    assert cluster.ctl("notes", "mine").stdout == "one\ntwo\n" and not page.look("[role=toolbar] button", "Delete")
+    assert cluster.ctl("notes", "mine").stdout == "one\ntwo\n" and not page.find_visible(
+        "[role=toolbar] button", "Delete"
+    )
     page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
-    page.ask("button", "Download disks", format="raw")
+    page.submit_dialog("button", "Download disks", format="raw")
     saved = tmp_path / "my_disk.raw"
     wait_until("the file is saved", lambda: saved.exists() and saved.stat().st_size == len(content), 60)
     assert saved.read_bytes() == content
-    page.ask("button", "Unprotect")
-    page.ask("[role=toolbar] button", "Delete")
+    page.submit_dialog("button", "Unprotect")
+    page.submit_dialog("[role=toolbar] button", "Delete")
     page.go("#/storage")
     page.click("[data-transfer='vms/my_disk'] button", "Discard")
-    wait_until("the export is gone", lambda: not page.look("[data-transfer]") and not list(folder.iterdir()), 30)
-    page.ask("[data-volume='vms/my_disk'] button", "Delete")
+    wait_until(
+        "the export is gone", lambda: not page.find_visible("[data-transfer]") and not list(directory.iterdir()), 30
+    )
+    page.submit_dialog("[data-volume='vms/my_disk'] button", "Delete")
 
 
 def test_tasks_history_and_audit_pages_show_acting_user(cluster, page):
@@ -259,7 +265,7 @@ def test_tasks_history_and_audit_pages_show_acting_user(cluster, page):
     page.go("#/audit")
     page.find("[data-action=domain_create]", "command line on hostA")
     page.fill(user="boss", object="who")
-    wait_until("root's entries are gone", lambda: not page.look("[data-action=domain_create]"), 30)
+    wait_until("root's entries are gone", lambda: not page.find_visible("[data-action=domain_create]"), 30)
     page.find("[data-action=console_open]", "console, ")
     page.click("[data-action=domain_destroy] summary")
     page.find("[data-action=domain_destroy] code", '"how":"destroy"')
@@ -272,21 +278,21 @@ def test_user_without_cluster_role_sees_no_cluster_actions(cluster, page):
     cluster.ctl("user", "create", "dora", "--password-file", "/run/password", host="hostA")
     page.log_in("dora")
     page.find(".empty", "you have no role yet")
-    assert not page.look(".top nav a")
+    assert not page.find_visible(".top nav a")
     cluster.ctl("grant", "dora", "operator", "--domain", "db1")
     page.find("[data-domain=db1]")
     assert page.find(".user").text == "dora"
-    assert page.look(".top nav a", "Tasks") and not page.look(".top nav a", "Maintenance")
+    assert page.find_visible(".top nav a", "Tasks") and not page.find_visible(".top nav a", "Maintenance")
     page.go("#/maintenance")
     page.find(".empty", "needs a role on the whole cluster")
     page.go("#/domains")
     page.click("[aria-label='Select db1']")
     page.find("[role=toolbar] button", "Migrate")
-    assert not page.look("a", "New domain") and not page.look("button", "Set labels")
+    assert not page.find_visible("a", "New domain") and not page.find_visible("button", "Set labels")
     for place, shown in (("storage", "You have no role on any pool"), ("backups", "db1")):
         page.go(f"#/{place}")
         page.find("main", shown)
-        assert not page.look("main button", "New") and not page.look("main button", "Add")
+        assert not page.find_visible("main button", "New") and not page.find_visible("main button", "Add")
 
 
 @pytest.fixture(scope="module")
@@ -331,7 +337,7 @@ def test_read_only_user_sees_no_modifying_buttons(page, one_of_each):
     page.go("#/domains")
     page.click("[aria-label='Select all']")
     assert page.find("[role=toolbar] button").text == "Clear"
-    assert not page.look("a", "New domain") and not page.look(".top nav a", "Users")
+    assert not page.find_visible("a", "New domain") and not page.find_visible(".top nav a", "Users")
 
 
 def test_domains_and_hosts_have_graphs_of_their_usage(page):
@@ -368,12 +374,14 @@ def test_host_is_labelled_and_fenced_by_a_new_device(cluster, page):
     row = "[data-host=hostB]"
     cluster.ctl("fence", "delete", "hostB")
     page.go("#/hosts")
-    page.ask(f"{row} button", "Labels", labels="rack=r2")
+    page.submit_dialog(f"{row} button", "Labels", labels="rack=r2")
     page.find(row, "rack=r2")
-    page.ask(f"{row} button", "Fence device", agent="fence_lab", params=f"ip={STORE} ipport=6230", password="hush")
+    page.submit_dialog(
+        f"{row} button", "Fence device", agent="fence_lab", params=f"ip={STORE} ipport=6230", password="hush"
+    )
     devices = cluster.ctl("fence", "list").stdout
     assert "password=***" in devices and "hush" not in devices + page.driver.page_source
-    page.ask(f"{row} button", "Fence now", reason="its controller hangs")
+    page.submit_dialog(f"{row} button", "Fence now", reason="its controller hangs")
     page.find(f"{row} .state", "dead", timeout=90)
     assert "its controller hangs" in cluster.ctl("fence", "history", "hostB").stdout
     # It stays off: the next test sees the pages with problems and an incident.
@@ -417,14 +425,14 @@ def test_pages_pass_axe_accessibility_check(page, one_of_each, phone, desktop):
         "timeline": ".events li",
         "audit": "[data-action]",
         "create": "[name=template]",
-        "create/iso": "[name=disc]",
+        "create/iso": "[name=iso]",
         "create/image": "[name=image]",
         "create/file": "[name=config]",
         "domain/db1": "[data-disk]",
         "domain/idle": "[aria-label=Notes] .lines",
         "domain/db1/usage": ".graphs canvas",
         "domain/db1/console": ".xterm-rows",
-        "domain/db1/screen": ".screen canvas",
+        "domain/db1/display": ".display canvas",
         "domain/db1/backups": ".tabs [aria-current][href$=backups]",
         "security": "[aria-label='Second factors']",
         "rules": "[data-rule]",

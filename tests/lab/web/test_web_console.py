@@ -35,13 +35,13 @@ def test_serial_console_shows_guest_output(cluster, page):
     page.go("#/domain/web1/console")
     page.find(".state", "connected")
 
-    def answered():
+    def has_replied():
         page.click("button", "Send text")
         page.type("textarea[name=text]", "status\n")
         page.click("dialog button", "Send")
-        return page.look(".xterm-rows", "STATUS boot=")
+        return page.find_visible(".xterm-rows", "STATUS boot=")
 
-    wait_until("the guest answers on its console", answered, 60, 2)
+    wait_until("the guest answers on its console", has_replied, 60, 2)
 
 
 def test_console_opens_in_separate_window(page):
@@ -52,7 +52,7 @@ def test_console_opens_in_separate_window(page):
     first, own = page.driver.window_handles
     page.driver.switch_to.window(own)
     page.find("main.window .state", "connected")
-    assert page.driver.title == "web1" and not page.look("header.top")
+    assert page.driver.title == "web1" and not page.find_visible("header.top")
     page.driver.switch_to.window(first)
     page.find("h1", "web1")
     page.go("#/domain/web1/console")
@@ -96,7 +96,7 @@ def test_edit_dialog_shows_concurrent_change(cluster, page):
     page.type("[name=labels]", "tier=web")
     page.click("dialog button.primary", "Save")
     wait_until("it is changed", lambda: cluster.domain("web1")["labels"] == ["tier=web"], 20)
-    wait_until("the dialog is closed", lambda: not page.look("dialog"), 20)
+    wait_until("the dialog is closed", lambda: not page.find_visible("dialog"), 20)
 
 
 def test_domain_is_created_from_config_file(cluster, page):
@@ -137,7 +137,7 @@ def test_actions_are_hidden_without_permission(page):
     page.log_in("anna")
     page.go("#/domain/web1")
     page.find("button", "Export")
-    assert not page.look("button", "Pause") and not page.look(".tabs a", "Console")
+    assert not page.find_visible("button", "Pause") and not page.find_visible(".tabs a", "Console")
 
 
 def test_domain_scoped_user_sees_only_that_domain(cluster, page):
@@ -145,7 +145,7 @@ def test_domain_scoped_user_sees_only_that_domain(cluster, page):
     cluster.ctl("grant", "carl", "viewer", "--domain", "web1")
     page.log_in("carl")
     page.find("[data-domain=web1]")
-    assert not page.look("[data-host]")
+    assert not page.find_visible("[data-host]")
 
 
 def test_domain_is_backed_up_and_restored(cluster, page):
@@ -197,7 +197,7 @@ def test_deleted_domain_is_restored_to_point_in_time(cluster, page):
 
 def test_recovery_objective_and_repo_sync_are_configured(cluster, page):
     def click_in(repository, text):
-        wait_until("no notification covers the button", lambda: not page.look(".note"), 30)
+        wait_until("no notification covers the button", lambda: not page.find_visible(".note"), 30)
         page.click(f"[data-repository={repository}] button", text)
 
     cluster.lab.store_path("far").mkdir()
@@ -210,7 +210,7 @@ def test_recovery_objective_and_repo_sync_are_configured(cluster, page):
     page.find("[data-objective='@all'] [data-met]", "web1")
     page.click("[data-objective='@all'] button", "Delete")
     page.click("dialog button.danger", "Delete")
-    wait_until("it is deleted", lambda: not page.look("[data-objective]"), 30)
+    wait_until("it is deleted", lambda: not page.find_visible("[data-objective]"), 30)
 
     click_in("nas", "Sync")
     page.click("dialog button", "Sync now")
@@ -224,10 +224,10 @@ def test_recovery_objective_and_repo_sync_are_configured(cluster, page):
     page.find("[data-repository=nas]", "synced to far every 1h")
     click_in("nas", "Sync")
     page.click("dialog button.danger", "Stop syncing")
-    wait_until("that has ended", lambda: not page.look("[data-repository=nas]", "synced to"), 30)
+    wait_until("that has ended", lambda: not page.find_visible("[data-repository=nas]", "synced to"), 30)
     click_in("far", "Remove")
     page.click("dialog button.danger", "Remove")
-    wait_until("it is removed", lambda: not page.look("[data-repository=far]"), 30)
+    wait_until("it is removed", lambda: not page.find_visible("[data-repository=far]"), 30)
 
 
 def test_bulk_action_names_and_affects_only_listed_domains(cluster, page):
@@ -259,33 +259,33 @@ def test_domain_lifecycle_works_from_iso_install_to_deletion(cluster, page):
     cluster.ctl("vol", "create", "vms/setup.iso", "1M", "--format", "raw")
     page.log_in("boss")
     page.go("#/networks")
-    page.ask("button", "New network", name="lan", type="isolated", subnet="10.77.0.0/24")
+    page.submit_dialog("button", "New network", name="lan", type="isolated", subnet="10.77.0.0/24")
     page.go("#/create/iso")
-    page.fill(name="life", disc="vms/setup.iso", memory="64", vcpus="1", pool="vms", size="1", network="lan")
+    page.fill(name="life", iso="vms/setup.iso", memory="64", vcpus="1", pool="vms", size="1", network="lan")
     page.click("button", "Create and start")
     page.find(".remote .state", "connected", timeout=60)
     assert disks("life") == {"xvda": "life-xvda", "hdc": "setup.iso"}
 
     page.click(".tabs a", "Overview")
-    page.ask("[data-disk=hdc] button", "Change", disc="")
+    page.submit_dialog("[data-disk=hdc] button", "Change", iso="")
     page.find("[data-disk=hdc]", "empty")
     cluster.ctl("edit", "life", "memory=96")
     page.find(".state", "From its next start: memory 96 MiB")
     cluster.ctl("destroy", "life")
-    page.ask("button", "Add disk", pool="vms", size="2")
-    page.ask("[data-disk=xvdb] button", "Grow", size="1")
+    page.submit_dialog("button", "Add disk", pool="vms", size="2")
+    page.submit_dialog("[data-disk=xvdb] button", "Grow", size="1")
     page.find("[data-disk=xvdb]", "3 GiB")
-    page.ask("[data-disk=xvdb] button", "Detach")
-    page.ask("[data-card] button", "Remove")
-    page.ask("button", "Add card", network="lan")
-    page.ask("button", "Rename", name="renamed")
+    page.submit_dialog("[data-disk=xvdb] button", "Detach")
+    page.submit_dialog("[data-nic] button", "Remove")
+    page.submit_dialog("button", "Add NIC", network="lan")
+    page.submit_dialog("button", "Rename", name="renamed")
     page.find("h1", "renamed")
     assert disks("renamed") == {"xvda": "life-xvda", "hdc": ""}
     assert [nic["bridge"] for nic in cluster.domain("renamed")["spec"]["nics"]] == ["lan"]
 
-    page.ask("button", "Clone", name="twin")
+    page.submit_dialog("button", "Clone", name="twin")
     page.find("h1", "twin")
-    page.ask("button", "Convert", name="model")
+    page.submit_dialog("button", "Convert", name="model")
     page.go("#/networks")
     page.click("[data-network=lan] a", "renamed")
     page.click(".title button", "Delete")
@@ -295,8 +295,8 @@ def test_domain_lifecycle_works_from_iso_install_to_deletion(cluster, page):
     assert volumes()["life-xvdb"] == 3
     page.go("#/storage")
     page.find("[data-pool=vms] .good")
-    page.ask("[data-volume='vms/life-xvdb'] button", "Delete")
-    page.ask("[data-template=model] button", "Delete")
+    page.submit_dialog("[data-volume='vms/life-xvdb'] button", "Delete")
+    page.submit_dialog("[data-template=model] button", "Delete")
     assert "life-xvdb" not in volumes() and "model" not in cluster.ctl("template", "list").stdout
 
 
@@ -304,8 +304,8 @@ def test_running_domain_is_resized_and_its_migration_cancelled(cluster, page):
     cluster.ctl("cluster", "set", "migration-bandwidth=1M")
     source = cluster.domain("web1")["host"]
     page.log_in("boss")
-    page.go("#/domain/web1/screen")
-    page.find(".empty", "has no screen")
+    page.go("#/domain/web1/display")
+    page.find(".empty", "has no display")
     page.click(".tabs a", "Overview")
     page.click("button", "Resize")
     page.fill(memory="4096")
@@ -314,7 +314,7 @@ def test_running_domain_is_resized_and_its_migration_cancelled(cluster, page):
     page.fill(memory="120")
     page.click("dialog button.primary")
     page.find(".figures dd", "120 MiB of 128 MiB", timeout=60)
-    wait_until("the dialog is closed", lambda: not page.look("dialog"), 30)
+    wait_until("the dialog is closed", lambda: not page.find_visible("dialog"), 30)
     page.click("button", "Migrate")
     page.click("dialog button.primary", "Migrate")
     page.find(".migration[data-state=running]")

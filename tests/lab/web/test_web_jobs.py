@@ -91,8 +91,8 @@ def volume(cluster, name):
     return next((one for one in cluster.json("vol", "list") if one["name"] == name), None)
 
 
-def as_token(cluster, token, *words):
-    return cluster.lab.exec("hostA", ["env", f"GANTRY_TOKEN={token}", "clusterctl", *words], check=False)
+def as_token(cluster, token, *args):
+    return cluster.lab.exec("hostA", ["env", f"GANTRY_TOKEN={token}", "clusterctl", *args], check=False)
 
 
 def put_on(cluster, host, *domains):
@@ -125,7 +125,7 @@ def job(page, hand):
 
     @contextlib.contextmanager
     def count(title):
-        if page.look("dialog"):
+        if page.find_visible("dialog"):
             hand.click("dialog [aria-label=Close]")
         hand.click(".top nav a", "Cluster")
         page.find(".summary")
@@ -142,10 +142,10 @@ def picture(request, page, way):
     """Saves the page as NAME.png, if --pictures was given and the window has this width."""
 
     def save(name, width=1440):
-        folder = request.config.option.pictures
-        if folder and way[1] == width:
-            wait_until("the notifications have gone", lambda: not page.look(".note"), 30)
-            assert page.driver.save_screenshot(f"{folder}/{name}.png")
+        directory = request.config.option.pictures
+        if directory and way[1] == width:
+            wait_until("the notifications have gone", lambda: not page.find_visible(".note"), 30)
+            assert page.driver.save_screenshot(f"{directory}/{name}.png")
 
     return save
 
@@ -161,11 +161,13 @@ def submit(hand):
     """Confirms the dialog, and waits until its action has succeeded."""
     confirm(hand)
     page = hand.page
-    wait_until("the action has ended", lambda: page.look("dialog .refused") or not page.look("dialog form"), 90)
-    assert not page.look("dialog .refused"), page.find("dialog .refused").text
+    wait_until(
+        "the action has ended", lambda: page.find_visible("dialog .refused") or not page.find_visible("dialog form"), 90
+    )
+    assert not page.find_visible("dialog .refused"), page.find("dialog .refused").text
 
 
-def ask(hand, css, opener, **values):
+def submit_dialog(hand, css, opener, **values):
     """Opens a dialog by a button, types the values, and submits it."""
     hand.click(css, opener)
     hand.fill(**values)
@@ -215,26 +217,26 @@ def test_navigation_resets_scroll_position(page, hand):
 
 
 def test_ui_serial_console_accepts_input(page, hand, job):
-    def answered():
+    def has_replied():
         hand.keys("status\n")
-        return page.look(".xterm-rows", "STATUS boot=")
+        return page.find_visible(".xterm-rows", "STATUS boot=")
 
     with job("open the serial console"):
         open_domain(hand, "web1")
         hand.click(".tabs a", "Console")
         page.find(".remote .state", "connected")
-        wait_until("the guest answers", answered, 60, 2)
+        wait_until("the guest answers", has_replied, 60, 2)
 
 
 def test_ui_shows_vnc_display(page, hand, job):
     has_text = """
-    const canvas = document.querySelector(".screen canvas");
+    const canvas = document.querySelector(".display canvas");
     const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width || 1, canvas.height || 1);
     return data.some((value, i) => i % 4 < 3 && value > 0);
     """
-    with job("open the screen"):
+    with job("open the display"):
         open_domain(hand, "app1")
-        hand.click(".tabs a", "Screen")
+        hand.click(".tabs a", "Display")
         page.find(".remote .state", "connected")
         wait_until("the firmware's text is there", lambda: page.driver.execute_script(has_text), 60)
 
@@ -288,7 +290,7 @@ def test_ui_installs_domain_from_iso(cluster, page, hand, job, tmp_path):
         open_page(hand, "Domains")
         hand.click("a", "New domain")
         hand.click(".tabs a", "From an ISO image")
-        for field, offered in (("disc", "vms/setup.iso"), ("pool", "vms"), ("network", "lan")):
+        for field, offered in (("iso", "vms/setup.iso"), ("pool", "vms"), ("network", "lan")):
             page.find(f"[name={field}]", offered)
         hand.fill(name="git", memory="32", vcpus="1", size="1")
         confirm(hand, "button", "Create and start")
@@ -297,10 +299,10 @@ def test_ui_installs_domain_from_iso(cluster, page, hand, job, tmp_path):
     assert [disk["volume"] for disk in spec["disks"]] == ["git-xvda", "setup.iso"]
     assert [nic["bridge"] for nic in spec["nics"]] == ["lan"]
     cluster.ctl("vol", "create", "vms/tools.iso", "1M", "--format", "raw")
-    with job("change the disc in a drive"):
+    with job("change the CD-ROM in a drive"):
         open_domain(hand, "git")
         hand.click("[data-disk=hdc] button", "Change")
-        hand.select("disc", "vms/tools.iso")
+        hand.select("iso", "vms/tools.iso")
         submit(hand)
         page.find("[data-disk=hdc]", "vms/tools.iso")
     assert spec_of(cluster, "git")["disks"][1]["volume"] == "tools.iso"
@@ -317,7 +319,7 @@ def test_ui_pauses_resumes_powers_off_and_starts_domain(cluster, page, hand, job
         cluster.wait_state("app3", "running")
     with job("power a domain off"):
         open_domain(hand, "app3")
-        ask(hand, "[role=toolbar] button", "Power off")
+        submit_dialog(hand, "[role=toolbar] button", "Power off")
         cluster.wait_state("app3", "stopped")
     with job("see who has just stopped a domain"):
         assert "by boss (console, " in page.find("[aria-label='Recent events'] li", "app3 is stopped").text
@@ -330,37 +332,37 @@ def test_ui_pauses_resumes_powers_off_and_starts_domain(cluster, page, hand, job
 def test_ui_changes_hardware_of_running_domain(cluster, page, hand, job):
     with job("add a disk"):
         open_domain(hand, "web1")
-        ask(hand, "button", "Add disk", size="1")
+        submit_dialog(hand, "button", "Add disk", size="1")
         page.find("[data-disk=xvdb]", "1 GiB")
     assert spec_of(cluster, "web1")["disks"][-1]["volume"] == "web1-xvdb"
     with job("grow a disk"):
         open_domain(hand, "web1")
-        ask(hand, "[data-disk=xvdb] button", "Grow", size="2")
+        submit_dialog(hand, "[data-disk=xvdb] button", "Grow", size="2")
         page.find("[data-disk=xvdb]", "3 GiB")
     assert int(volume(cluster, "web1-xvdb")["size_bytes"]) == 3 << 30
     with job("detach a disk"):
         open_domain(hand, "web1")
-        ask(hand, "[data-disk=xvdb] button", "Detach")
+        submit_dialog(hand, "[data-disk=xvdb] button", "Detach")
     assert [disk["vdev"] for disk in spec_of(cluster, "web1")["disks"]] == ["xvda"] and volume(cluster, "web1-xvdb")
     with job("delete a volume"):
         open_page(hand, "Storage")
-        ask(hand, "[data-volume='vms/web1-xvdb'] button", "Delete")
+        submit_dialog(hand, "[data-volume='vms/web1-xvdb'] button", "Delete")
     assert not volume(cluster, "web1-xvdb")
-    with job("add a network card"):
+    with job("add a NIC"):
         open_domain(hand, "web1")
-        hand.click("button", "Add card")
+        hand.click("button", "Add NIC")
         page.find("dialog .command", "bridge=lan")
         submit(hand)
-        page.find("[data-card]", "lan")
+        page.find("[data-nic]", "lan")
     first, added = spec_of(cluster, "web1")["nics"]
     assert added["bridge"] == "lan"
-    with job("remove a network card"):
+    with job("remove a NIC"):
         open_domain(hand, "web1")
-        ask(hand, f"[data-card='{added['mac']}'] button", "Remove")
+        submit_dialog(hand, f"[data-nic='{added['mac']}'] button", "Remove")
     assert spec_of(cluster, "web1")["nics"] == [first]
     with job("change the memory"):
         open_domain(hand, "web1")
-        ask(hand, "button", "Resize", memory="120")
+        submit_dialog(hand, "button", "Resize", memory="120")
         page.find(".figures dd", "120 MiB of 128 MiB")
     assert int(spec_of(cluster, "web1")["memory_bytes"]) == 120 << 20
 
@@ -369,30 +371,30 @@ def test_ui_edits_domain_vcpus_labels_notes_and_name(cluster, page, hand, job, t
     define(cluster, "wiki")
     with job("change the number of vCPUs"):
         open_domain(hand, "wiki")
-        ask(hand, "button", "Edit", vcpus="2")
+        submit_dialog(hand, "button", "Edit", vcpus="2")
     assert spec_of(cluster, "wiki")["vcpus"] == 2
     with job("label a domain"):
         open_domain(hand, "wiki")
-        ask(hand, "button", "Edit", labels="tier=web")
+        submit_dialog(hand, "button", "Edit", labels="tier=web")
     assert cluster.domain("wiki")["labels"] == ["tier=web"]
     with job("write notes"):
         open_domain(hand, "wiki")
-        ask(hand, "button", "Write notes", notes="Ask Eva")
+        submit_dialog(hand, "button", "Write notes", notes="Ask Eva")
         page.find("[aria-label=Notes] .lines", "Ask Eva")
     assert cluster.ctl("notes", "wiki").stdout == "Ask Eva\n"
     with job("rename a domain"):
         open_domain(hand, "wiki")
-        ask(hand, "button", "Rename", name="docs")
+        submit_dialog(hand, "button", "Rename", name="docs")
         page.find("h1", "docs")
     assert cluster.domain("docs") and not cluster.domain("wiki")
     with job("protect a domain against deletion"):
         open_domain(hand, "docs")
-        ask(hand, "button", "Protect")
+        submit_dialog(hand, "button", "Protect")
     assert "protected" in cluster.ctl("undefine", "docs", check=False).stderr
     page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
     with job("export the configuration of a domain"):
         open_domain(hand, "docs")
-        ask(hand, "button", "Export")
+        submit_dialog(hand, "button", "Export")
     saved = tmp_path / "docs.json"
     wait_until("the file is saved", lambda: saved.exists() and saved.stat().st_size, 30)
     assert json.loads(saved.read_text()).items() >= {"name": "docs", "vcpus": 2, "notes": "Ask Eva"}.items()
@@ -409,11 +411,11 @@ def test_ui_takes_reverts_and_deletes_snapshot(cluster, page, hand, job):
     cluster.ctl("destroy", "app1")
     with job("revert to a snapshot"):
         open_domain(hand, "app1")
-        ask(hand, "[aria-label=Snapshots] button", "Revert")
+        submit_dialog(hand, "[aria-label=Snapshots] button", "Revert")
     cluster.wait_state("app1", "running")  # with the memory of the snapshot
     with job("delete a snapshot"):
         open_domain(hand, "app1")
-        ask(hand, "[aria-label=Snapshots] button", "Delete")
+        submit_dialog(hand, "[aria-label=Snapshots] button", "Delete")
     assert "before" not in cluster.ctl("snapshot", "list", "app1").stdout
 
 
@@ -421,12 +423,12 @@ def test_ui_clones_converts_to_template_and_deletes_domain(cluster, page, hand, 
     define(cluster, "old")
     with job("clone a stopped domain"):
         open_domain(hand, "old")
-        ask(hand, "button", "Clone", name="twin")
+        submit_dialog(hand, "button", "Clone", name="twin")
         page.find("h1", "twin")
     assert spec_of(cluster, "twin")["disks"][0]["volume"] in set(names(cluster, "vol", "list")) - {"old"}
     with job("convert a domain to a template"):
         open_domain(hand, "twin")
-        ask(hand, "button", "Convert to template", name="model")
+        submit_dialog(hand, "button", "Convert to template", name="model")
         page.find(".choice label", "model")
     assert "model" in cluster.ctl("template", "list").stdout
     with job("delete a domain with its volumes"):
@@ -489,11 +491,11 @@ def test_ui_adds_pool_and_moves_disk_to_it(cluster, page, hand, job):
     cluster.lab.store_path("more").mkdir()
     with job("add a pool"):
         open_page(hand, "Storage")
-        ask(hand, "button", "New pool", name="more", nfs=f"{STORE}/pool/more")
+        submit_dialog(hand, "button", "New pool", name="more", nfs=f"{STORE}/pool/more")
         page.find("[data-pool=more] .good")
     with job("move a disk to another pool"):
         open_domain(hand, "web1")
-        ask(hand, "[data-disk=xvda] button", "Move")
+        submit_dialog(hand, "[data-disk=xvda] button", "Move")
         page.find("[data-disk=xvda]", "more/web1")
     assert cluster.wait_state("web1", "running")["spec"]["disks"][0]["pool"] == "more"
 
@@ -509,7 +511,7 @@ def test_ui_adds_network_and_anti_affinity_rule(cluster, page, hand, job):
     assert "test" in names(cluster, "net", "list")
     with job("add a rule that keeps domains apart"):
         open_page(hand, "Rules")
-        ask(hand, "button", "New rule", name="apps", who="app1 app2")
+        submit_dialog(hand, "button", "New rule", name="apps", who="app1 app2")
         page.find("[data-rule=apps]", "On different hosts")
     assert names(cluster, "rule", "list") == ["apps"]
     cluster.ctl("rule", "delete", "apps")
@@ -539,7 +541,7 @@ def test_ui_backs_up_and_restores_domain(cluster, page, hand, job):
     assert cluster.domain("app1-restored")["state"] == "stopped"
     with job("schedule backups"):
         open_page(hand, "Backups")
-        ask(hand, "button", "New plan", name="nightly")
+        submit_dialog(hand, "button", "New plan", name="nightly")
         page.find("[aria-label=Plans] th", "nightly")
     assert names(cluster, "backup-plan", "list") == ["nightly"]
     cluster.ctl("backup-plan", "delete", "nightly")  # else it could run during another job
@@ -548,7 +550,7 @@ def test_ui_backs_up_and_restores_domain(cluster, page, hand, job):
 def test_ui_adds_notification_target(cluster, page, hand, job):
     with job("add a mail address for notifications"):
         open_page(hand, "Notifications")
-        ask(hand, "button", "New target", name="ops", to="ops@example.com", server="smtps://[::1]:1")
+        submit_dialog(hand, "button", "New target", name="ops", to="ops@example.com", server="smtps://[::1]:1")
         page.find("[data-target=ops]")
     assert [target["to"] for target in cluster.json("notify", "list")] == [["ops@example.com"]]
     cluster.ctl("notify", "delete", "ops")
@@ -560,7 +562,7 @@ def test_ui_adds_notification_target(cluster, page, hand, job):
 def test_ui_manages_user_and_roles(cluster, page, hand, job):
     with job("create a user"):
         open_page(hand, "Users")
-        ask(hand, "button", "New user", name="otto", password=PASSWORD)
+        submit_dialog(hand, "button", "New user", name="otto", password=PASSWORD)
     token = cluster.ctl("token", "create", "otto", "--user", "otto").stdout.strip()
     with job("create a role"):
         open_page(hand, "Users")
@@ -579,14 +581,14 @@ def test_ui_manages_user_and_roles(cluster, page, hand, job):
     assert "web1" in as_token(cluster, token, "list").stdout
     with job("delete a user"):
         open_page(hand, "Users")
-        ask(hand, "[data-user=otto] button", "Delete")
+        submit_dialog(hand, "[data-user=otto] button", "Delete")
     assert "this token is invalid" in as_token(cluster, token, "list").stderr
 
 
 def test_ui_creates_token_and_shows_its_audit_entries(cluster, page, hand, job):
     with job("create a token"):
         hand.click(".user")
-        ask(hand, "button", "New token", name="script", password=PASSWORD)
+        submit_dialog(hand, "button", "New token", name="script", password=PASSWORD)
         token = page.find("dialog[aria-label^=Token] .command code").text
     assert as_token(cluster, token, "destroy", "app3").returncode == 0
     with job("find out who did something to a domain"):
@@ -632,7 +634,7 @@ def test_ui_sets_and_tests_fence_device(cluster, page, hand, job):
     params = f"ip={STORE} ipport=6230 plug=hostB"
     with job("set a fence device"):
         open_page(hand, "Hosts")
-        ask(hand, "[data-host=hostB] button", "Fence device", agent="fence_lab", params=params)
+        submit_dialog(hand, "[data-host=hostB] button", "Fence device", agent="fence_lab", params=params)
     assert params in cluster.ctl("fence", "list").stdout
     with job("test a fence device"):
         open_page(hand, "Hosts")
@@ -673,5 +675,5 @@ def test_ui_shuts_down_domain(cluster, page, hand, job):
     cluster.console("web1", "status", "STATUS boot=", timeout=90)  # Linux has booted, and hears the power button
     with job("shut a domain down"):
         open_domain(hand, "web1")
-        ask(hand, "[role=toolbar] button", "Shut down")
+        submit_dialog(hand, "[role=toolbar] button", "Shut down")
         cluster.wait_state("web1", "stopped")

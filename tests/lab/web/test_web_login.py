@@ -55,23 +55,23 @@ def set_provider(cluster, *more, issuer=openid.ISSUER, ca="/run/ca.crt"):
                 "--label", "Glewlwyd", *more, host="hostA")
 
 
-def ask(method, path, body=None, token="", host="hostA"):
+def api_request(method, path, body=None, token="", host="hostA"):
     """Returns the status, the answer, and the token of a new session."""
     https = urllib.request.HTTPSHandler(context=ssl._create_unverified_context())
     request = urllib.request.Request(f"https://{host_address(host)}:8443/api/v1/{path}",
                                      body and json.dumps(body).encode(), {"Authorization": f"Bearer {token}"},
                                      method=method)
     try:
-        answer = urllib.request.build_opener(https, urllib.request.ProxyHandler({})).open(request, timeout=60)
+        reply = urllib.request.build_opener(https, urllib.request.ProxyHandler({})).open(request, timeout=60)
     except urllib.error.HTTPError as error:
-        answer = error
-    return answer.status, json.load(answer), answer.headers.get("Set-Cookie", "=").split(";")[0].split("=")[1]
+        reply = error
+    return reply.status, json.load(reply), reply.headers.get("Set-Cookie", "=").split(";")[0].split("=")[1]
 
 
 def refusal(body, host="hostA"):
-    status, answer, token = ask("POST", "login", body, host=host)
-    assert status >= 400 and not token, answer
-    return answer["detail"]
+    status, reply, token = api_request("POST", "login", body, host=host)
+    assert status >= 400 and not token, reply
+    return reply["detail"]
 
 
 def add_user(cluster, name):
@@ -94,24 +94,24 @@ def type_password(page, user, address):
 
 def test_totp_code_cannot_be_replayed_on_any_host(cluster, page):
     carl = add_user(cluster, "carl")
-    before = ask("POST", "login", carl)[2]
+    before = api_request("POST", "login", carl)[2]
     adding = cluster.lab.spawn("hostA", ["clusterctl", "mfa", "create", "carl", "phone"], text=True,
                                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     secret = adding.stderr.readline().split()[-1]
     assert "has the second factor phone" in adding.communicate(code_of(secret) + "\n", 60)[0]
-    assert ask("GET", "hosts", token=before)[0] == 401, "the session of the password alone has ended"
+    assert api_request("GET", "hosts", token=before)[0] == 401, "the session of the password alone has ended"
     assert "a second factor is needed" in refusal(carl)
     code = code_of(secret, "30 seconds")
-    status, _, token = ask("POST", "login", {**carl, "code": code})
-    assert status == 200 and len(ask("GET", "hosts", token=token)[1]) == 2
+    status, _, token = api_request("POST", "login", {**carl, "code": code})
+    assert status == 200 and len(api_request("GET", "hosts", token=token)[1]) == 2
     cluster.ctl("grant", "carl", "viewer", host="hostB")  # now hostB knows the login
     assert "used already" in refusal({**carl, "code": code}, "hostB")
-    shown = json.dumps(ask("GET", "me/factors", token=token)[1]) + cluster.ctl("mfa", "list", "carl").stdout
+    shown = json.dumps(api_request("GET", "me/factors", token=token)[1]) + cluster.ctl("mfa", "list", "carl").stdout
     assert shown.count("phone") == 2 and secret not in shown + cluster.ctl("events").stdout
-    assert ask("DELETE", "users/boss/factors", token=token)[0] == 403
+    assert api_request("DELETE", "users/boss/factors", token=token)[0] == 403
     cluster.ctl("mfa", "delete", "carl", "--all", host="hostA")
-    assert ask("GET", "hosts", token=token)[0] == 401
-    assert ask("POST", "login", carl)[0] == 200
+    assert api_request("GET", "hosts", token=token)[0] == 401
+    assert api_request("POST", "login", carl)[0] == 200
 
 
 def test_user_enrolls_uses_and_deletes_totp_app(cluster, page):
@@ -132,7 +132,7 @@ def test_user_enrolls_uses_and_deletes_totp_app(cluster, page):
     page.find(".refused", "the code is wrong")
     page.fill(code=code_of(secret, "30 seconds"))
     page.click("button", "Log in")
-    page.ask("[data-factor=phone] button", "Delete")
+    page.submit_dialog("[data-factor=phone] button", "Delete")
     page.find(".panel", "Your password is enough")
 
 
@@ -140,7 +140,7 @@ def test_webauthn_key_works_only_on_cluster_origins(cluster, page):
     erik = add_user(cluster, "erik")
     page.driver.add_virtual_authenticator(VirtualAuthenticatorOptions())
     type_password(page, "erik", "https://hosta.lab.test:8443/#/security")
-    page.ask("button", "Add security key", name="yubi")
+    page.submit_dialog("button", "Add security key", name="yubi")
     page.find("[data-factor=yubi]", "https://*.lab.test:8443")
     type_password(page, "erik", "https://hostb.lab.test:8443/")
     page.click("button", "Use security key")
@@ -148,10 +148,10 @@ def test_webauthn_key_works_only_on_cluster_origins(cluster, page):
 
     def signed_at(name):
         page.driver.get(f"https://{name}.lab.test:8443/")
-        return {**erik, "key": page.driver.execute_async_script(SIGN, ask("POST", "login", erik)[1])}
+        return {**erik, "key": page.driver.execute_async_script(SIGN, api_request("POST", "login", erik)[1])}
 
     login = signed_at("hosta")
-    assert ask("POST", "login", login)[0] == 200
+    assert api_request("POST", "login", login)[0] == 200
     assert "used already" in refusal(login)
     # Browsers let every page in the DNS domain ask for the key, so the cluster has to refuse it.
     assert "another origin" in refusal(signed_at("wiki"))
@@ -160,13 +160,13 @@ def test_webauthn_key_works_only_on_cluster_origins(cluster, page):
     page.driver.remove_virtual_authenticator()
     type_password(page, "boss", CONSOLE + "#/users")
     page.find("[data-user=erik]", "password, 1 second factor")
-    page.ask("[data-user=erik] button", "Delete factors")
-    assert ask("POST", "login", erik)[0] == 200
+    page.submit_dialog("[data-user=erik] button", "Delete factors")
+    assert api_request("POST", "login", erik)[0] == 200
 
 
 def at_provider(provider, user, change=lambda url: url):
     """Logs in at the provider; returns the request that completes the login."""
-    offer = ask("POST", "login", {"oidc": {"redirect_uri": CONSOLE}})[1]
+    offer = api_request("POST", "login", {"oidc": {"redirect_uri": CONSOLE}})[1]
     query = parse_qs(urlsplit(provider.log_in(user, change(offer["url"]))).query)
     assert query["state"] == [offer["state"]]
     return {"oidc": {"redirect_uri": CONSOLE, "ticket": offer["ticket"], "code": query["code"][0]}}
@@ -203,14 +203,14 @@ def test_oidc_login_requires_group_with_role(cluster, provider):
     assert "no group that has a role" in refusal(at_provider(provider, "nils"))
     assert "nils" not in cluster.ctl("user", "list").stdout
     provider.set_user("nils", ["ops"], new=False)
-    token = ask("POST", "login", at_provider(provider, "nils"), host="hostB")[2]
-    assert len(ask("GET", "hosts", token=token, host="hostB")[1]) == 2
-    assert ask("GET", "oidc", token=token, host="hostB")[0] == 403
+    token = api_request("POST", "login", at_provider(provider, "nils"), host="hostB")[2]
+    assert len(api_request("GET", "hosts", token=token, host="hostB")[1]) == 2
+    assert api_request("GET", "oidc", token=token, host="hostB")[0] == 403
     provider.set_user("mallory", ["ops"], nick="nils")
     assert "somebody else" in refusal(at_provider(provider, "mallory"))
     provider.set_user("nils", ["staff"], new=False)
     assert "no group that has a role" in refusal(at_provider(provider, "nils"))
-    assert ask("GET", "hosts", token=token)[0] == 401
+    assert api_request("GET", "hosts", token=token)[0] == 401
 
 
 def test_stolen_oidc_authorization_code_is_rejected(cluster, provider):
@@ -218,7 +218,7 @@ def test_stolen_oidc_authorization_code_is_rejected(cluster, provider):
     login = at_provider(provider, "vera")
     assert "refuses the code" in refusal({"oidc": {**login["oidc"], "ticket": "0" * 64}}), "PKCE"
     login = at_provider(provider, "vera")
-    assert ask("POST", "login", login)[0] == 200
+    assert api_request("POST", "login", login)[0] == 200
     assert "refuses the code" in refusal(login, "hostB")
     login = at_provider(provider, "vera", lambda url: url.replace("nonce=", "nonce=x"))
     assert "nonce of another login" in refusal(login)
@@ -226,20 +226,20 @@ def test_stolen_oidc_authorization_code_is_rejected(cluster, provider):
 
 def test_admin_configures_oidc_provider_via_api(provider):
     def as_boss(method, path, body=None):
-        status, answer, _ = ask(method, path, body, token)
-        assert status == 200, answer
-        return answer
+        status, reply, _ = api_request(method, path, body, token)
+        assert status == 200, reply
+        return reply
 
-    token = ask("POST", "login", {"user": "boss", "password": PASSWORD})[2]
+    token = api_request("POST", "login", {"user": "boss", "password": PASSWORD})[2]
     as_boss("DELETE", "oidc")
-    assert ask("POST", "login", {"oidc": {}})[1]["label"] == ""
+    assert api_request("POST", "login", {"oidc": {}})[1]["label"] == ""
     client = {"client_id": openid.CLIENT, "client_secret": openid.CLIENT_SECRET}
     as_boss("PUT", "oidc", {"provider": {"issuer": openid.ISSUER, "ca": provider.ca.read_bytes().hex(), **client}})
     as_boss("POST", "oidc/grants", {"group": "guests", "grant": {"role": "viewer"}})
     tested = as_boss("POST", "oidc/test", {"test": True})
     assert tested["keys"] == 1 and openid.CLIENT_SECRET not in json.dumps(tested)
     provider.set_user("gus", ["guests"])
-    assert ask("POST", "login", at_provider(provider, "gus"))[1]["user"] == "oidc:gus"
+    assert api_request("POST", "login", at_provider(provider, "gus"))[1]["user"] == "oidc:gus"
     assert as_boss("GET", "users/oidc:gus/factors") == {"user": "oidc:gus", "factors": [], "oidc": True}
 
 
@@ -257,7 +257,7 @@ def test_local_login_works_while_oidc_provider_hangs(cluster, provider):
         waiting = cluster.start_ctl("oidc", "test", host="hostA")
         silent.settimeout(60)
         with silent.accept()[0]:
-            assert ask("POST", "login", {"user": "boss", "password": PASSWORD})[0] == 200
+            assert api_request("POST", "login", {"user": "boss", "password": PASSWORD})[0] == 200
             assert waiting.poll() is None
         assert "local users can still log in" in waiting.communicate(timeout=60)[1]
     set_provider(cluster)

@@ -26,7 +26,7 @@ def cluster():
 
 def close_dialog(page):
     page.click("dialog footer button", "Done")
-    wait_until("the dialog is closed", lambda: not page.look("dialog"), 30)
+    wait_until("the dialog is closed", lambda: not page.find_visible("dialog"), 30)
 
 
 def new_token(page, **values):
@@ -34,13 +34,13 @@ def new_token(page, **values):
     page.fill(**values)
     page.click("dialog button[type=submit]")
     token = page.find("dialog[aria-label^=Token] .command code").text
-    wait_until("the form is closed", lambda: not page.look("dialog form"), 30)
+    wait_until("the form is closed", lambda: not page.find_visible("dialog form"), 30)
     close_dialog(page)
     return token
 
 
-def as_token(cluster, token, *words):
-    return cluster.lab.exec("hostA", ["env", f"GANTRY_TOKEN={token}", "clusterctl", *words], check=False)
+def as_token(cluster, token, *args):
+    return cluster.lab.exec("hostA", ["env", f"GANTRY_TOKEN={token}", "clusterctl", *args], check=False)
 
 
 def test_new_cluster_shows_first_login_instructions(cluster, browser):
@@ -53,7 +53,7 @@ def test_new_cluster_shows_first_login_instructions(cluster, browser):
         with contextlib.suppress(WebDriverException):
             browser.driver.get(address)
         time.sleep(1)
-        return browser.look("[name=user]")
+        return browser.find_visible("[name=user]")
 
     wait_until("the page for logging in loads", loads, 60)
     commands = [line.strip() for line in cluster.greeting.splitlines()[-2:]]
@@ -63,7 +63,7 @@ def test_new_cluster_shows_first_login_instructions(cluster, browser):
     add, grant = (command.replace("NAME", "first").split()[1:] for command in commands)
     cluster.ctl(*add, "--password-file", "/run/first")
     cluster.ctl(*grant)
-    wait_until("the hint has gone", lambda: not browser.look(".first-user"), 30)
+    wait_until("the hint has gone", lambda: not browser.find_visible(".first-user"), 30)
     browser.log_in("first", "first password")
     browser.find("[data-host=hostA]")
 
@@ -73,7 +73,7 @@ def test_administrator_manages_users_roles_and_tokens(cluster, page):
     cluster.ctl("net", "create", "lan", "isolated:10.77.0.0/24")
     page.log_in("boss")
     page.click(".top nav a", "Users")
-    page.ask("button", "New user", name="otto", password="his password")
+    page.submit_dialog("button", "New user", name="otto", password="his password")
     page.find(row, "no role")
     page.press("button", "New role")
     page.fill(name="helpdesk")
@@ -81,25 +81,25 @@ def test_administrator_manages_users_roles_and_tokens(cluster, page):
     assert not faults(page)
     page.type("dialog [name=name]", Keys.ENTER)
     page.find("[data-role=helpdesk]", "view, console")
-    page.ask(f"{row} button", "Grant", role="helpdesk")
-    page.ask(f"{row} button", "Grant", role="admin", scope="network", object="lan")
+    page.submit_dialog(f"{row} button", "Grant", role="helpdesk")
+    page.submit_dialog(f"{row} button", "Grant", role="admin", scope="network", object="lan")
     page.find(row, "helpdesk, admin on network lan")
-    assert not page.look("[data-role=helpdesk] button")
+    assert not page.find_visible("[data-role=helpdesk] button")
 
     token = new_token(page, name="ci", user="otto")
     assert "hostA" in as_token(cluster, token, "host", "list").stdout
-    page.ask(f"{row} button", "Revoke", grant="helpdesk")
+    page.submit_dialog(f"{row} button", "Revoke", grant="helpdesk")
     assert "hostA" not in as_token(cluster, token, "host", "list").stdout
-    page.ask("[data-role=helpdesk] button", "Delete")
-    page.ask("[data-token=ci] button", "Revoke")
+    page.submit_dialog("[data-role=helpdesk] button", "Delete")
+    page.submit_dialog("[data-token=ci] button", "Revoke")
     assert "this token is invalid" in as_token(cluster, token, "list").stderr
 
-    page.ask(f"{row} button", "Password", password="another password")
+    page.submit_dialog(f"{row} button", "Password", password="another password")
     page.log_in("otto", "another password")
     page.find(".empty", "Your roles do not show you any domain")
     page.log_in("boss")
     page.click(".top nav a", "Users")
-    page.ask(f"{row} button", "Delete")
+    page.submit_dialog(f"{row} button", "Delete")
     assert "otto" not in cluster.ctl("user", "list").stdout
 
 
@@ -123,7 +123,7 @@ def test_user_creates_a_token_and_changes_the_password(cluster, page):
 
     page.log_in("eva", "new password")
     page.click(".user", "eva")
-    page.ask("[data-token='eva.laptop'] button", "Revoke")
+    page.submit_dialog("[data-token='eva.laptop'] button", "Revoke")
     assert as_token(cluster, token, "list").returncode != 0
 
 
@@ -141,7 +141,7 @@ def test_host_joins_with_the_command_in_the_browser_and_its_fence_device_is_test
     page.find("[data-fence=hostB]", "None")
     for port, state in ((6230, "good"), (1, "bad")):
         params = f"ip={STORE} ipport={port} plug=hostB community=hush"
-        page.ask("[data-host=hostB] button", "Fence device", agent="fence_lab", params=params)
+        page.submit_dialog("[data-host=hostB] button", "Fence device", agent="fence_lab", params=params)
         page.find("[data-fence=hostB]", f"ipport={port} plug=hostB community=***")
         assert "hush" not in page.driver.page_source
         page.press("[data-fence=hostB] button", "Test")

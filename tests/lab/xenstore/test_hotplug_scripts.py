@@ -46,8 +46,8 @@ class Image:
 
 
 def give_scripts(cluster, host):
-    for folder in (SCRIPTS, "/var/log/xen"):
-        cluster.lab.exec(host, ["mount", "--mkdir", "-t", "tmpfs", "-o", "mode=755", "none", folder])
+    for directory in (SCRIPTS, "/var/log/xen"):
+        cluster.lab.exec(host, ["mount", "--mkdir", "-t", "tmpfs", "-o", "mode=755", "none", directory])
     cluster.lab.exec(host, ["cp", "-rT", str(XEN), SCRIPTS])
     cluster.put_file(host, f"{SCRIPTS}/own", OWN)
     cluster.lab.exec(host, ["chmod", "755", f"{SCRIPTS}/own"])
@@ -58,10 +58,10 @@ def image(cluster, tmp_path_factory):
     """Gives two hosts the scripts, and makes images. Loop devices belong to the machine, and outlast a lab."""
     for host in HOSTS:
         give_scripts(cluster, host)
-    folder, images = tmp_path_factory.mktemp("images"), []
+    directory, images = tmp_path_factory.mktemp("images"), []
 
     def make(name):
-        images.append(Image(folder / name))
+        images.append(Image(directory / name))
         return images[-1]
 
     yield make
@@ -166,8 +166,8 @@ def test_failed_start_undoes_hotplug_scripts(cluster, image):
 
 
 def test_vif_route_guest_is_reachable_and_filtered(cluster, image):
-    card = "vif = ['script=vif-route,ip=10.79.0.77,gatewaydev=eth0,vifname=routed0']"
-    cluster.add_guest("routed", host="hostB", address="10.79.0.77", wait=False, disk=False, mb=8, more=[card])
+    nic = "vif = ['script=vif-route,ip=10.79.0.77,gatewaydev=eth0,vifname=routed0']"
+    cluster.add_guest("routed", host="hostB", address="10.79.0.77", wait=False, disk=False, mb=8, more=[nic])
     wait_until("it answers", lambda: "1 packets rec" in sh(cluster, "hostB", "busybox ping -c1 -W1 10.79.0.77"), 90)
     assert not sh(cluster, "hostB", "readlink /sys/class/net/routed0/master")
     assert '"routed0" . 10.79.0.77' in sh(cluster, "hostB", "nft list table netdev gantry")

@@ -23,7 +23,7 @@ assert store.makefile("rb").read(19 * len(paths)).count(b"OK") == len(paths)
 
 
 class Domain:
-    """A guest, and its folder in the store of the host that runs it."""
+    """A guest, and its directory in the store of the host that runs it."""
 
     def __init__(self, cluster, name):
         self.cluster, self.name = cluster, name

@@ -7,7 +7,7 @@ import pytest
 import pyxs
 from labkit import xenstore_raw as xs
 from labkit.cluster import wait_until
-from xenstore_fixtures import host, only_plain, other, server, speaks  # noqa: F401
+from xenstore_fixtures import host, only_plain, other, server, client_kind  # noqa: F401
 from xenstore_library import LibraryClient
 
 # ---- connection and messages
@@ -18,7 +18,7 @@ def test_xenstored_socket_is_root_only_and_exclusive(server, host):
     assert server.path.stat().st_mode & 0o777 == 0o600
     second = subprocess.run(server.argv, env=server.environment, capture_output=True, text=True, timeout=60)
     assert second.returncode == 1 and "stop the other XenStore daemon" in second.stderr
-    assert host.ask(xs.DIRECTORY, "/tool") == "xenstored"
+    assert host.query(xs.DIRECTORY, "/tool") == "xenstored"
 
 
 @only_plain
@@ -53,7 +53,7 @@ def test_libxenstore_sends_up_to_4096_bytes(server):
     assert client.raw(xs.READ, b"/a\0") == value[3:]
 
 
-ANSWERS = [  # to a store with /a = "v", /a/b and /a/c, and the domains 3 and 4
+REPLIES = [  # to a store with /a = "v", /a/b and /a/c, and the domains 3 and 4
     (xs.CONTROL, b"check\0", b"OK\0"),
     (xs.CONTROL, b"quota\0003\0", b"nodes: 0 of 1000\nwatches: 0 of 128\ntransactions: 0 of 10\n\0"),
     (xs.CONTROL, b"nonsense\0", b"EINVAL\0"),
@@ -97,7 +97,7 @@ ANSWERS = [  # to a store with /a = "v", /a/b and /a/c, and the domains 3 and 4
     (xs.WRITE, b"/\0root", b"OK\0"),
     (xs.READ, b"/\0", b"root"),
 ]
-ANSWERS_TO_PLAIN = [  # after those; no real client sends these requests
+REPLIES_TO_PLAIN = [  # after those; no real client sends these requests
     (xs.START, b"", b"2\0"),
     (xs.INTRODUCE, b"5\0000\0", b"EINVAL\0"),
     (xs.GET_DOMAIN_PATH, b"x\0", b"EINVAL\0"),
@@ -115,13 +115,13 @@ ANSWERS_TO_PLAIN = [  # after those; no real client sends these requests
 ]
 
 
-def test_each_xenstore_request_type_gets_expected_reply(host, speaks):
+def test_each_xenstore_request_type_gets_expected_reply(host, client_kind):
     for path, value in (("/a/c", ""), ("/a/b", ""), ("/a", "v")):
         host.write(path, value)
     for domid in (3, 4):
-        host.ask(xs.INTRODUCE, domid, 0, 0)
-    for kind, payload, answer in ANSWERS + (ANSWERS_TO_PLAIN if speaks == "plain" else []):
-        assert host.raw(kind, payload) == answer, (kind, payload)
+        host.query(xs.INTRODUCE, domid, 0, 0)
+    for kind, payload, reply in REPLIES + (REPLIES_TO_PLAIN if client_kind == "plain" else []):
+        assert host.raw(kind, payload) == reply, (kind, payload)
 
 
 # ---- listings
@@ -138,7 +138,7 @@ def test_long_directory_listing_is_returned_in_parts(server, host, count, length
     names = [f"{i:0{length}}" for i in range(count)]
     for name in names:
         host.write(f"/vm/{name}")
-    assert host.ask(xs.DIRECTORY, "/vm") == "E2BIG"
+    assert host.query(xs.DIRECTORY, "/vm") == "E2BIG"
     listed = b""
     while not listed.endswith(b"\0\0"):
         listed += part(host, "/vm", len(listed))[1]
@@ -168,9 +168,9 @@ def do(client, steps, tx=0):
         if verb == "write":
             assert client.write(path, "same", tx) == "OK"
         elif verb == "chmod":
-            assert client.ask(xs.SET_PERMS, path, "n0", tx=tx) == "OK"
+            assert client.query(xs.SET_PERMS, path, "n0", tx=tx) == "OK"
         else:
-            client.ask(kinds[verb], path, tx=tx)
+            client.query(kinds[verb], path, tx=tx)
 
 
 @pytest.mark.parametrize(
@@ -211,13 +211,17 @@ def test_transaction_is_isolated_snapshot_private_to_connection(host, other):
     other.write("/a", 2)
     host.write("/b", 3, tx)
     assert (host.read("/a", tx), host.read("/b", tx), host.read("/b")) == ("1", "3", "ENOENT")
-    assert (host.ask(xs.END, "F", tx=tx), host.read("/b")) == ("OK", "ENOENT")
+    assert (host.query(xs.END, "F", tx=tx), host.read("/b")) == ("OK", "ENOENT")
 
 
 @only_plain
 def test_transaction_outlasts_bad_requests(host):
     tx = host.start()
-    assert (host.ask(xs.START, "", tx=tx), host.ask(xs.END, "X", tx=tx), host.commit(tx)) == ("EBUSY", "EINVAL", "OK")
+    assert (host.query(xs.START, "", tx=tx), host.query(xs.END, "X", tx=tx), host.commit(tx)) == (
+        "EBUSY",
+        "EINVAL",
+        "OK",
+    )
 
 
 def test_disconnect_discards_open_transaction(host, other):
@@ -232,7 +236,7 @@ def test_reset_and_close_end_watches_and_transactions(host, other):
         client.watch("/")
         client.write("/a", 1, client.start())
     other.close()
-    assert (host.ask(xs.RESET_WATCHES, ""), host.commit(1), host.read("/a")) == ("OK", "ENOENT", "ENOENT")
+    assert (host.query(xs.RESET_WATCHES, ""), host.commit(1), host.read("/a")) == ("OK", "ENOENT", "ENOENT")
     host.write("/b")
     assert host.events() == []
 
@@ -258,7 +262,7 @@ def test_changes_fire_expected_watch_events(host, other, change, events):
     host.watch("/t")
     tx = other.start()
     do(other, change, tx)
-    other.ask(xs.END, "F", tx=tx)
+    other.query(xs.END, "F", tx=tx)
     assert host.events() == []
     do(other, change, tx := other.start())
     assert host.events() == []
@@ -281,11 +285,11 @@ def test_watch_paths_and_tokens_follow_xen_semantics(host, other):
     watches = [("data", ""), ("/", "ä b"), ("data", "2"), ("@introduceDomain", "i"), ("@other", "o")]
     for path, token in watches:
         host.watch(path, token)
-    assert host.ask(xs.WATCH, "data", "2", tx=99) == "EEXIST"
+    assert host.query(xs.WATCH, "data", "2", tx=99) == "EEXIST"
     other.write("data/x")
-    other.ask(xs.INTRODUCE, 3, 0, 0)
-    other.ask(xs.INTRODUCE, 3, 0, 0)
-    assert host.ask(xs.UNWATCH, "data", "2", tx=99) == "OK"
+    other.query(xs.INTRODUCE, 3, 0, 0)
+    other.query(xs.INTRODUCE, 3, 0, 0)
+    assert host.query(xs.UNWATCH, "data", "2", tx=99) == "OK"
     assert [host.event() for _ in range(4)] == [
         ("data/x", ""),
         ("/local/domain/0/data/x", "ä b"),
@@ -316,30 +320,34 @@ def test_unread_watch_events_are_queued(host, other):
 
 @only_plain
 def test_xenstore_utils_work_with_xenstored(server, host):
-    def says(*arguments):
+    def tool_output(*arguments):
         done = server.tool(*arguments)
         assert done.returncode == 0, done.stderr
         return done.stdout
 
-    says("write", "/a/b/c", "1")
-    says("write", "/a/d", "2", "/a/e", "3")
-    assert (says("read", "/a/b/c"), says("read", "/a/d", "/a/e"), says("list", "/a")) == ("1\n", "2\n3\n", "b\nd\ne\n")
-    says("exists", "/a/d")
-    says("rm", "/a/d", "/a/e")
+    tool_output("write", "/a/b/c", "1")
+    tool_output("write", "/a/d", "2", "/a/e", "3")
+    assert (tool_output("read", "/a/b/c"), tool_output("read", "/a/d", "/a/e"), tool_output("list", "/a")) == (
+        "1\n",
+        "2\n3\n",
+        "b\nd\ne\n",
+    )
+    tool_output("exists", "/a/d")
+    tool_output("rm", "/a/d", "/a/e")
     assert server.tool("exists", "/a/d").returncode == server.tool("read", "/a/e").returncode == 1
-    says("chmod", "-r", "/a/b", "n3", "r4")
-    assert says("ls", "-f", "-p", "/a").split() == '/a/b = "" (n3,r4) /a/b/c = "1" (n3,r4)'.split()
-    says("chmod", "-u", "/a/b", "r0")
-    assert [host.ask(xs.GET_PERMS, path) for path in ("/", "/a", "/a/b/c")] == ["n0", "r0", "n3 r4"]
+    tool_output("chmod", "-r", "/a/b", "n3", "r4")
+    assert tool_output("ls", "-f", "-p", "/a").split() == '/a/b = "" (n3,r4) /a/b/c = "1" (n3,r4)'.split()
+    tool_output("chmod", "-u", "/a/b", "r0")
+    assert [host.query(xs.GET_PERMS, path) for path in ("/", "/a", "/a/b/c")] == ["n0", "r0", "n3 r4"]
     with subprocess.Popen(["xenstore-watch", "-n", "2", "/a"], env=server.environment, stdout=subprocess.PIPE) as watch:
         assert watch.stdout.readline() == b"/a\n"
-        says("write", "/a/f", "")
+        tool_output("write", "/a/f", "")
         assert watch.stdout.readline() == b"/a/f\n"
 
 
 def test_clients_and_server_honor_xenstored_rundir(server, monkeypatch):
-    monkeypatch.setenv("XENSTORED_RUNDIR", str(server.folder / "run"))
-    second = xs.Server(server.folder / "run", ["env", "-u", "XENSTORED_PATH", *server.argv])
+    monkeypatch.setenv("XENSTORED_RUNDIR", str(server.directory / "run"))
+    second = xs.Server(server.directory / "run", ["env", "-u", "XENSTORED_PATH", *server.argv])
     del second.environment["XENSTORED_PATH"]
     assert second.tool("list", "/").stdout == "tool\n" and second.stop() == 0
 

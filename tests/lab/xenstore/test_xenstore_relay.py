@@ -12,7 +12,7 @@ import pytest
 import pyxs
 from labkit import xenstore_raw as xs
 from labkit.cluster import wait_until
-from labkit.layout import GUEST_OPTIONS, build_folder
+from labkit.layout import GUEST_OPTIONS, find_build_dir
 from xenstore_fixtures import server  # noqa: F401
 
 
@@ -24,9 +24,9 @@ def host(server):
 class Cable(threading.Thread):
     """Stands in for QEMU: the guest's end stays open while the host's connections come and go."""
 
-    def __init__(self, folder):
+    def __init__(self, directory):
         super().__init__(daemon=True)
-        self.host_port, self.guest_port = xs.Port(folder / "qemu"), xs.Port(folder / "virtio")
+        self.host_port, self.guest_port = xs.Port(directory / "qemu"), xs.Port(directory / "virtio")
         self.budget = None  # a function: after how many bytes to cut a connection
         self.cuts = 0
 
@@ -56,7 +56,7 @@ class Cable(threading.Thread):
 
 @pytest.fixture
 def cable(server, host):
-    cable = Cable(server.folder)
+    cable = Cable(server.directory)
     cable.start()
     xs.add_domain(host, 3, cable.host_port.path)
     return cable
@@ -64,9 +64,9 @@ def cable(server, host):
 
 def start_relay(server, cable, *options):
     """Its PATH has nothing of this machine, whose poweroff it must never find."""
-    program = build_folder() / "hypervisor/xenstore/gantry-guest"
+    program = find_build_dir() / "hypervisor/xenstore/gantry-guest"
     argv = [program, "--port", cable.guest_port.path, *options]
-    return xs.Server(server.folder / "guest", argv, PATH=str(server.folder))
+    return xs.Server(server.directory / "guest", argv, PATH=str(server.directory))
 
 
 @pytest.fixture
@@ -77,7 +77,7 @@ def relay(server, cable):
 
 
 def migrate(host, cable, old, new):
-    assert host.ask(xs.RELEASE, old) == "OK"
+    assert host.query(xs.RELEASE, old) == "OK"
     xs.add_domain(host, new, cable.host_port.path)
 
 
@@ -99,16 +99,16 @@ def test_relay_passes_on_xenstored_errors(relay):
     client.watch("data")
     tx = client.start()
     assert [
-        client.ask(xs.WATCH, "data", "t"),
-        client.ask(xs.WATCH, "a.b", "t"),
-        client.ask(xs.UNWATCH, "data", "other"),
-        client.ask(xs.START, "", tx=tx),
-        client.ask(xs.END, "X", tx=tx),
+        client.query(xs.WATCH, "data", "t"),
+        client.query(xs.WATCH, "a.b", "t"),
+        client.query(xs.UNWATCH, "data", "other"),
+        client.query(xs.START, "", tx=tx),
+        client.query(xs.END, "X", tx=tx),
         client.read("data", tx=tx + 1),
-        client.ask(xs.RELEASE, 3),
-        client.ask(0x10000),
+        client.query(xs.RELEASE, 3),
+        client.query(0x10000),
     ] == ["EEXIST", "EINVAL", "ENOENT", "EBUSY", "EINVAL", "ENOENT", "EACCES", "ENOSYS"]
-    assert (client.ask(xs.RESET_WATCHES, ""), client.commit(tx), client.write("data/x")) == ("OK", "ENOENT", "OK")
+    assert (client.query(xs.RESET_WATCHES, ""), client.commit(tx), client.write("data/x")) == ("OK", "ENOENT", "OK")
     assert client.events() == []
 
 
@@ -121,7 +121,7 @@ def test_relay_isolates_and_cleans_up_client_watches(host, relay):
     rude.socket.sendall(b"\xff" * 16)
     assert rude.receive() is None
     left = "nodes: 1 of 1000\nwatches: 1 of 128\ntransactions: 0 of 10\n"
-    wait_until("the host forgets the first", lambda: host.ask(xs.CONTROL, "quota", 3) == left, 60, 0.01)
+    wait_until("the host forgets the first", lambda: host.query(xs.CONTROL, "quota", 3) == left, 60, 0.01)
     host.write("/local/domain/3/data/y")
     assert second.events() == ["data/y"]
 
@@ -129,12 +129,12 @@ def test_relay_isolates_and_cleans_up_client_watches(host, relay):
 def test_relay_queues_clients_beyond_transaction_quota(relay):
     holders = [relay.client() for _ in range(10)]
     open_ones = [client.start() for client in holders]
-    assert holders[0].ask(xs.START, "") == "ENOSPC"
+    assert holders[0].query(xs.START, "") == "ENOSPC"
     late = relay.client()
     late.socket.sendall(xs.pack(xs.START, b"\0"))
     assert holders[0].read("data") == ""
     assert holders[0].commit(open_ones[0]) == "OK"
-    assert late.answer().type == xs.START
+    assert late.read_reply().type == xs.START
 
 
 def test_slow_client_gets_coalesced_watch_event(host, relay):
@@ -167,7 +167,7 @@ def test_open_transaction_ends_with_eagain_after_a_migration(host, cable, relay)
     assert client.write("data/a", 1, tx=tx) == "OK"
     migrate(host, cable, 3, 4)
     assert (client.write("data/b", 2, tx=tx), client.commit(tx)) == ("OK", "EAGAIN")
-    assert client.ask(xs.DIRECTORY, "data") == ""
+    assert client.query(xs.DIRECTORY, "data") == ""
 
 
 def count_up(relay, rounds):
@@ -204,24 +204,24 @@ def test_relay_survives_disconnects_at_random_offsets(host, cable, relay, reques
     cable.budget = None
     assert cable.cuts > 5
     assert 20 <= int(watcher.read("data/n")) <= 20 + sum(results["EIO"] for results in counted)
-    assert watcher.ask(xs.DIRECTORY, "data") == "n w0 w1"
+    assert watcher.query(xs.DIRECTORY, "data") == "n w0 w1"
     watcher.events()
     host.write("/local/domain/3/data/last/x")
     assert watcher.event()[0].startswith("data/last")
 
 
-@pytest.mark.parametrize("word, program", [("poweroff", "poweroff"), ("halt", "poweroff"), ("reboot", "reboot")])
-def test_guest_agent_handles_control_shutdown(server, host, cable, word, program):
-    ran, control = server.folder / "ran", "/local/domain/3/control"
-    (server.folder / program).write_text(f"#!/bin/sh\n: > {ran}\n")
-    (server.folder / program).chmod(0o755)
+@pytest.mark.parametrize("action, program", [("poweroff", "poweroff"), ("halt", "poweroff"), ("reboot", "reboot")])
+def test_guest_agent_handles_control_shutdown(server, host, cable, action, program):
+    ran, control = server.directory / "ran", "/local/domain/3/control"
+    (server.directory / program).write_text(f"#!/bin/sh\n: > {ran}\n")
+    (server.directory / program).chmod(0o755)
     host.write(control)
-    host.ask(xs.SET_PERMS, control, "n3")
+    host.query(xs.SET_PERMS, control, "n3")
     relay = start_relay(server, cable, "--duties")
     try:
         wait_until("it offers it", lambda: host.read(f"{control}/feature-{program}") == "1", 60, 0.01)
         assert not ran.exists()
-        host.write(f"{control}/shutdown", word)
+        host.write(f"{control}/shutdown", action)
         wait_until("it runs the program", ran.exists, 60, 0.01)
         assert host.read(f"{control}/shutdown") == ""
     finally:
@@ -234,13 +234,13 @@ KERNEL_LINE = f"{GUEST_OPTIONS} no_timer_check gw.ip=10.80.0.7 gw.mb=1 gw.rate=0
 
 @pytest.fixture
 def qemu(server):
-    files = build_folder() / "tests" / "lab"
+    files = find_build_dir() / "tests" / "lab"
     process = subprocess.Popen(
         ["setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64", "-accel", "tcg", "-M", "q35", "-m", "128"]
         + ["-nodefaults", "-display", "none", "-serial", "stdio", "-kernel", files / "guest.vmlinuz"]
         + ["-initrd", files / "guest.initrd", "-append", KERNEL_LINE]
         + ["-device", f"virtio-net-pci,mac={MAC},romfile=", "-device", "virtio-serial-pci"]
-        + ["-chardev", f"socket,id=xs,path={server.folder}/qemu,server=on,wait=off"]
+        + ["-chardev", f"socket,id=xs,path={server.directory}/qemu,server=on,wait=off"]
         + ["-device", "virtserialport,chardev=xs,name=org.gantry.xenstore.0"],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
@@ -252,11 +252,11 @@ def qemu(server):
 
 def fill_store(server, domid):
     host, home = server.client(), f"/local/domain/{domid}"
-    for folder in ("control", "attr", "device"):
-        host.write(f"{home}/{folder}")
-        host.ask(xs.SET_PERMS, f"{home}/{folder}", f"n{domid}")
+    for directory in ("control", "attr", "device"):
+        host.write(f"{home}/{directory}")
+        host.query(xs.SET_PERMS, f"{home}/{directory}", f"n{domid}")
     host.write(f"{home}/device/vif/0/mac", MAC)
-    xs.add_domain(host, domid, server.folder / "qemu")
+    xs.add_domain(host, domid, server.directory / "qemu")
     return host
 
 
@@ -282,7 +282,7 @@ def test_real_guest_survives_xenstored_restart(server, qemu):
     server.start()
     host = fill_store(server, 9)
     wait_until("it publishes", lambda: host.read("/local/domain/9/attr/vif/0/ipv4/0") == "10.80.0.7", 120)
-    wait_until("all watches are back", lambda: "watches: 3 " in host.ask(xs.CONTROL, "quota", 9), 120)
+    wait_until("all watches are back", lambda: "watches: 3 " in host.query(xs.CONTROL, "quota", 9), 120)
     host.write("/local/domain/9/data/w/after")
     type_until(qemu, "", "data/w/after")
     host.write("/local/domain/9/control/shutdown", "poweroff")

@@ -5,11 +5,11 @@ import threading
 
 import pytest
 from labkit import xenstore_raw as xs
-from xenstore_fixtures import guest, guest_of, host, only_plain, other, server, speaks  # noqa: F401
+from xenstore_fixtures import guest, guest_of, host, only_plain, other, server, client_kind  # noqa: F401
 
 
 def make(host, path, *perms):
-    assert (host.write(path, "v"), host.ask(xs.SET_PERMS, path, *perms)) == ("OK", "OK")
+    assert (host.write(path, "v"), host.query(xs.SET_PERMS, path, *perms)) == ("OK", "OK")
 
 
 @pytest.mark.parametrize(
@@ -19,11 +19,11 @@ def make(host, path, *perms):
 )  # fmt: skip
 def test_access_depends_only_on_acl_of_node_itself(host, guest, perms, rights):
     make(host, "/x/y", *perms.split())
-    reads = [guest.ask(kind, "/x/y") for kind in (xs.READ, xs.DIRECTORY, xs.GET_PERMS)]
+    reads = [guest.query(kind, "/x/y") for kind in (xs.READ, xs.DIRECTORY, xs.GET_PERMS)]
     assert reads == (["v", "", perms] if "r" in rights else ["EACCES"] * 3)
     assert guest.read("/x/y/none") == ("ENOENT" if "r" in rights else "EACCES")
-    assert guest.ask(xs.SET_PERMS, "/x/y", *perms.split()) == ("OK" if perms == "n3" else "EACCES")
-    writes = [guest.write("/x/y"), guest.write("/x/y/a/b"), guest.ask(xs.MKDIR, "/x/y/c"), guest.ask(xs.RM, "/x/y")]
+    assert guest.query(xs.SET_PERMS, "/x/y", *perms.split()) == ("OK" if perms == "n3" else "EACCES")
+    writes = [guest.write("/x/y"), guest.write("/x/y/a/b"), guest.query(xs.MKDIR, "/x/y/c"), guest.query(xs.RM, "/x/y")]
     assert writes == ["OK" if "w" in rights else "EACCES"] * 4
 
 
@@ -31,24 +31,24 @@ def test_guest_owns_its_nodes_and_cannot_transfer_ownership(host, guest):
     make(host, "/x", "n0", "b3")
     guest.write("/x/a/b")
     host.write("/x/c")
-    assert [host.ask(xs.GET_PERMS, path) for path in ("/x/a", "/x/a/b", "/x/c")] == ["n3 b3", "n3 b3", "n0 b3"]
-    assert [guest.ask(xs.SET_PERMS, "/x/a", owner) for owner in ("n4", "n0", "r3")] == ["EPERM", "EPERM", "OK"]
+    assert [host.query(xs.GET_PERMS, path) for path in ("/x/a", "/x/a/b", "/x/c")] == ["n3 b3", "n3 b3", "n0 b3"]
+    assert [guest.query(xs.SET_PERMS, "/x/a", owner) for owner in ("n4", "n0", "r3")] == ["EPERM", "EPERM", "OK"]
 
 
 def test_revoked_permission_aborts_open_transaction(host, guest):
     make(host, "/x", "n0", "b3")
     tx = guest.start()
     assert guest.write("/x/new", 1, tx) == "OK"
-    host.ask(xs.SET_PERMS, "/x", "n0")
+    host.query(xs.SET_PERMS, "/x", "n0")
     assert (guest.commit(tx), host.read("/x/new")) == ("EAGAIN", "ENOENT")
 
 
 def test_guest_cannot_send_privileged_requests(guest):
     for kind in (xs.RELEASE, xs.RESUME, xs.IS_INTRODUCED, xs.CONTROL):
-        assert guest.ask(kind, 3) == "EACCES"
-    assert guest.ask(xs.INTRODUCE, 4, 0, 0) == guest.ask(xs.SET_TARGET, 3, 3) == "EACCES"
-    assert guest.ask(xs.SET_PERMS, "@releaseDomain", "n0", "r3") == "EACCES"
-    assert guest.ask(xs.GET_DOMAIN_PATH, 4) == "/local/domain/4"
+        assert guest.query(kind, 3) == "EACCES"
+    assert guest.query(xs.INTRODUCE, 4, 0, 0) == guest.query(xs.SET_TARGET, 3, 3) == "EACCES"
+    assert guest.query(xs.SET_PERMS, "@releaseDomain", "n0", "r3") == "EACCES"
+    assert guest.query(xs.GET_DOMAIN_PATH, 4) == "/local/domain/4"
 
 
 def test_watch_shows_only_what_the_guest_may_read(host, guest):
@@ -56,45 +56,45 @@ def test_watch_shows_only_what_the_guest_may_read(host, guest):
     for path in ("/x", "/x/secret/below", "@introduceDomain"):
         guest.watch(path)
     host.write("/x/secret/below")
-    host.ask(xs.RM, "/x/secret")
-    host.ask(xs.INTRODUCE, 5, 0, 0)
+    host.query(xs.RM, "/x/secret")
+    host.query(xs.INTRODUCE, 5, 0, 0)
     assert guest.events() == []
     host.write("/x/open")
-    host.ask(xs.RM, "/x/open")
-    host.ask(xs.SET_PERMS, "@introduceDomain", "n0", "r3")
+    host.query(xs.RM, "/x/open")
+    host.query(xs.SET_PERMS, "@introduceDomain", "n0", "r3")
     assert guest.events()[:2] == ["/x/open", "/x/open"]
-    host.ask(xs.INTRODUCE, 6, 0, 0)
+    host.query(xs.INTRODUCE, 6, 0, 0)
     assert guest.events() == ["@introduceDomain"]
 
 
 def test_device_model_has_permissions_of_target_until_release(host, guest, guest_of):
     guest_of(4)
     assert guest.write("/local/domain/4/data/x") == "EACCES"
-    assert host.ask(xs.SET_TARGET, 3, 4) == "OK"
+    assert host.query(xs.SET_TARGET, 3, 4) == "OK"
     assert (guest.write("/local/domain/4/data/x"), guest.read("/local/domain/4")) == ("OK", "")
-    host.ask(xs.RELEASE, 4)
+    host.query(xs.RELEASE, 4)
     make(host, "/next", "n4")
     assert guest.read("/next") == "EACCES"
 
 
-def test_domain_release_removes_its_nodes_and_permissions(host, guest, speaks):
+def test_domain_release_removes_its_nodes_and_permissions(host, guest, client_kind):
     make(host, "/x/its", "n3")
     make(host, "/x/its/below", "n0")
     make(host, "/x/shared", "n0", "r3", "b4")
-    host.ask(xs.SET_PERMS, "/", "n3")
+    host.query(xs.SET_PERMS, "/", "n3")
     host.watch("/x")
     host.watch("@releaseDomain")
-    for kind, words, events in (xs.CONTROL, ["shutdown"], 1), (xs.CONTROL, ["shutdown"], 0), (xs.RESUME, [], 0):
-        assert host.ask(kind, *words, 3) == "OK" and host.events() == ["@releaseDomain"] * events
-    assert host.ask(xs.CONTROL, "shutdown", 3) == "OK" and host.events() == ["@releaseDomain"]
-    assert host.ask(xs.RELEASE, 3) == "OK" and host.events() == ["/x/its", "@releaseDomain"]
-    assert host.ask(xs.IS_INTRODUCED, 3) == "F"
-    if speaks == "plain":
+    for kind, args, events in (xs.CONTROL, ["shutdown"], 1), (xs.CONTROL, ["shutdown"], 0), (xs.RESUME, [], 0):
+        assert host.query(kind, *args, 3) == "OK" and host.events() == ["@releaseDomain"] * events
+    assert host.query(xs.CONTROL, "shutdown", 3) == "OK" and host.events() == ["@releaseDomain"]
+    assert host.query(xs.RELEASE, 3) == "OK" and host.events() == ["/x/its", "@releaseDomain"]
+    assert host.query(xs.IS_INTRODUCED, 3) == "F"
+    if client_kind == "plain":
         assert guest.receive() is None
-    assert (host.ask(xs.DIRECTORY, "/x"), host.ask(xs.DIRECTORY, "/local/domain/3")) == ("shared", "")
-    assert [host.ask(xs.GET_PERMS, path) for path in ("/", "/x/shared", "/local/domain/3")] == ["n0", "n0 b4", "n0"]
-    host.ask(xs.INTRODUCE, 3, 0, 0)
-    assert host.ask(xs.CONTROL, "quota", 3).startswith("nodes: 0 ")
+    assert (host.query(xs.DIRECTORY, "/x"), host.query(xs.DIRECTORY, "/local/domain/3")) == ("shared", "")
+    assert [host.query(xs.GET_PERMS, path) for path in ("/", "/x/shared", "/local/domain/3")] == ["n0", "n0 b4", "n0"]
+    host.query(xs.INTRODUCE, 3, 0, 0)
+    assert host.query(xs.CONTROL, "quota", 3).startswith("nodes: 0 ")
 
 
 # ---- the port
@@ -102,10 +102,10 @@ def test_domain_release_removes_its_nodes_and_permissions(host, guest, speaks):
 
 @only_plain
 def test_attach_waits_for_socket_and_is_idempotent(server, host):
-    xs.add_domain(host, 3, server.folder / "late")
-    guest = xs.Port(server.folder / "late").accept()
+    xs.add_domain(host, 3, server.directory / "late")
+    guest = xs.Port(server.directory / "late").accept()
     guest.watch("data")
-    assert host.ask(xs.CONTROL, "attach", 3, server.folder / "late") == "OK"
+    assert host.query(xs.CONTROL, "attach", 3, server.directory / "late") == "OK"
     assert guest.write("data/x") == "OK" and guest.events() == ["data/x"]
 
 
@@ -137,21 +137,21 @@ def test_xenstore_node_quota_is_enforced(host, guest):
     assert [guest.write("data/c", tx=second), guest.commit(first), guest.commit(second)] == ["OK", "OK", "ENOSPC"]
     assert host.write("/local/domain/3/data/by-host") == "OK"
     assert [guest.write("data/a", 1), guest.write("data/d")] == ["OK", "ENOSPC"]
-    assert [guest.ask(xs.RM, "data/x"), guest.write("data/d")] == ["OK", "OK"]
+    assert [guest.query(xs.RM, "data/x"), guest.write("data/d")] == ["OK", "OK"]
 
 
 def test_xenstore_size_watch_and_transaction_quotas_are_enforced(host, guest):
     assert [guest.write("data/a", "v" * n) for n in (2048, 2049)] == ["OK", "ENOSPC"]
     # Unlike in Xen's C daemon, the names of its children do not count for a node's size.
     assert {guest.write(f"data/a/{i:0100}") for i in range(30)} == {guest.write("data/a", "v" * 2048)} == {"OK"}
-    assert [guest.ask(xs.SET_PERMS, "data", *["n3"] * n) for n in (5, 6)] == ["OK", "ENOSPC"]
-    assert [guest.ask(xs.WATCH, "none", i) for i in range(129)] == ["OK"] * 128 + ["E2BIG"]
-    assert [guest.ask(xs.START, "") for _ in range(1000)] == [str(i + 1) for i in range(10)] + ["ENOSPC"] * 990
+    assert [guest.query(xs.SET_PERMS, "data", *["n3"] * n) for n in (5, 6)] == ["OK", "ENOSPC"]
+    assert [guest.query(xs.WATCH, "none", i) for i in range(129)] == ["OK"] * 128 + ["E2BIG"]
+    assert [guest.query(xs.START, "") for _ in range(1000)] == [str(i + 1) for i in range(10)] + ["ENOSPC"] * 990
     assert [guest.read("data", tx=1) for _ in range(1025)] == [""] * 1024 + ["ENOSPC"]
     large = [guest.write("data/a", "v" * 2048, tx) for tx in range(2, 11) for _ in range(60)]
     assert 400 < large.count("OK") < 512 and large[-1] == "ENOSPC"
-    assert host.ask(xs.SET_PERMS, "/tool", *["n0"] * 1000) == "OK"
-    assert [host.ask(xs.START, "") for _ in range(100)][-1] == "100"
+    assert host.query(xs.SET_PERMS, "/tool", *["n0"] * 1000) == "OK"
+    assert [host.query(xs.START, "") for _ in range(100)][-1] == "100"
 
 
 # ---- a guest harms only itself

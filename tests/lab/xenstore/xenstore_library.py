@@ -58,8 +58,8 @@ class LibraryClient(xs.Client):
                     to.sendall(data)
                 to.shutdown(socket.SHUT_WR)
 
-        with tempfile.TemporaryDirectory(prefix="xenstore-") as folder:
-            door = xs.Port(f"{folder}/socket")
+        with tempfile.TemporaryDirectory(prefix="xenstore-") as directory:
+            door = xs.Port(f"{directory}/socket")
             client = cls(door.path)
             ends = door.listener.accept()[0], port.listener.accept()[0]
         for pair in (ends, ends[::-1]):
@@ -130,7 +130,7 @@ class LibraryClient(xs.Client):
 
     def watch(self, path, token="t"):
         """Earlier events must have been taken."""
-        assert self.ask(xs.WATCH, path, token) == "OK"
+        assert self.query(xs.WATCH, path, token) == "OK"
         assert self.event() == (path, token)
 
     def has_event(self, timeout):
@@ -141,7 +141,7 @@ class LibraryClient(xs.Client):
         return tuple(text.decode() for text in self.call("check_watch", POINTER(c_char_p))[:2])
 
     def events(self):
-        self.ask(xs.GET_DOMAIN_PATH, 0)
+        self.query(xs.GET_DOMAIN_PATH, 0)
         paths = []
         while self.has_event(0):
             paths.append(self.event()[0])

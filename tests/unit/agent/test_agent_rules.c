@@ -7,7 +7,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "agent/core/domain_word.h"
+#include "agent/core/domain_reported_state.h"
 #include "agent/core/goals_check.h"
 #include "agent/core/goals_order.h"
 #include "agent/core/guest_restarts.h"
@@ -36,8 +36,8 @@ static void test_desired_state_versions_are_ordered_within_cluster(void **state)
 		goals.cluster_uuid = (char *)rows[i].cluster;
 		goals.epoch = rows[i].epoch;
 		goals.index = rows[i].index;
-		assert_int_equal(goals_order_older(&known, &goals), rows[i].older);
-		assert_false(goals_order_older(&none, &goals));
+		assert_int_equal(goals_order_is_stale(&known, &goals), rows[i].older);
+		assert_false(goals_order_is_stale(&none, &goals));
 	}
 }
 
@@ -48,14 +48,14 @@ static void test_quorum_of_an_older_epoch_does_not_count(void **state)
 
 	quorum.quorate = true;
 	quorum.epoch = 4;
-	assert_false(goals_order_quorum_counts(&known, true, &quorum));
-	assert_true(
-		goals_order_quorum_counts(&known, false, &quorum)); /* an agent that has just begun obeys nothing yet */
+	assert_false(goals_order_is_quorum_current(&known, true, &quorum));
+	assert_true(goals_order_is_quorum_current(&known, false,
+						  &quorum)); /* an agent that has just begun obeys nothing yet */
 	quorum.epoch = 5;
-	assert_true(goals_order_quorum_counts(&known, true, &quorum));
+	assert_true(goals_order_is_quorum_current(&known, true, &quorum));
 	quorum.quorate = false;
 	quorum.epoch = 4;
-	assert_true(goals_order_quorum_counts(&known, true, &quorum));
+	assert_true(goals_order_is_quorum_current(&known, true, &quorum));
 }
 
 static const Gantry__DomainSpec *only_web3_runs(void *data, const char *uuid)
@@ -97,18 +97,18 @@ static void test_invalid_domain_does_not_block_other_domains(void **state)
 		pb_set_string(&goal->spec->nics[0]->mac, rows[i].mac);
 		PB_APPEND(goals, domains, goal);
 	}
-	goals_check(goals, only_web3_runs, &web3, refused);
+	goals_validate(goals, only_web3_runs, &web3, refused);
 	for (size_t i = 0; i < ROWS(rows); i++) {
 		if (!rows[i].why) {
 			assert_string_equal(goals->domains[n_kept++]->spec->name, rows[i].name);
 			continue;
 		}
 		/* From the last to the first. */
-		const Gantry__DomainReport *said = refused->domains[refused->n_domains - ++n_refused];
+		const Gantry__DomainReport *reported = refused->domains[refused->n_domains - ++n_refused];
 
-		assert_string_equal(said->uuid, rows[i].uuid);
-		assert_non_null(strstr(said->reason, rows[i].why));
-		assert_int_equal(said->state, STATE(FAILED));
+		assert_string_equal(reported->uuid, rows[i].uuid);
+		assert_non_null(strstr(reported->reason, rows[i].why));
+		assert_int_equal(reported->state, STATE(FAILED));
 	}
 	assert_int_equal(goals->n_domains, n_kept);
 	assert_int_equal(refused->n_domains, n_refused);
@@ -181,16 +181,16 @@ static void test_killed_domain_reports_stop_reason(void **state)
 
 static void test_state_file_determines_state_of_adopted_qemu(void **state)
 {
-	assert_int_equal(domain_outcome_adopted(RECORD_RUNNING), ACTUAL_STARTING);
-	assert_int_equal(domain_outcome_adopted(RECORD_OUTGOING), ACTUAL_OUTGOING_HELD);
-	assert_int_equal(domain_outcome_adopted(RECORD_COMPLETE), ACTUAL_COMPLETE);
-	assert_int_equal(domain_outcome_adopted(RECORD_INCOMING), ACTUAL_INCOMING);
-	assert_int_equal(domain_outcome_unseen(RECORD_STARTING), END_RETRY);
-	assert_int_equal(domain_outcome_unseen(RECORD_RUNNING), END_CRASHED);
-	assert_int_equal(domain_outcome_unseen(RECORD_OUTGOING), END_CRASHED);
-	assert_int_equal(domain_outcome_unseen(RECORD_COMPLETE), END_GONE);
-	assert_int_equal(domain_outcome_adopted(RECORD_SERVING), ACTUAL_SERVING);
-	assert_int_equal(domain_outcome_unseen(RECORD_SERVING), END_GONE);
+	assert_int_equal(domain_outcome_of_adoption(RECORD_RUNNING), ACTUAL_STARTING);
+	assert_int_equal(domain_outcome_of_adoption(RECORD_OUTGOING), ACTUAL_OUTGOING_HELD);
+	assert_int_equal(domain_outcome_of_adoption(RECORD_COMPLETE), ACTUAL_COMPLETE);
+	assert_int_equal(domain_outcome_of_adoption(RECORD_INCOMING), ACTUAL_INCOMING);
+	assert_int_equal(domain_outcome_of_missed_exit(RECORD_STARTING), END_RETRY);
+	assert_int_equal(domain_outcome_of_missed_exit(RECORD_RUNNING), END_CRASHED);
+	assert_int_equal(domain_outcome_of_missed_exit(RECORD_OUTGOING), END_CRASHED);
+	assert_int_equal(domain_outcome_of_missed_exit(RECORD_COMPLETE), END_GONE);
+	assert_int_equal(domain_outcome_of_adoption(RECORD_SERVING), ACTUAL_SERVING);
+	assert_int_equal(domain_outcome_of_missed_exit(RECORD_SERVING), END_GONE);
 }
 
 static void test_internal_state_maps_to_reported_domain_state(void **state)
@@ -199,37 +199,37 @@ static void test_internal_state_maps_to_reported_domain_state(void **state)
 	struct {
 		struct domain_facts f;
 		Gantry__DomainState state;
-		enum domain_word_of of;
+		enum reported_state_source of;
 	} rows[] = {
-		{{&run, ACTUAL_ABSENT}, STATE(STARTING), WORD_OF_NOW},
-		{{&stop, ACTUAL_ABSENT}, STATE(STOPPED), WORD_OF_NOW},
+		{{&run, ACTUAL_ABSENT}, STATE(STARTING), REPORTED_CURRENT},
+		{{&stop, ACTUAL_ABSENT}, STATE(STOPPED), REPORTED_CURRENT},
 		{{&run, ACTUAL_ABSENT, .ended_generation = 7, .ended_state = STATE(CRASHED)},
 		 STATE(CRASHED),
-		 WORD_OF_END},
+		 REPORTED_EXIT},
 		{{&run, ACTUAL_ABSENT, .ended_generation = 6, .ended_state = STATE(CRASHED)},
 		 STATE(STARTING),
-		 WORD_OF_NOW},
-		{{&run, ACTUAL_STARTING, 7}, STATE(STARTING), WORD_OF_NOW},
-		{{&run, ACTUAL_STARTING, 7, .has_run = true}, STATE(RUNNING), WORD_OF_NOW},
-		{{&run, ACTUAL_RUNNING, 7}, STATE(RUNNING), WORD_OF_NOW},
-		{{&stop, ACTUAL_RUNNING, 7}, STATE(STOPPING), WORD_OF_NOW},
-		{{&run, ACTUAL_PAUSED, 7}, STATE(PAUSED), WORD_OF_NOW},
-		{{&run, ACTUAL_OUTGOING_HELD, 7}, STATE(RUNNING), WORD_OF_NOW},
-		{{&run, ACTUAL_STOPPING, 7, END_RETRY}, STATE(STARTING), WORD_OF_NOW},
-		{{&run, ACTUAL_STOPPING, 7, END_CRASHED}, STATE(STOPPING), WORD_OF_NOW},
-		{{&run, ACTUAL_RUNNING, 6}, STATE(STARTING), WORD_OF_OLDER},
+		 REPORTED_CURRENT},
+		{{&run, ACTUAL_STARTING, 7}, STATE(STARTING), REPORTED_CURRENT},
+		{{&run, ACTUAL_STARTING, 7, .has_run = true}, STATE(RUNNING), REPORTED_CURRENT},
+		{{&run, ACTUAL_RUNNING, 7}, STATE(RUNNING), REPORTED_CURRENT},
+		{{&stop, ACTUAL_RUNNING, 7}, STATE(STOPPING), REPORTED_CURRENT},
+		{{&run, ACTUAL_PAUSED, 7}, STATE(PAUSED), REPORTED_CURRENT},
+		{{&run, ACTUAL_OUTGOING_HELD, 7}, STATE(RUNNING), REPORTED_CURRENT},
+		{{&run, ACTUAL_STOPPING, 7, END_RETRY}, STATE(STARTING), REPORTED_CURRENT},
+		{{&run, ACTUAL_STOPPING, 7, END_CRASHED}, STATE(STOPPING), REPORTED_CURRENT},
+		{{&run, ACTUAL_RUNNING, 6}, STATE(STARTING), REPORTED_WAITING},
 		{{&run, ACTUAL_ENDED, 7, END_CRASHED, .ended_generation = 7, .ended_state = STATE(FAILED)},
 		 STATE(STOPPING),
-		 WORD_OF_NOW},
+		 REPORTED_CURRENT},
 	};
 
 	run.goal = GOAL(RUNNING);
 	run.generation = stop.generation = 7;
 	for (size_t i = 0; i < ROWS(rows); i++) {
-		struct domain_word word = domain_word(&rows[i].f);
+		struct domain_reported_state reported = domain_reported_state(&rows[i].f);
 
-		assert_int_equal(word.state, rows[i].state);
-		assert_int_equal(word.of, rows[i].of);
+		assert_int_equal(reported.state, rows[i].state);
+		assert_int_equal(reported.of, rows[i].of);
 	}
 }
 
@@ -339,27 +339,27 @@ static void test_post_copy_memory_is_classified_as_lost_or_pending(void **state)
 static void test_reboot_loop_events_are_rate_limited(void **state)
 {
 	struct guest_restarts r = {0};
-	unsigned words = 0;
+	unsigned seen = 0;
 	uint32_t restarts = 0;
 	uint64_t last = 0;
 
 	guest_restarts_tick(&r, 1000, 5000);
 	assert_int_equal(r.reported_wall, 0);
-	guest_restarts_reset(&r, true, 2000, 6000);
+	guest_restarts_count_reset(&r, true, 2000, 6000);
 	assert_true(r.reported == 1 && r.reported_wall == 6000);
-	guest_restarts_tick(&r, 2000 + GUEST_RESTARTS_TELL_MS, 66000);
+	guest_restarts_tick(&r, 2000 + GUEST_RESTARTS_REPORT_MS, 66000);
 	assert_int_equal(r.reported_wall, 0);
 
 	/* Every 2 s, for an hour: after 0, 1, 3, 7, 15, 25, 35, 45 and 55 minutes. */
 	for (uint64_t s = 100; s < 3700; s += 2) {
-		guest_restarts_reset(&r, true, s * 1000, s * 1000);
+		guest_restarts_count_reset(&r, true, s * 1000, s * 1000);
 		if (r.reported_wall == last)
 			continue;
 		last = r.reported_wall;
 		restarts += r.reported;
-		words++;
+		seen++;
 	}
-	assert_int_equal(words, 9);
+	assert_int_equal(seen, 9);
 	assert_int_equal(restarts, 55 * 30 + 1);
 }
 
@@ -367,11 +367,11 @@ static void test_firmware_reset_is_not_counted_as_guest_reboot(void **state)
 {
 	struct guest_restarts by_user = {0}, by_guest = {0};
 
-	guest_restarts_reset(&by_user, false, 1000, 5000);
-	guest_restarts_reset(&by_user, true, 1100, 5100);
+	guest_restarts_count_reset(&by_user, false, 1000, 5000);
+	guest_restarts_count_reset(&by_user, true, 1100, 5100);
 	assert_true(by_user.reported == 0 && by_user.unreported == 0);
-	guest_restarts_reset(&by_guest, true, 1000, 5000);
-	guest_restarts_reset(&by_guest, true, 1100, 5100);
+	guest_restarts_count_reset(&by_guest, true, 1000, 5000);
+	guest_restarts_count_reset(&by_guest, true, 1100, 5100);
 	assert_true(by_guest.reported == 1 && by_guest.unreported == 0);
 }
 

@@ -22,7 +22,7 @@ static struct outcome run(struct world *w, uint64_t alone, uint64_t beside)
 	uint64_t ms = 0, worked_ms = 0, before = w->requests;
 
 	while (ms < 120000) {
-		uint64_t rest_ms = backup_pace_look(&w->pace, w->requests, 1 + w->now_ms + ms);
+		uint64_t rest_ms = backup_pace_next_pause_ms(&w->pace, w->requests, 1 + w->now_ms + ms);
 
 		w->requests += rest_ms ? alone * rest_ms / 1000 : beside * BACKUP_PACE_WORK_MS / 1000;
 		worked_ms += rest_ms ? 0 : BACKUP_PACE_WORK_MS;
@@ -66,8 +66,8 @@ static void test_backup_throttle_ignores_counter_reset(void **state)
 {
 	struct backup_pace pace = {0};
 
-	assert_int_equal(backup_pace_look(&pace, 9000, 1000), 0);
-	assert_int_equal(backup_pace_look(&pace, 5, 2000), 0);
+	assert_int_equal(backup_pace_next_pause_ms(&pace, 9000, 1000), 0);
+	assert_int_equal(backup_pace_next_pause_ms(&pace, 5, 2000), 0);
 }
 
 int main(void)

@@ -14,13 +14,13 @@
 static void test_idle_thin_disk_is_not_extended(void **state)
 {
 	struct disk_growth g = {0};
-	struct disk_room room = {.device_bytes = 1024 * MIB};
+	struct disk_capacity capacity = {.device_bytes = 1024 * MIB};
 
 	for (uint64_t now = 1000; now < 100000; now += 10000) {
-		struct disk_plan plan = disk_growth_look(&g, &room, now);
+		struct disk_plan plan = disk_growth_decide(&g, &capacity, now);
 
 		assert_int_equal(plan.grow_to, 0);
-		assert_int_equal(plan.tell_at, 768 * MIB);
+		assert_int_equal(plan.report_at, 768 * MIB);
 	}
 }
 
@@ -28,48 +28,48 @@ static void test_idle_thin_disk_is_not_extended(void **state)
  * the next QEMU, for which the same is written again, finds it large enough. */
 static void test_restart_does_not_extend_thin_disk(void **state)
 {
-	struct disk_room room = {.device_bytes = 100 * MIB, .end_bytes = 90 * MIB};
+	struct disk_capacity capacity = {.device_bytes = 100 * MIB, .end_bytes = 90 * MIB};
 	struct disk_growth g = {0}, again = {0};
 
-	room.device_bytes = disk_growth_look(&g, &room, 1000).grow_to;
-	assert_in_range(room.device_bytes, 150 * MIB, 200 * MIB);
-	assert_int_equal(disk_growth_look(&again, &room, 1000).grow_to, 0);
+	capacity.device_bytes = disk_growth_decide(&g, &capacity, 1000).grow_to;
+	assert_in_range(capacity.device_bytes, 150 * MIB, 200 * MIB);
+	assert_int_equal(disk_growth_decide(&again, &capacity, 1000).grow_to, 0);
 }
 
 static void test_extension_shrinks_when_pool_is_full(void **state)
 {
-	struct disk_room room = {.device_bytes = 10 * GIB, .end_bytes = 10 * GIB, .scarce = true};
+	struct disk_capacity capacity = {.device_bytes = 10 * GIB, .end_bytes = 10 * GIB, .scarce = true};
 	struct disk_growth g = {0};
 
-	assert_int_equal(disk_growth_look(&g, &room, 1000).grow_to, 10 * GIB + 32 * MIB);
-	room.scarce = false;
-	assert_in_range(disk_growth_look(&g, &room, 2000).grow_to, 11 * GIB, 12 * GIB);
+	assert_int_equal(disk_growth_decide(&g, &capacity, 1000).grow_to, 10 * GIB + 32 * MIB);
+	capacity.scarce = false;
+	assert_in_range(disk_growth_decide(&g, &capacity, 2000).grow_to, 11 * GIB, 12 * GIB);
 }
 
 /* A guest that writes `rate` all the time, and a pool that takes `takes_ms` for an extension. Returns how many there
  * were, and how often it stood still. */
 static unsigned write_steadily(uint64_t rate, uint64_t takes_ms, uint64_t bytes, unsigned *ret_pauses)
 {
-	struct disk_room room = {.device_bytes = volume_first_bytes(bytes)};
+	struct disk_capacity capacity = {.device_bytes = volume_initial_bytes(bytes)};
 	uint64_t done_ms = 0, grow_to = 0;
 	struct disk_growth g = {0};
-	struct disk_plan plan = disk_growth_look(&g, &room, 1);
+	struct disk_plan plan = disk_growth_decide(&g, &capacity, 1);
 	unsigned growths = 0;
 
 	*ret_pauses = 0;
-	for (uint64_t now = 10; room.end_bytes < bytes; now += 10) {
-		if (room.end_bytes + rate / 100 <= room.device_bytes)
-			room.end_bytes += rate / 100;
+	for (uint64_t now = 10; capacity.end_bytes < bytes; now += 10) {
+		if (capacity.end_bytes + rate / 100 <= capacity.device_bytes)
+			capacity.end_bytes += rate / 100;
 		else
 			++*ret_pauses;
 		if (grow_to != 0 && now >= done_ms) {
-			room.device_bytes = grow_to;
-			disk_growth_took(&g, takes_ms);
-			plan = disk_growth_look(&g, &room, now);
+			capacity.device_bytes = grow_to;
+			disk_growth_record_duration(&g, takes_ms);
+			plan = disk_growth_decide(&g, &capacity, now);
 			growths++;
 			grow_to = 0;
-		} else if (grow_to == 0 && room.end_bytes > plan.tell_at) {
-			plan = disk_growth_look(&g, &room, now);
+		} else if (grow_to == 0 && capacity.end_bytes > plan.report_at) {
+			plan = disk_growth_decide(&g, &capacity, now);
 		}
 		if (grow_to == 0 && plan.grow_to != 0) {
 			grow_to = plan.grow_to;
@@ -77,7 +77,7 @@ static unsigned write_steadily(uint64_t rate, uint64_t takes_ms, uint64_t bytes,
 			plan.grow_to = 0;
 		}
 	}
-	assert_in_range(room.device_bytes, bytes, bytes + bytes / 2 + 4 * rate * takes_ms / 1000 + 2 * GIB);
+	assert_in_range(capacity.device_bytes, bytes, bytes + bytes / 2 + 4 * rate * takes_ms / 1000 + 2 * GIB);
 	return growths;
 }
 
@@ -101,21 +101,21 @@ static void test_thin_disk_extension_keeps_ahead_of_steady_writer(void **state)
 
 static void test_thin_volume_size_is_capped_at_qcow2_maximum(void **state)
 {
-	assert_int_equal(volume_first_bytes(20 * GIB), 1 * GIB + volume_qcow2_tables(20 * GIB));
-	assert_int_equal(volume_first_bytes(16 * MIB), 16 * MIB + volume_qcow2_tables(16 * MIB));
-	assert_int_equal(volume_qcow2_most(20 * GIB, 0), 20 * GIB + volume_qcow2_tables(20 * GIB));
-	assert_int_equal(volume_qcow2_most(20 * GIB, 2), 3 * volume_qcow2_most(20 * GIB, 0));
+	assert_int_equal(volume_initial_bytes(20 * GIB), 1 * GIB + volume_qcow2_metadata_bytes(20 * GIB));
+	assert_int_equal(volume_initial_bytes(16 * MIB), 16 * MIB + volume_qcow2_metadata_bytes(16 * MIB));
+	assert_int_equal(volume_qcow2_max_bytes(20 * GIB, 0), 20 * GIB + volume_qcow2_metadata_bytes(20 * GIB));
+	assert_int_equal(volume_qcow2_max_bytes(20 * GIB, 2), 3 * volume_qcow2_max_bytes(20 * GIB, 0));
 }
 
 static void test_enospc_extends_past_qcow2_maximum_only_once_it_is_reached(void **state)
 {
-	const uint64_t most = volume_qcow2_most(256 * MIB, 0);
+	const uint64_t most = volume_qcow2_max_bytes(256 * MIB, 0);
 
-	assert_int_equal(volume_qcow2_grown(200 * MIB, 100 * MIB, most, false), 200 * MIB);
-	assert_int_equal(volume_qcow2_grown(400 * MIB, 200 * MIB, most, false), most);
-	assert_int_equal(volume_qcow2_grown(400 * MIB, 200 * MIB, most, true), most);
-	assert_int_equal(volume_qcow2_grown(400 * MIB, most, most, false), most);
-	assert_int_equal(volume_qcow2_grown(400 * MIB, most, most, true), 400 * MIB);
+	assert_int_equal(volume_qcow2_next_size(200 * MIB, 100 * MIB, most, false), 200 * MIB);
+	assert_int_equal(volume_qcow2_next_size(400 * MIB, 200 * MIB, most, false), most);
+	assert_int_equal(volume_qcow2_next_size(400 * MIB, 200 * MIB, most, true), most);
+	assert_int_equal(volume_qcow2_next_size(400 * MIB, most, most, false), most);
+	assert_int_equal(volume_qcow2_next_size(400 * MIB, most, most, true), 400 * MIB);
 }
 
 int main(void)

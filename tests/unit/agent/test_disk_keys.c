@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "agent/daemon/host/disk_keys.c"
+#include "agent/daemon/host/fence_keys.c"
 
 static uint64_t now_ms;
 static bool has_key;
@@ -50,7 +50,7 @@ static void end_program(void)
 		cb(ended_data, &result);
 }
 
-int subprocess_check(const struct subprocess_result *result, const char *program, struct err *err)
+int subprocess_check_exit(const struct subprocess_result *result, const char *program, struct err *err)
 {
 	return result->exit_status == 0 ? 0 : -EIO;
 }
@@ -61,7 +61,7 @@ static void pass(struct agent *a, unsigned seconds, bool quorate)
 	for (unsigned i = 0; i < seconds * 2; i++) {
 		now_ms += 500;
 		selffence_heartbeat(&a->selffence, quorate, now_ms);
-		disk_keys_update(a);
+		fence_keys_update(a);
 		end_program();
 	}
 }
@@ -71,7 +71,7 @@ static void test_scsi_key_is_reregistered_only_after_safe_delay(void **state)
 	char *pools[] = {(char *)"san"};
 	Gantry__AgentGoals goals = GANTRY__AGENT_GOALS__INIT;
 	struct agent a = {.host = {.goals = &goals}};
-	struct domain stranger = {.qemu = (struct qemu_process *)&a};
+	struct domain foreign = {.qemu = (struct qemu_process *)&a};
 
 	goals.disk_fences = pools;
 	goals.n_disk_fences = 1;
@@ -87,7 +87,7 @@ static void test_scsi_key_is_reregistered_only_after_safe_delay(void **state)
 	pass(&a, 60, false);
 	assert_false(has_key);
 	/* It is back, and a guest of its earlier life is still there. */
-	a.host.domains = &stranger;
+	a.host.domains = &foreign;
 	pass(&a, 30, true);
 	assert_false(has_key);
 	a.host.domains = NULL;

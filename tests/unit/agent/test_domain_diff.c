@@ -40,18 +40,18 @@ static void add_nic(Gantry__DomainSpec *s, const char *mac, uint32_t number)
 }
 
 /* Closes one difference after the other, and says which they were. */
-static void expect(Gantry__DomainSpec *have, Gantry__DomainSpec *want, const char *words)
+static void expect(Gantry__DomainSpec *have, Gantry__DomainSpec *want, const char *expected)
 {
-	char all[400] = "", word[80];
+	char all[400] = "", name[80];
 
 	for (int i = 0; i < 20; i++) {
 		struct domain_diff diff = domain_diff(have, want);
-		if (diff.op == DIFF_NONE || diff.op == DIFF_WORDS)
+		if (diff.op == DIFF_NONE || diff.op == DIFF_METADATA)
 			break;
-		strcat(strcat(all, domain_diff_word(have, want, &diff, word, sizeof(word))), "; ");
-		domain_diff_close(have, want, &diff);
+		strcat(strcat(all, domain_diff_to_string(have, want, &diff, name, sizeof(name))), "; ");
+		domain_diff_apply(have, want, &diff);
 	}
-	assert_string_equal(all, words);
+	assert_string_equal(all, expected);
 	gantry__domain_spec__free_unpacked(have, NULL);
 	gantry__domain_spec__free_unpacked(want, NULL);
 }
@@ -62,7 +62,7 @@ static void test_diff_separates_no_change_from_metadata_change(void **state)
 
 	assert_int_equal(domain_diff(have, want).op, DIFF_NONE);
 	pb_set_string(&want->name, "web2");
-	assert_int_equal(domain_diff(have, want).op, DIFF_WORDS);
+	assert_int_equal(domain_diff(have, want).op, DIFF_METADATA);
 	expect(have, want, "");
 }
 
@@ -75,7 +75,7 @@ static void test_ip_address_change_does_not_replug_nic(void **state)
 	add_nic(want, "aa", 0);
 	pb_set_string(&want->nics[0]->ip, "10.0.0.5");
 	want->nics[0]->rate_bytes_per_interval = want->nics[0]->rate_interval_us = 50000;
-	assert_int_equal(domain_diff(have, want).op, DIFF_WORDS);
+	assert_int_equal(domain_diff(have, want).op, DIFF_METADATA);
 	pb_set_string(&want->nics[0]->bridge, "br1");
 	expect(have, want, "detach NIC aa; attach NIC aa; ");
 }
@@ -118,7 +118,7 @@ static void test_detach_keeps_numbers_of_other_devices(void **state)
 	add_nic(have, "bb", 0);
 	add_nic(want, "bb", 2);
 	struct domain_diff diff = domain_diff(have, want);
-	domain_diff_close(have, want, &diff);
+	domain_diff_apply(have, want, &diff);
 	assert_int_equal(have->n_nics, 1);
 	assert_int_equal(have->nics[0]->number, 2);
 	expect(have, want, "");

@@ -38,7 +38,7 @@ static void test_only_a_live_restore_shares_the_slot(void **state)
 		for (enum job_kind job = JOB_MIGRATION; job <= JOB_REPLICATION; job++) {
 			bool shares = active == JOB_LIVE_RESTORE && (job == JOB_CHANGE || job == JOB_VOLUME_MOVE);
 
-			assert_int_equal(job_blocker(&slot, no_requests, job), shares ? JOB_NONE : active);
+			assert_int_equal(job_find_blocker(&slot, no_requests, job), shares ? JOB_NONE : active);
 		}
 	}
 }
@@ -50,7 +50,7 @@ static void test_exactly_one_of_any_set_of_requests_may_begin(void **state)
 		unsigned requested = 0, admitted = 0;
 
 		for (enum job_kind job = JOB_MIGRATION; job < JOB_KINDS; job++) {
-			bool may_begin = job_blocker(&free_slot, requests, job) == JOB_NONE;
+			bool may_begin = job_find_blocker(&free_slot, requests, job) == JOB_NONE;
 
 			requested += job_is_requested(requests, job);
 			admitted += job_is_requested(requests, job) && may_begin;
@@ -62,30 +62,30 @@ static void test_exactly_one_of_any_set_of_requests_may_begin(void **state)
 
 static void test_a_change_without_a_task_waits_for_a_requested_volume_move(void **state)
 {
-	assert_int_equal(job_blocker(&free_slot, requests_of(BIT(JOB_VOLUME_MOVE)), JOB_CHANGE), JOB_VOLUME_MOVE);
+	assert_int_equal(job_find_blocker(&free_slot, requests_of(BIT(JOB_VOLUME_MOVE)), JOB_CHANGE), JOB_VOLUME_MOVE);
 }
 
 static void test_replication_yields_to_a_snapshot_but_not_to_a_queued_backup(void **state)
 {
 	assert_true(job_is_preempted(requests_of(BIT(JOB_SNAPSHOT)), JOB_REPLICATION));
-	assert_int_equal(job_blocker(&free_slot, requests_of(BIT(JOB_BACKUP)), JOB_REPLICATION), JOB_NONE);
+	assert_int_equal(job_find_blocker(&free_slot, requests_of(BIT(JOB_BACKUP)), JOB_REPLICATION), JOB_NONE);
 }
 
 static void test_a_job_waits_for_what_it_needs(void **state)
 {
 	struct domain_life life = {.goal = requests_of(0).goal, .actual = ACTUAL_PAUSED};
 
-	assert_true(domain_life_is_ready_for(&life, JOB_SAVE, true, true));
-	assert_false(domain_life_is_ready_for(&life, JOB_BACKUP, true, false));
+	assert_true(domain_life_is_ready_for_job(&life, JOB_SAVE, true, true));
+	assert_false(domain_life_is_ready_for_job(&life, JOB_BACKUP, true, false));
 	life.run.leases = LEASES_HELD;
-	assert_true(domain_life_is_ready_for(&life, JOB_BACKUP, true, false));
-	assert_false(domain_life_is_ready_for(&life, JOB_BACKUP, false, false));
-	assert_false(domain_life_is_ready_for(&life, JOB_BACKUP, true, true));
+	assert_true(domain_life_is_ready_for_job(&life, JOB_BACKUP, true, false));
+	assert_false(domain_life_is_ready_for_job(&life, JOB_BACKUP, false, false));
+	assert_false(domain_life_is_ready_for_job(&life, JOB_BACKUP, true, true));
 	life.pending = 1;
-	assert_false(domain_life_is_ready_for(&life, JOB_BACKUP, true, false));
-	assert_true(domain_life_is_ready_for(&life, JOB_CHANGE, true, false));
+	assert_false(domain_life_is_ready_for_job(&life, JOB_BACKUP, true, false));
+	assert_true(domain_life_is_ready_for_job(&life, JOB_CHANGE, true, false));
 	life.run.disks_away = true;
-	assert_false(domain_life_is_ready_for(&life, JOB_CHANGE, true, false));
+	assert_false(domain_life_is_ready_for_job(&life, JOB_CHANGE, true, false));
 }
 
 static void test_an_adopted_domain_admits_no_job_before_its_cleanup(void **state)
@@ -93,7 +93,7 @@ static void test_an_adopted_domain_admits_no_job_before_its_cleanup(void **state
 	struct domain_life life = {0};
 
 	domain_life_adopt(&life, RECORD_RUNNING, true);
-	assert_int_equal(job_blocker(&life.run.jobs, no_requests, JOB_MIGRATION), JOB_CLEANUP);
+	assert_int_equal(job_find_blocker(&life.run.jobs, no_requests, JOB_MIGRATION), JOB_CLEANUP);
 }
 
 static void test_an_aborted_migration_passes_the_slot_to_the_cleanup(void **state)
@@ -101,9 +101,9 @@ static void test_an_aborted_migration_passes_the_slot_to_the_cleanup(void **stat
 	struct domain_life life = {.actual = ACTUAL_RUNNING};
 
 	domain_life_step(&life, &(struct life_event){.kind = LIFE_LEAVES, .task_id = 7});
-	assert_int_equal(job_blocker(&life.run.jobs, no_requests, JOB_BACKUP), JOB_MIGRATION);
+	assert_int_equal(job_find_blocker(&life.run.jobs, no_requests, JOB_BACKUP), JOB_MIGRATION);
 	domain_life_step(&life, &(struct life_event){.kind = LIFE_UNDONE});
-	assert_int_equal(job_blocker(&life.run.jobs, no_requests, JOB_BACKUP), JOB_CLEANUP);
+	assert_int_equal(job_find_blocker(&life.run.jobs, no_requests, JOB_BACKUP), JOB_CLEANUP);
 }
 
 static void assert_has_table(const char *path)

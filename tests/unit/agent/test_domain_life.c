@@ -32,7 +32,7 @@ static int setup(void **state)
 	task.state = GANTRY__TASK_STATE__TASK_STATE_RUNNING;
 	life.goal = &goal;
 	host = (struct life_host){
-		.now_ms = 1000, .name = "hostA", .knows_goals = true, .may_start = true, .answers = true};
+		.now_ms = 1000, .name = "hostA", .knows_goals = true, .may_start = true, .qmp_connected = true};
 	return 0;
 }
 
@@ -51,7 +51,7 @@ static void is(struct life_todo todo, const enum life_action *wanted)
 
 static struct life_todo pass(void)
 {
-	return domain_life_pass(&life, &host);
+	return domain_life_reconcile(&life, &host);
 }
 
 static struct life_todo on(enum life_event_kind kind, int rc)
@@ -60,7 +60,7 @@ static struct life_todo on(enum life_event_kind kind, int rc)
 							    .rc = rc,
 							    .text = rc < 0 ? "no luck" : "",
 							    .now_ms = host.now_ms,
-							    .answers = host.answers,
+							    .qmp_connected = host.qmp_connected,
 							    .generation = 3,
 							    .task_id = 7});
 }
@@ -136,8 +136,8 @@ static void test_transient_start_failure_is_retried(void **state)
 	DOES(on(LIFE_RELEASED, 0), DO_REMOVE);
 	assert_string_equal(life.error, "no luck");
 	DOES(pass()); /* not at once */
-	assert_true(domain_life_next_ms(&life, host.now_ms) > host.now_ms);
-	host.now_ms = domain_life_next_ms(&life, host.now_ms);
+	assert_true(domain_life_next_deadline_ms(&life, host.now_ms) > host.now_ms);
+	host.now_ms = domain_life_next_deadline_ms(&life, host.now_ms);
 	DOES(pass(), DO_CHECK);
 	host.now_ms += 60000;
 	DOES(on(LIFE_CHECKED, -ETIMEDOUT));
@@ -199,7 +199,7 @@ static void test_aborted_migration_reacquires_leases_before_resuming(void **stat
 	host.now_ms += 1000;
 	DOES(pass(), DO_TAKE_LEASES_BACK);
 	DOES(on(LIFE_LEASED, 0), DO_UNDO_MIGRATION);
-	DOES(on(LIFE_UNDONE, 0), DO_RECORD, DO_ASK_STATUS);
+	DOES(on(LIFE_UNDONE, 0), DO_RECORD, DO_QUERY_STATUS);
 	assert_int_equal(life.actual, ACTUAL_PAUSED);
 	DOES(pass(), DO_CONT);
 }
@@ -212,19 +212,19 @@ static void test_migration_destination_runs_only_after_commit(void **state)
 	DOES(on(LIFE_INCOMING_WANTED, 0), DO_CHECK);
 	DOES(on(LIFE_CHECKED, 0), DO_LAUNCH); /* the leases are its source's */
 	DOES(on(LIFE_LAUNCHED, 0));
-	DOES(on(LIFE_READY, 0), DO_TELL_RESERVED);
+	DOES(on(LIFE_READY, 0), DO_REPORT_RESERVED);
 	DOES(pass());
 	DOES(on(LIFE_INCOMING_COMPLETE, 0), DO_RECORD);
 	DOES(pass());
 	life.goal = &goal;
 	task.committed = true;
-	DOES(pass(), DO_TELL_ACTIVATING, DO_TAKE_LEASES);
+	DOES(pass(), DO_REPORT_ACTIVATING, DO_TAKE_LEASES);
 	DOES(on(LIFE_LEASED, -ENOSPC)); /* a full pool is waited for */
 	assert_int_equal(life.actual, ACTUAL_COMPLETE);
 	host.now_ms += 100000;
-	DOES(pass(), DO_TELL_ACTIVATING, DO_TAKE_LEASES);
+	DOES(pass(), DO_REPORT_ACTIVATING, DO_TAKE_LEASES);
 	DOES(on(LIFE_LEASED, 0), DO_PREPARE, DO_CONT);
-	DOES(on(LIFE_RUNS, 0), DO_TELL_ACTIVATED, DO_RECORD, DO_ARRIVED);
+	DOES(on(LIFE_RUNS, 0), DO_REPORT_ACTIVATED, DO_RECORD, DO_ARRIVED);
 	assert_int_equal(life.actual, ACTUAL_RUNNING);
 }
 
@@ -240,8 +240,8 @@ static void test_paused_guest_activates_disks_on_destination(void **state)
 	life.actual = ACTUAL_INCOMING;
 	DOES(on(LIFE_INCOMING_COMPLETE, 0), DO_RECORD);
 	task.committed = true;
-	DOES(pass(), DO_TELL_ACTIVATING, DO_TAKE_LEASES);
-	DOES(on(LIFE_LEASED, 0), DO_PREPARE, DO_TELL_ACTIVATED, DO_RECORD, DO_ARRIVED);
+	DOES(pass(), DO_REPORT_ACTIVATING, DO_TAKE_LEASES);
+	DOES(on(LIFE_LEASED, 0), DO_PREPARE, DO_REPORT_ACTIVATED, DO_RECORD, DO_ARRIVED);
 	assert_int_equal(life.actual, ACTUAL_PAUSED);
 	assert_true(life.run.disks_away);
 	DOES(pass(), DO_TAKE_DISKS);
@@ -283,7 +283,7 @@ static void test_adopted_domain_state_follows_qemu_run_state(void **state)
 		setup(state);
 		life.generation = 3;
 		domain_life_adopt(&life, rows[i].stage, true);
-		DOES(on(LIFE_READY, 0), DO_ASK_FOUND);
+		DOES(on(LIFE_READY, 0), DO_QUERY_ADOPTED);
 		domain_life_step(&life, &(struct life_event){.kind = LIFE_FOUND, .runs = rows[i].runs});
 		assert_int_equal(life.actual, rows[i].then);
 	}

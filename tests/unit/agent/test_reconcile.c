@@ -177,8 +177,8 @@ static void test_reconcile_picks_expected_action_for_each_state(void **state)
 	for (size_t i = 0; i < sizeof(expectations) / sizeof(expectations[0]); i++) {
 		struct reconcile_decision d = decide(&expectations[i].s);
 		if (d.op != expectations[i].op)
-			fail_msg("%s: %s (%s) instead of %s", expectations[i].name, reconcile_op_word(d.op), d.reason,
-				 reconcile_op_word(expectations[i].op));
+			fail_msg("%s: %s (%s) instead of %s", expectations[i].name, reconcile_op_to_string(d.op),
+				 d.reason, reconcile_op_to_string(expectations[i].op));
 		assert_non_null(d.reason);
 	}
 }

@@ -9,7 +9,7 @@
 
 static Gantry__VolumeReplica replica = GANTRY__VOLUME_REPLICA__INIT;
 static Gantry__Volume volume = GANTRY__VOLUME__INIT;
-static Gantry__ReplicaReport said = GANTRY__REPLICA_REPORT__INIT;
+static Gantry__ReplicaReport reported = GANTRY__REPLICA_REPORT__INIT;
 static struct replica_memory memory;
 static uint64_t now_ms = 1;
 
@@ -22,26 +22,26 @@ static int set_up(void **state)
 	volume.host = "hostA";
 	volume.replica = &replica;
 	volume.unwritten = false;
-	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_EQUAL;
-	said.round = 1;
-	said.needs_old = replica.awaited = false;
+	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_EQUAL;
+	reported.round = 1;
+	reported.needs_old = replica.awaited = false;
 	memory = (struct replica_memory){0};
 	return 0;
 }
 
-static void log_says(Gantry__SecondaryState state, uint64_t index)
+static void set_committed_state(Gantry__SecondaryState state, uint64_t index)
 {
 	replica.state = state;
 	replica.index = index;
 }
 
-static void expect(int order, bool asks, Gantry__SecondaryState state)
+static void expect(int order, bool wants_change, Gantry__SecondaryState state)
 {
-	struct replica_step step = replica_rule(&volume, "hostA", &said, now_ms, &memory);
+	struct replica_step step = replica_decide_step(&volume, "hostA", &reported, now_ms, &memory);
 
 	assert_int_equal(step.order, order);
-	assert_int_equal(step.asks, asks);
-	if (asks)
+	assert_int_equal(step.requests, wants_change);
+	if (wants_change)
 		assert_int_equal(step.state, state);
 }
 
@@ -50,43 +50,43 @@ static void expect(int order, bool asks, Gantry__SecondaryState state)
 
 static void test_degraded_writes_wait_for_cluster_approval(void **state)
 {
-	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_LOST;
+	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_LOST;
 	expect(REPLICA_NOTHING, true, OLD);
 	expect(REPLICA_NOTHING, true, OLD);
-	log_says(OLD, 11);
+	set_committed_state(OLD, 11);
 	expect(REPLICA_GO_ALONE, false, 0);
 }
 
 static void test_stale_approval_does_not_cover_new_replica_loss(void **state)
 {
 	/* A request CURRENT may be on its way. */
-	log_says(OLD, 10);
-	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_LOST;
+	set_committed_state(OLD, 10);
+	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_LOST;
 	expect(REPLICA_NOTHING, true, OLD);
-	log_says(CURRENT, 11);
+	set_committed_state(CURRENT, 11);
 	expect(REPLICA_NOTHING, true, OLD);
-	log_says(OLD, 12);
+	set_committed_state(OLD, 12);
 	expect(REPLICA_GO_ALONE, false, 0);
-	said.round = 2;
+	reported.round = 2;
 	expect(REPLICA_NOTHING, true, OLD);
 }
 
 static void test_replica_becomes_current_after_resync(void **state)
 {
-	log_says(OLD, 10);
-	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP;
+	set_committed_state(OLD, 10);
+	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP;
 	expect(REPLICA_CONNECT, false, 0);
-	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_EQUAL;
+	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_EQUAL;
 	expect(REPLICA_NOTHING, true, CURRENT);
-	log_says(CURRENT, 11);
+	set_committed_state(CURRENT, 11);
 	expect(REPLICA_CONNECT, false, 0);
 }
 
 static void test_start_waits_for_current_peer_replica(void **state)
 {
-	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_NEW;
+	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_NEW;
 	expect(REPLICA_CONNECT, false, 0);
-	log_says(OLD, 11);
+	set_committed_state(OLD, 11);
 	expect(REPLICA_NOTHING, true, OLD);
 }
 
@@ -99,16 +99,16 @@ static void test_secondary_host_serves_its_replica(void **state)
 
 static void test_missing_replica_is_not_waited_for(void **state)
 {
-	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_NEW;
+	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_NEW;
 	volume.replica = NULL;
 	expect(REPLICA_GO_ALONE, false, 0);
-	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_ALONE;
+	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_ALONE;
 	expect(REPLICA_NOTHING, false, 0);
 
 	/* One that is being created becomes old, unless the volume is as empty as it. */
-	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_NEW;
+	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_NEW;
 	volume.replica = &replica;
-	log_says(GANTRY__SECONDARY_STATE__SECONDARY_STATE_NEW, 11);
+	set_committed_state(GANTRY__SECONDARY_STATE__SECONDARY_STATE_NEW, 11);
 	expect(REPLICA_GO_ALONE, false, 0);
 	volume.unwritten = true;
 	expect(REPLICA_NOTHING, true, OLD);
@@ -116,28 +116,28 @@ static void test_missing_replica_is_not_waited_for(void **state)
 
 static void test_guest_does_not_wait_for_replica_comparison(void **state)
 {
-	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP;
+	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP;
 	expect(REPLICA_CONNECT, false, 0);
-	said.needs_old = true;
+	reported.needs_old = true;
 	expect(REPLICA_NOTHING, true, OLD);
-	log_says(OLD, 11);
+	set_committed_state(OLD, 11);
 	expect(REPLICA_GO_ALONE, false, 0);
 }
 
 static void test_migration_waits_for_resync_while_it_progresses(void **state)
 {
-	log_says(OLD, 10);
+	set_committed_state(OLD, 10);
 	replica.awaited = true;
-	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP;
-	for (said.remaining_bytes = 5; said.remaining_bytes > 1; said.remaining_bytes--) {
+	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP;
+	for (reported.remaining_bytes = 5; reported.remaining_bytes > 1; reported.remaining_bytes--) {
 		expect(REPLICA_CONNECT, false, 0);
 		now_ms += REPLICA_STUCK_MS;
 	}
 	/* A connection that breaks again and again is no progress. */
-	said.round++;
+	reported.round++;
 	now_ms++;
 	expect(REPLICA_NOTHING, true, OLD);
-	assert_true(replica_rule(&volume, "hostA", &said, now_ms, &memory).stuck);
+	assert_true(replica_decide_step(&volume, "hostA", &reported, now_ms, &memory).stuck);
 	replica.awaited = false;
 	expect(REPLICA_CONNECT, false, 0);
 }
@@ -146,7 +146,7 @@ static void test_migration_waits_for_resync_while_it_progresses(void **state)
 static void test_secondary_gets_grace_period_after_domain_start_or_migration(void **state)
 {
 	replica.generation = 2;
-	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_LOST;
+	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_LOST;
 	expect(REPLICA_CONNECT, false, 0);
 	now_ms += REPLICA_MEETING_MS;
 	expect(REPLICA_NOTHING, true, OLD);

@@ -15,7 +15,7 @@
 #include "lib/base/cleanup.h"
 #include "hypervisor/qemu/domain_cgroup.h"
 #include "tests/unit/model_fixture.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 #define MIB (1ull << 20)
 
@@ -37,7 +37,7 @@ static void test_domain_spec_maps_to_cgroup_limits(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		spec.cpu_weight = rows[i].weight;
 		spec.cap_percent = rows[i].cap;
-		struct resource_limits got = resource_rule(&spec, rows[i].moving, false);
+		struct resource_limits got = resource_compute_limits(&spec, rows[i].moving, false);
 		assert_int_equal(got.cpu_weight, rows[i].want_weight);
 		assert_int_equal(got.cpu_quota_us, rows[i].want_quota_us);
 	}
@@ -45,11 +45,12 @@ static void test_domain_spec_maps_to_cgroup_limits(void **state)
 	spec.memory_bytes = 1024 * MIB;
 	spec.max_memory_bytes = 4096 * MIB;
 	spec.video_memory_mib = 16;
-	assert_int_equal(resource_rule(&spec, false, false).memory_bytes, (4096 + 128 + 16 + 512) * MIB);
-	assert_int_equal(resource_rule(&spec, false, true).memory_bytes, (4096 + 128 + 16 + 512 + 1024) * MIB);
+	assert_int_equal(resource_compute_limits(&spec, false, false).memory_bytes, (4096 + 128 + 16 + 512) * MIB);
+	assert_int_equal(resource_compute_limits(&spec, false, true).memory_bytes,
+			 (4096 + 128 + 16 + 512 + 1024) * MIB);
 }
 
-/* ---- a folder in the place of /sys/fs/cgroup: the files are there, as the kernel would make them */
+/* ---- a directory in the place of /sys/fs/cgroup: the files are there, as the kernel would make them */
 
 static char *path(const char *root, const char *name)
 {
@@ -86,7 +87,7 @@ static void test_domain_cgroup_is_created_and_updated(void **state)
 	struct stat before, after;
 	struct err err;
 
-	temp_folder_make(tmp, sizeof(tmp));
+	temp_dir_make(tmp, sizeof(tmp));
 	_cleanup_free_ char *root = path(tmp, "gantry"), *group = path(root, "web-1"),
 			    *weight = path(group, "cpu.weight");
 	assert_int_equal(domain_cgroup_prepare(root, &err), -ENOTSUP);
@@ -121,7 +122,7 @@ static void test_domain_cgroup_is_created_and_updated(void **state)
 
 	assert_int_equal(domain_cgroup_remove(root, "web-1"), -ENOTEMPTY);
 	assert_int_equal(domain_cgroup_remove(root, "web-2"), 0);
-	temp_folder_remove(tmp);
+	temp_dir_remove(tmp);
 }
 
 /* ---- the kernel's own groups, where this machine lends them (tests/lab/domains/test_cgroups_and_numa.py has a kernel
@@ -307,7 +308,7 @@ static void test_placement_accounts_for_huge_pages(void **state)
 	fixture_ok(&f, "{'domain_report': {'uuid': '00000000-0000-4000-8000-000000000001', 'host': 'hostB', "
 		       "'generation': 1, 'state': 'running'}}");
 	/* They are no part of the ordinary memory. */
-	model_host_use(&f.m, "hostB", &memory, NULL);
+	model_host_allocation(&f.m, "hostB", &memory, NULL);
 	assert_int_equal(memory, 0);
 	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT,
 			"hostB: needs 1024 MiB in huge pages of 2M, 512 of 1536 MiB are free (set more aside there: "
@@ -396,7 +397,7 @@ static void test_cross_pool_volume_clone_runs_on_host_with_access(void **state)
 	assert_int_equal(copy->state, GANTRY__VOLUME_STATE__VOLUME_STATE_DELETING);
 	assert_string_equal(copy->host, "hostA");
 	assert_int_equal(model_task(&f.m, 2)->state, GANTRY__TASK_STATE__TASK_STATE_FAILED);
-	reason_show(model_task(&f.m, 2));
+	reason_fill_text(model_task(&f.m, 2));
 	assert_non_null(strstr(model_task(&f.m, 2)->reason, "while copying volume 'here/web1'"));
 	fixture_end(&f);
 }

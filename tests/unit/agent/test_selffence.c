@@ -68,16 +68,16 @@ static void test_self_fence_timer_pauses_while_clusterd_is_down(void **state)
 
 	selffence_init(&sf, 0);
 	selffence_heartbeat(&sf, true, 1000);
-	selffence_clusterd(&sf, false, 2000);
-	selffence_clusterd(&sf, false, 3000);
+	selffence_set_clusterd_present(&sf, false, 2000);
+	selffence_set_clusterd_present(&sf, false, 3000);
 	assert_false(selffence_tick(&sf, 10 * SELFFENCE_KILL_MS));
 	/* it is back and says "no quorum": what was left of the time before it went is left now */
-	selffence_clusterd(&sf, true, 10 * SELFFENCE_KILL_MS);
+	selffence_set_clusterd_present(&sf, true, 10 * SELFFENCE_KILL_MS);
 	selffence_heartbeat(&sf, false, 10 * SELFFENCE_KILL_MS);
 	assert_false(selffence_tick(&sf, 11 * SELFFENCE_KILL_MS - 1001));
 	assert_true(selffence_tick(&sf, 11 * SELFFENCE_KILL_MS - 1000));
 	/* what is fenced stays so when clusterd goes */
-	selffence_clusterd(&sf, false, 12 * SELFFENCE_KILL_MS);
+	selffence_set_clusterd_present(&sf, false, 12 * SELFFENCE_KILL_MS);
 	assert_true(selffence_tick(&sf, 12 * SELFFENCE_KILL_MS));
 }
 
@@ -86,19 +86,19 @@ static void test_strict_self_fence_timer_runs_while_clusterd_is_down(void **stat
 	struct selffence sf;
 
 	selffence_init(&sf, 0);
-	selffence_clusterd(&sf, false, 0);
-	selffence_be_strict(&sf);
+	selffence_set_clusterd_present(&sf, false, 0);
+	selffence_set_strict(&sf);
 	assert_true(selffence_tick(&sf, SELFFENCE_KILL_MS));
 	selffence_init(&sf, 0);
-	selffence_be_strict(&sf);
-	selffence_clusterd(&sf, false, 0);
-	selffence_clusterd(&sf, true, 500);
+	selffence_set_strict(&sf);
+	selffence_set_clusterd_present(&sf, false, 0);
+	selffence_set_clusterd_present(&sf, true, 500);
 	selffence_heartbeat(&sf, true, 1000);
-	selffence_clusterd(&sf, false, 2000);
+	selffence_set_clusterd_present(&sf, false, 2000);
 	assert_false(selffence_tick(&sf, 1000 + SELFFENCE_KILL_MS - 1));
 	assert_true(selffence_tick(&sf, 1000 + SELFFENCE_KILL_MS));
 	/* a clusterd alone does not lift it, its quorum does */
-	selffence_clusterd(&sf, true, 2 * SELFFENCE_KILL_MS);
+	selffence_set_clusterd_present(&sf, true, 2 * SELFFENCE_KILL_MS);
 	assert_true(selffence_tick(&sf, 2 * SELFFENCE_KILL_MS));
 	selffence_heartbeat(&sf, true, 2 * SELFFENCE_KILL_MS);
 	assert_false(selffence_tick(&sf, 2 * SELFFENCE_KILL_MS));
@@ -112,10 +112,10 @@ static void test_worst_case_self_fence_finishes_before_failover(void **state)
 	uint64_t lost = 100000, heard = lost + DEADLINE_HEARD_MS + SELFFENCE_HEARTBEAT_MS, fed = 0, now;
 
 	selffence_init(&sf, 0);
-	selffence_be_strict(&sf);
+	selffence_set_strict(&sf);
 	for (now = 0; now <= heard; now += 100)
 		selffence_heartbeat(&sf, true, now);
-	selffence_clusterd(&sf, false, now);
+	selffence_set_clusterd_present(&sf, false, now);
 	for (; now < lost + SELFFENCE_OTHERS_WAIT_MS; now += 100)
 		if (!selffence_tick(&sf, now))
 			fed = now;

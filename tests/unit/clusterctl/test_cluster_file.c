@@ -52,13 +52,13 @@ static int read_text(const struct fixture *f, const char *text, struct cluster_p
 }
 
 /* "changed setting balance: rules -> even", a line each. */
-static char *told(const struct cluster_plan *plan)
+static char *planned_changes(const struct cluster_plan *plan)
 {
 	struct buf text = {0};
 
 	for (size_t i = 0; i < plan->n_lines; i++)
-		buf_printf(&text, "%s %s: %s -> %s\n", cluster_plan_word(plan->lines[i].action), plan->lines[i].what,
-			   plan->lines[i].from, plan->lines[i].to);
+		buf_printf(&text, "%s %s: %s -> %s\n", cluster_plan_action_to_string(plan->lines[i].action),
+			   plan->lines[i].what, plan->lines[i].from, plan->lines[i].to);
 	char *ret = str_dup(text.len ? buf_str(&text) : "");
 	buf_free(&text);
 	return ret;
@@ -73,7 +73,7 @@ static void apply(struct fixture *f, const char *text, const char *want)
 
 	if (read_text(f, text, &plan, &err) < 0)
 		fail_msg("%s", err.text);
-	_cleanup_free_ char *got = told(&plan);
+	_cleanup_free_ char *got = planned_changes(&plan);
 	assert_string_equal(got, want);
 	command.body_case = GANTRY__COMMAND__BODY_CLUSTER_APPLY;
 	command.cluster_apply = plan.command;
@@ -81,7 +81,7 @@ static void apply(struct fixture *f, const char *text, const char *want)
 		fail_msg("%s", f->result->text);
 	cluster_plan_free(&plan);
 	assert_int_equal(read_text(f, text, &plan, &err), 0);
-	_cleanup_free_ char *again = told(&plan);
+	_cleanup_free_ char *again = planned_changes(&plan);
 	assert_string_equal(again, "");
 	assert_int_equal(plan.command->n_changes, 0);
 	/* It was exported before, but has nothing to take back. */
@@ -308,7 +308,7 @@ static void test_applying_cluster_export_changes_nothing(void **state)
 static void test_cluster_apply_does_not_revert_concurrent_change(void **state)
 {
 	static const char *const changes[] = {
-		"{'cluster_set': {'settings': [{'key': 'balance_never', 'words': ['db1']}]}}",
+		"{'cluster_set': {'settings': [{'key': 'balance_never', 'names': ['db1']}]}}",
 		"{'objective_set': {'objective': {'who': 'db1', 'rpo_s': 86400, 'rto_s': 900}}}",
 		"{'repository_sync_set': {'name': 'nas', 'into': 'off', 'every_s': 3600}}",
 		"{'repository_sync_set': {'name': 'nas', 'into': 'off'}}",
@@ -414,12 +414,12 @@ static void test_errors_name_line_and_column(void **state)
 /* Asked twice: of a domain that is there, and of one that is not yet. */
 static void test_planning_works_offline_from_saved_state(void **state)
 {
-	Gantry__CtlPlanAsk ask = GANTRY__CTL_PLAN_ASK__INIT;
+	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
 	Gantry__CtlModel saved = GANTRY__CTL_MODEL__INIT;
 	char path[] = "/tmp/cluster-state-XXXXXX", name[] = "db1", new[] = "new",
 	     uuid[] = "00000000-0000-4000-8000-000000000009";
-	Gantry__CtlPlanned *told = NULL;
+	Gantry__CtlPlanned *reported = NULL;
 	struct err err = {0};
 	struct fixture f;
 
@@ -431,28 +431,28 @@ static void test_planning_works_offline_from_saved_state(void **state)
 	assert_int_equal(json_dumpfd(json, fd, 0), 0);
 	close(fd);
 	json_decref(json);
-	ask.question = GANTRY__PLAN_QUESTION__PLAN_QUESTION_START;
-	ask.name = name;
-	if (cluster_state_ask(path, &ask, &told, &err) < 0)
+	request.query = GANTRY__PLAN_QUERY__PLAN_QUERY_START;
+	request.name = name;
+	if (cluster_state_run_planner(path, &request, &reported, &err) < 0)
 		fail_msg("%s", err.text);
-	assert_string_equal(told->host, "hostC");
-	gantry__ctl_planned__free_unpacked(told, NULL);
+	assert_string_equal(reported->host, "hostC");
+	gantry__ctl_planned__free_unpacked(reported, NULL);
 	spec.name = new;
 	spec.uuid = uuid;
 	spec.memory_bytes = 1ull << 30;
 	spec.vcpus = 1;
-	ask.spec = &spec;
-	if (cluster_state_ask(path, &ask, &told, &err) < 0)
+	request.spec = &spec;
+	if (cluster_state_run_planner(path, &request, &reported, &err) < 0)
 		fail_msg("%s", err.text);
-	assert_string_equal(told->host, "hostA");
-	assert_int_equal(told->n_verdicts, 3);
-	gantry__ctl_planned__free_unpacked(told, NULL);
+	assert_string_equal(reported->host, "hostA");
+	assert_int_equal(reported->n_verdicts, 3);
+	gantry__ctl_planned__free_unpacked(reported, NULL);
 	spec.name = name;
-	assert_true(cluster_state_ask(path, &ask, &told, &err) < 0);
+	assert_true(cluster_state_run_planner(path, &request, &reported, &err) < 0);
 	assert_non_null(strstr(err.text, "db1"));
 	assert_int_equal(err.status, GANTRY__STATUS__STATUS_EXISTS);
 	assert_int_equal(truncate(path, 0), 0);
-	assert_true(cluster_state_ask(path, &ask, &told, &err) < 0);
+	assert_true(cluster_state_run_planner(path, &request, &reported, &err) < 0);
 	assert_non_null(strstr(err.text, "not valid JSON"));
 	unlink(path);
 	fixture_end(&f);
@@ -489,7 +489,7 @@ static void test_man_page_has_every_key_and_default(void **state)
 	for (size_t i = 0; cluster_file_key(i); i++)
 		expect_in_page(page, cluster_file_key(i), NULL);
 	for (Gantry__SettingKey key = 1; settings_name(key); key++) {
-		_cleanup_free_ char *unset = settings_text(&nothing, key);
+		_cleanup_free_ char *unset = settings_to_string(&nothing, key);
 		expect_in_page(page, settings_name(key), unset);
 	}
 	for (size_t i = 0; ha_policy_key(i); i++) {

@@ -20,49 +20,49 @@
 #include "lib/spec/domain_finish.h"
 #include "lib/spec/spec.h"
 #include "lib/spec/xlcfg.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 #define ARGS_MAX 8
 
-static char folder[100];
+static char directory[100];
 
 /* Runs a command of up to ARGS_MAX words with its stdout in `path`. 0, or the exit status with the text in *ret_error.
  */
 static int run(const char *path, char **ret_error, ...)
 {
 	struct invocation inv = {0};
-	char *words[ARGS_MAX];
-	int n = 0, saved = dup(STDOUT_FILENO), said = dup(STDERR_FILENO);
+	char *argv[ARGS_MAX];
+	int n = 0, saved = dup(STDOUT_FILENO), saved_stderr = dup(STDERR_FILENO);
 	int out = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0600), null = open("/dev/null", O_WRONLY);
 	va_list args;
 
 	va_start(args, ret_error);
-	for (char *word = va_arg(args, char *); word && n < ARGS_MAX; word = va_arg(args, char *))
-		words[n++] = word;
+	for (char *arg = va_arg(args, char *); arg && n < ARGS_MAX; arg = va_arg(args, char *))
+		argv[n++] = arg;
 	va_end(args);
 	fflush(stdout);
 	dup2(out, STDOUT_FILENO);
 	dup2(null, STDERR_FILENO);
-	int rc = command_parse(n, words, &inv, &inv.err);
+	int rc = command_parse(n, argv, &inv, &inv.err);
 	if (rc == 0)
 		rc = inv.command->run(&inv);
 	fflush(stdout);
 	dup2(saved, STDOUT_FILENO);
-	dup2(said, STDERR_FILENO);
+	dup2(saved_stderr, STDERR_FILENO);
 	close(saved);
-	close(said);
+	close(saved_stderr);
 	close(out);
 	close(null);
 	if (ret_error)
 		*ret_error = str_dup(rc < 0 ? inv.err.text : "");
-	rc = rc < 0 ? err_status(&inv.err, rc) : rc;
+	rc = rc < 0 ? err_exit_status(&inv.err, rc) : rc;
 	invocation_clear(&inv);
 	return rc;
 }
 
-static char *in_folder(const char *name)
+static char *temp_path(const char *name)
 {
-	return str_printf("%s/%s", folder, name);
+	return str_printf("%s/%s", directory, name);
 }
 
 static char *read_file(const char *path)
@@ -80,8 +80,8 @@ static char *read_file(const char *path)
 static bool check_forms(const char *file)
 {
 	static const char *const formats[] = {"xl", "xml", "json"};
-	_cleanup_free_ char *first = in_folder("first.json"), *form = in_folder("form"),
-			    *again = in_folder("again.json");
+	_cleanup_free_ char *first = temp_path("first.json"), *form = temp_path("form"),
+			    *again = temp_path("again.json");
 
 	if (run(first, NULL, "create", "-N", file, NULL) != 0)
 		return false;
@@ -131,7 +131,7 @@ static void write_file(const char *path, const char *text)
 
 static void test_create_dry_run_prints_json_with_overrides(void **state)
 {
-	_cleanup_free_ char *cfg = in_folder("web.cfg"), *out = in_folder("out");
+	_cleanup_free_ char *cfg = temp_path("web.cfg"), *out = temp_path("out");
 
 	write_file(cfg, "name='web'\ntype='hvm'\nmemory=64\nlocaltime=1\n");
 	assert_int_equal(run(out, NULL, "create", "-N", cfg, "memory=128", "name=web2", NULL), 0);
@@ -150,7 +150,7 @@ static void test_create_dry_run_prints_json_with_overrides(void **state)
  */
 static void test_create_accepts_xl_argument_syntax(void **state)
 {
-	_cleanup_free_ char *cfg = in_folder("web.cfg"), *out = in_folder("out"), *here = getcwd(NULL, 0);
+	_cleanup_free_ char *cfg = temp_path("web.cfg"), *out = temp_path("out"), *here = getcwd(NULL, 0);
 	_cleanup_free_ char *want = str_printf("%s/images/a.img", here);
 
 	write_file(cfg, "name='web'\ntype='hvm'\nmemory=64\ndisk=['file:images/a.img,xvda,w','phy:vg/"
@@ -163,7 +163,7 @@ static void test_create_accepts_xl_argument_syntax(void **state)
 	json_t *disks = json_object_get(spec, "disks"), *nics = json_object_get(spec, "nics");
 	assert_string_equal(json_string_value(json_object_get(json_array_get(disks, 0), "path")), want);
 	assert_string_equal(json_string_value(json_object_get(json_array_get(disks, 1), "path")), "/dev/vg/b");
-	/* A new full PC has virtio for its disks and for its cards, unless it asks for another one. */
+	/* A new full PC has virtio for its disks and for its NICs, unless it asks for another one. */
 	assert_string_equal(json_string_value(json_object_get(json_array_get(nics, 0), "model")), "virtio");
 	assert_null(json_object_get(json_array_get(nics, 1), "model"));
 	assert_string_equal(json_string_value(json_object_get(json_array_get(nics, 2), "model")), "e1000");
@@ -174,7 +174,7 @@ static void test_create_accepts_xl_argument_syntax(void **state)
  * leave it that. */
 static void test_existing_domain_keeps_its_nic_model(void **state)
 {
-	_cleanup_free_ char *cfg = in_folder("old.cfg");
+	_cleanup_free_ char *cfg = temp_path("old.cfg");
 	struct invocation inv = {0};
 	Gantry__DomainSpec *old = NULL, *again = NULL, *back = NULL;
 
@@ -182,10 +182,10 @@ static void test_existing_domain_keeps_its_nic_model(void **state)
 	assert_int_equal(domain_file_parse(&inv, cfg, NULL, 0, &old), 0);
 	assert_string_equal(old->nics[0]->model, "");
 	assert_int_equal(domain_file_parse(&inv, cfg, NULL, 0, &again), 0);
-	assert_int_equal(domain_finish(again, old, &inv.err), 0);
+	assert_int_equal(domain_finish_spec(again, old, &inv.err), 0);
 	assert_string_equal(again->nics[0]->model, "e1000e");
 	_cleanup_free_ char *text = xlcfg_write(old);
-	assert_int_equal(xlcfg_read_back("old", text, &back, NULL), 0);
+	assert_int_equal(xlcfg_parse_existing("old", text, &back, NULL), 0);
 	assert_string_equal(back->nics[0]->model, "e1000e");
 	assert_string_equal(spec_nic_model(old, old->nics[0]), "e1000e");
 	gantry__domain_spec__free_unpacked(old, NULL);
@@ -196,7 +196,7 @@ static void test_existing_domain_keeps_its_nic_model(void **state)
 /* What a shell makes of the line is the arguments again. */
 static void test_showcmd_is_one_quoted_line(void **state)
 {
-	_cleanup_free_ char *cfg = in_folder("odd.cfg"), *out = in_folder("out");
+	_cleanup_free_ char *cfg = temp_path("odd.cfg"), *out = temp_path("out");
 
 	write_file(cfg, "name='odd'\nkernel=\"/srv/it's a kernel\"\nmemory=64\nextra='a=\"$HOME\" "
 			"`x`'\nvfb=['']\ngantry_accel='tcg'\n"
@@ -215,9 +215,9 @@ static void test_showcmd_is_one_quoted_line(void **state)
 
 static void test_invalid_create_arguments_are_rejected(void **state)
 {
-	_cleanup_free_ char *xml = in_folder("x.xml"), *json = in_folder("x.json"), *out = in_folder("out");
+	_cleanup_free_ char *xml = temp_path("x.xml"), *json = temp_path("x.json"), *out = temp_path("out");
 	const struct {
-		const char *words[4], *want;
+		const char *argv[4], *want;
 		int status;
 	} rows[] = {
 		{{"create", xml, "memory=5"},
@@ -237,7 +237,7 @@ static void test_invalid_create_arguments_are_rejected(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_free_ char *error = NULL;
 		assert_int_equal(
-			run(out, &error, rows[i].words[0], rows[i].words[1], rows[i].words[2], rows[i].words[3], NULL),
+			run(out, &error, rows[i].argv[0], rows[i].argv[1], rows[i].argv[2], rows[i].argv[3], NULL),
 			rows[i].status);
 		if (!strstr(error, rows[i].want))
 			assert_string_equal(error, rows[i].want);
@@ -255,8 +255,8 @@ int main(void)
 		cmocka_unit_test(test_invalid_create_arguments_are_rejected),
 	};
 
-	temp_folder_make(folder, sizeof(folder));
+	temp_dir_make(directory, sizeof(directory));
 	int failed = cmocka_run_group_tests(tests, NULL, NULL);
-	temp_folder_remove(folder);
+	temp_dir_remove(directory);
 	return failed;
 }

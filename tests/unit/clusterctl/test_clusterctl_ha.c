@@ -38,7 +38,7 @@ static char *change(Gantry__HaPolicy *p, bool *ret_changed, char *const *options
 	invocation_clear(&inv);
 	if (rc < 0)
 		assert_int_equal(err.status, GANTRY__STATUS__STATUS_USAGE);
-	return rc < 0 ? str_printf("error: %s", err.text) : ha_policy_text(p);
+	return rc < 0 ? str_printf("error: %s", err.text) : ha_policy_to_string(p);
 }
 
 #define DEFAULTS "priority 100, order 0, ready by running, 3 restarts on one host, stopped on a host without quorum"
@@ -288,21 +288,21 @@ static void test_failover_plan_summary_counts_outcomes(void **state)
 	add_move(plan, "web1", "hostB", "most memory free");
 	add_move(plan, "db1", "", "hostB: 512 MiB short");
 	add_move(plan, "lab1", "", "");
-	struct plan_sum sum = plan_count(w->m, plan);
+	struct plan_sum sum = plan_count_outcomes(w->m, plan);
 	assert_int_equal(sum.starts, 1);
-	assert_int_equal(sum.no_room, 1);
+	assert_int_equal(sum.no_capacity, 1);
 	assert_int_equal(sum.down, 1);
-	assert_true(plan_goes_on(w->m, plan, one, 1));
+	assert_true(plan_can_start_domains(w->m, plan, one, 1));
 	plan->quorate = false;
-	assert_false(plan_goes_on(w->m, plan, two, 2));
+	assert_false(plan_can_start_domains(w->m, plan, two, 2));
 	/* Half of four go on once the others are confirmed dead. */
 	add_host(w, 3, "hostD")->node_id = 4;
 	w->m->model->voters[3] = 4;
-	assert_true(plan_goes_on(w->m, plan, two, 2));
+	assert_true(plan_can_start_domains(w->m, plan, two, 2));
 	w->m->model->hosts[2]->state = GANTRY__HOST_STATE__HOST_STATE_DEAD;
-	assert_false(plan_goes_on(w->m, plan, two, 2));
-	json_t *json = plan_json(w->m, plan, two, 2);
-	assert_int_equal(json_integer_value(json_object_get(json, "no_room")), 1);
+	assert_false(plan_can_start_domains(w->m, plan, two, 2));
+	json_t *json = plan_to_json(w->m, plan, two, 2);
+	assert_int_equal(json_integer_value(json_object_get(json, "no_capacity")), 1);
 	assert_string_equal(json_string_value(json_array_get(json_object_get(json, "failed"), 0)), "hostA");
 	assert_true(json_is_false(json_object_get(json, "goes_on")));
 	json_decref(json);
@@ -401,21 +401,22 @@ static void test_online_host_missing_from_membership_is_shown_as_awaited(void **
 	struct world *w = *state;
 	Gantry__Host **h = w->m->model->hosts;
 
-	assert_string_equal(host_view_word(w->m, h[2]), "online");
+	assert_string_equal(host_view_state_name(w->m, h[2]), "online");
 	pb_u32_append(&w->m->members, &w->m->n_members, 1);
 	pb_u32_append(&w->m->members, &w->m->n_members, 2);
-	assert_string_equal(host_view_word(w->m, h[0]), "online");
-	assert_string_equal(host_view_word(w->m, h[2]), "awaited");
+	assert_string_equal(host_view_state_name(w->m, h[0]), "online");
+	assert_string_equal(host_view_state_name(w->m, h[2]), "awaited");
 	h[2]->agent_connected = false;
 	expect(w, "error host-awaited host hostC: it is not reachable: it is off, disconnected, still booting, or its "
 		  "clusterd does not work\n");
 	h[2]->state = GANTRY__HOST_STATE__HOST_STATE_DEAD;
-	assert_string_equal(host_view_word(w->m, h[2]), "dead");
+	assert_string_equal(host_view_state_name(w->m, h[2]), "dead");
 }
 
 static void assert_seen(struct world *w, const Gantry__Host *h, const char *state, const char *why)
 {
-	_cleanup_free_ char *seen = host_view_state(w->m, h), *reason = host_view_why(w->m, h);
+	_cleanup_free_ char *seen = host_view_state_with_progress(w->m, h),
+			    *reason = host_view_detailed_reason(w->m, h);
 
 	assert_string_equal(seen, state);
 	assert_string_equal(reason, why);
@@ -480,12 +481,12 @@ static void test_verify_reports_hosts_that_cannot_be_fenced(void **state)
 static void test_verify_includes_host_self_check_findings(void **state)
 {
 	struct world *w = *state;
-	Gantry__HostTrouble *trouble = PB_NEW(Gantry__HostTrouble, gantry__host_trouble__init);
+	Gantry__HostProblem *problem = PB_NEW(Gantry__HostProblem, gantry__host_problem__init);
 
-	pb_set_string(&trouble->kind, "quorum-device");
-	pb_set_string(&trouble->text, "it does not have the quorum device's vote");
-	pb_set_string(&trouble->remedy, "see corosync-qnetd");
-	PB_APPEND(w->m->soft[1], troubles, trouble);
+	pb_set_string(&problem->kind, "quorum-device");
+	pb_set_string(&problem->text, "it does not have the quorum device's vote");
+	pb_set_string(&problem->remedy, "see corosync-qnetd");
+	PB_APPEND(w->m->soft[1], problems, problem);
 	expect(w, "warning quorum-device host hostB: it does not have the quorum device's vote\n");
 }
 
@@ -643,8 +644,8 @@ static void test_verify_reports_domains_without_failover_host(void **state)
 	struct world *w = *state;
 
 	add_domain(w, "db1", true);
-	add_move(w->plans[0], "db1", "", "hostB: the domain wants KVM, which does not work there")->fate =
-		GANTRY__PLAN_FATE__PLAN_FATE_BOUND;
+	add_move(w->plans[0], "db1", "", "hostB: the domain wants KVM, which does not work there")->outcome =
+		GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND;
 	expect(w, "warning no-other-host domain db1: if hostA fails, no other host can run it: hostB: the domain wants "
 		  "KVM, which does not work there\n");
 	w->m->model->pools[0]->shared = false;
@@ -680,7 +681,8 @@ static void test_verify_warns_if_next_host_failure_is_not_tolerated(void **state
 	w->plans[1]->quorate = w->plans[2]->quorate = false;
 	pb_set_string(&w->plans[1]->quorum_text, "1 of 2 voters are left");
 	pb_set_string(&w->plans[2]->quorum_text, "1 of 2 voters are left");
-	expect(w, "warning no-room host hostA: if it fails, 1 HA domain cannot restart for lack of room: db1 (hostB: "
+	expect(w, "warning no-capacity host hostA: if it fails, 1 HA domain cannot restart for lack of capacity: db1 "
+		  "(hostB: "
 		  "512 MiB short)\nwarning quorum-margin cluster demo: the quorum has no margin: if one of these hosts "
 		  "fails (hostB, hostC), 1 of 2 voters are left\n");
 }

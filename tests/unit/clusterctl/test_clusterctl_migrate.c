@@ -172,7 +172,7 @@ static void test_migration_progress_json_has_stable_keys(void **state)
 	task.destination = (char *)"hostB";
 	task.stage = GANTRY__MIGRATION_STAGE__STAGE_PRE_MIGRATION;
 	now.task = &task;
-	json_t *json = task_json(&now);
+	json_t *json = task_to_json(&now);
 	char *text = json_dumps(json, JSON_COMPACT);
 	assert_string_equal(text,
 			    "{\"task\":7,\"kind\":\"migrate\",\"domain\":\"web1\",\"source\":\"hostA\",\"destination\":"
@@ -186,7 +186,7 @@ static void test_migration_progress_json_has_stable_keys(void **state)
 	task.figures = &f;
 	f.downtime_ms = 23;
 	now.ended = true;
-	json = task_json(&now);
+	json = task_to_json(&now);
 	assert_string_equal(json_string_value(json_object_get(json, "state")), "done");
 	assert_int_equal(json_integer_value(json_object_get(json_object_get(json, "figures"), "downtime_ms")), 23);
 	json_decref(json);

@@ -44,7 +44,7 @@ static void test_output_wraps_at_whitespace(void **state)
 		buf_free(&out);
 	}
 	struct buf out = {0};
-	text_join(&out, "a b\nc\n\n  example\nkey  value\nd\ne");
+	text_unwrap(&out, "a b\nc\n\n  example\nkey  value\nd\ne");
 	assert_string_equal(buf_str(&out), "a b c\n\n  example\nkey  value\nd e");
 	buf_free(&out);
 }
@@ -55,14 +55,14 @@ static void test_columns_that_do_not_fit_are_printed_below_row(void **state)
 	struct output_table *t = output_table_new(OUTPUT_TABLE, columns, ARRAY_SIZE(columns));
 	struct buf wide = {0}, narrow = {0};
 
-	output_table_row(t, (char *const[]){str_dup("web1"), str_dup("1"), str_dup("no host has room for it now")},
+	output_table_row(t, (char *const[]){str_dup("web1"), str_dup("1"), str_dup("no host has capacity for it now")},
 			 json_null());
 	output_table_row(t, (char *const[]){str_dup("mail"), str_dup("12"), str_dup("")}, json_null());
-	output_table_text(t, 0, &wide);
-	assert_string_equal(buf_str(&wide), "Name ID Reason\nweb1  1 no host has room for it now\nmail 12 \n");
-	output_table_text(t, 30, &narrow);
+	output_table_to_string(t, 0, &wide);
+	assert_string_equal(buf_str(&wide), "Name ID Reason\nweb1  1 no host has capacity for it now\nmail 12 \n");
+	output_table_to_string(t, 30, &narrow);
 	assert_string_equal(buf_str(&narrow),
-			    "Name ID\nweb1  1\n    Reason:  no host has room\n             for it now\nmail 12\n");
+			    "Name ID\nweb1  1\n    Reason:  no host has capacity\n             for it now\nmail 12\n");
 	output_table_free(t);
 	buf_free(&wide);
 	buf_free(&narrow);
@@ -89,11 +89,11 @@ static void test_events_are_filtered_by_object_name(void **state)
 		e.subject = (char *)rows[i].subject;
 		e.text = (char *)rows[i].text;
 		e.time_ms = 1000;
-		assert_int_equal(event_filter_wants(&filter, &e), rows[i].wanted);
+		assert_int_equal(event_filter_matches(&filter, &e), rows[i].wanted);
 		filter.n_names = 0;
-		assert_true(event_filter_wants(&filter, &e));
+		assert_true(event_filter_matches(&filter, &e));
 		filter.since_ms = 1001;
-		assert_false(event_filter_wants(&filter, &e));
+		assert_false(event_filter_matches(&filter, &e));
 	}
 }
 
@@ -212,9 +212,9 @@ static void test_saved_domain_is_listed_as_saved(void **state)
 	model.images = images;
 	model.n_domains = 1;
 	m.model = &model;
-	assert_string_equal(view_state_word(&m, &d), "stopped");
+	assert_string_equal(view_domain_state_name(&m, &d), "stopped");
 	model.n_images = 1;
-	assert_string_equal(view_state_word(&m, &d), "saved");
+	assert_string_equal(view_domain_state_name(&m, &d), "saved");
 	json_t *json = view_domain_json(&m, &d, false);
 	assert_string_equal(json_string_value(json_object_get(json, "state")), "saved");
 	json_decref(json);
@@ -224,9 +224,9 @@ static void test_saved_domain_is_listed_as_saved(void **state)
 	_cleanup_free_ char *why = cmd_why_not_running(&m, &d);
 	assert_string_equal(why, "its host hostB was shutting down; it continues when the host returns");
 	d.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING;
-	d.reason = (char *)"no host has room";
+	d.reason = (char *)"no host has capacity";
 	_cleanup_free_ char *waits = cmd_why_not_running(&m, &d);
-	assert_string_equal(waits, "no host has room");
+	assert_string_equal(waits, "no host has capacity");
 	d.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_PAUSED;
 	d.reason = (char *)"pool 'vms' is full";
 	d.goal = GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_PAUSED;
@@ -253,9 +253,9 @@ static void test_failed_start_reports_retry_on_another_host(void **state)
 	_cleanup_free_ char *failed = task_waiting_line(&now);
 	assert_string_equal(failed, "web1 could not be started on hostA: no such file; trying another host");
 	d.start_failures = 0;
-	d.reason = (char *)"no host has room";
+	d.reason = (char *)"no host has capacity";
 	_cleanup_free_ char *waits = task_waiting_line(&now);
-	assert_string_equal(waits, "web1: no host has room");
+	assert_string_equal(waits, "web1: no host has capacity");
 	d.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_RUNNING;
 	_cleanup_free_ char *runs = task_waiting_line(&now);
 	assert_string_equal(runs, "");
@@ -273,7 +273,7 @@ static void test_next_free_disk_name_is_chosen(void **state)
 			pb_set_string(&disk->vdev, rows[i][k]);
 			PB_APPEND(spec, disks, disk);
 		}
-		_cleanup_free_ char *vdev = cmd_free_vdev(spec);
+		_cleanup_free_ char *vdev = cmd_find_unused_vdev(spec);
 		assert_string_equal(vdev, want[i]);
 		gantry__domain_spec__free_unpacked(spec, NULL);
 	}

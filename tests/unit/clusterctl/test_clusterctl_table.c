@@ -22,7 +22,7 @@
 static void test_command_prefixes_resolve_or_report_ambiguity(void **state)
 {
 	static const struct {
-		const char *words[2];
+		const char *argv[2];
 		const char *want; /* the command's name, or the error */
 	} rows[] = {
 		{{"list"}, "list"},
@@ -62,7 +62,7 @@ static void test_command_prefixes_resolve_or_report_ambiguity(void **state)
 		const struct command *command = NULL;
 		struct err err = {0};
 		size_t used = 0;
-		int rc = command_find(rows[i].words, rows[i].words[1] ? 2 : 1, &command, &used, &err);
+		int rc = command_find(rows[i].argv, rows[i].argv[1] ? 2 : 1, &command, &used, &err);
 		_cleanup_free_ char *got = rc < 0 ? str_printf("error: %s", err.text) : str_dup(command->name);
 		assert_string_equal(got, rows[i].want);
 		assert_int_equal(used, rc < 0 ? 0 : strchr(command->name, ' ') ? 2 : 1);
@@ -74,8 +74,8 @@ static bool has_verb(const char *noun, const char *verb)
 {
 	_cleanup_free_ char *name = str_printf("%s %s", noun, verb);
 
-	for (size_t i = 0; command_at(i); i++)
-		if (strcmp(command_at(i)->name, name) == 0)
+	for (size_t i = 0; command_by_index(i); i++)
+		if (strcmp(command_by_index(i)->name, name) == 0)
 			return true;
 	return false;
 }
@@ -86,8 +86,8 @@ static void test_all_nouns_use_the_same_verbs(void **state)
 					       "del",	   "destroy", "unset",	"ls",	  "get",    "info",
 					       "describe", "edit",    "change", "update", "modify"};
 
-	for (size_t i = 0; command_at(i); i++) {
-		const struct command *c = command_at(i);
+	for (size_t i = 0; command_by_index(i); i++) {
+		const struct command *c = command_by_index(i);
 		_cleanup_free_ char *noun = str_printf("%.*s", (int)strcspn(c->name, " "), c->name);
 		const char *verb = strchr(c->name, ' ') ? strchr(c->name, ' ') + 1 : "";
 		/* The cluster and a domain's HA policy always exist. */
@@ -168,8 +168,8 @@ static void test_xl_commands_work_or_suggest_replacement(void **state)
 		struct invocation inv = {0};
 		struct err err = {0};
 		int argc = 0;
-		for (char *word; (word = strsep(&rest, " "));)
-			argv[argc++] = word;
+		for (char *arg; (arg = strsep(&rest, " "));)
+			argv[argc++] = arg;
 		int rc = command_parse(argc, argv, &inv, &err);
 		_cleanup_free_ char *got = rc < 0 ? str_printf("error: %s", err.text) : str_dup(inv.command->name);
 		/* Of long errors the beginning is enough. */
@@ -183,8 +183,8 @@ static void test_xl_commands_work_or_suggest_replacement(void **state)
 /* No name is a prefix trap, no group is torn apart, and no letter or option has two meanings. */
 static void test_command_table_has_no_ambiguous_names_or_options(void **state)
 {
-	for (size_t i = 0; command_at(i); i++) {
-		const struct command *c = command_at(i), *found = NULL;
+	for (size_t i = 0; command_by_index(i); i++) {
+		const struct command *c = command_by_index(i), *found = NULL;
 		char first[32] = "", *second;
 		size_t used;
 
@@ -192,8 +192,8 @@ static void test_command_table_has_no_ambiguous_names_or_options(void **state)
 		second = strchr(first, ' ');
 		if (second)
 			*second++ = '\0';
-		const char *const words[] = {first, second};
-		assert_int_equal(command_find(words, second ? 2 : 1, &found, &used, NULL), 0);
+		const char *const argv[] = {first, second};
+		assert_int_equal(command_find(argv, second ? 2 : 1, &found, &used, NULL), 0);
 		assert_ptr_equal(found, c);
 		assert_non_null(c->run);
 		assert_true(c->min_args <= c->max_args);
@@ -353,8 +353,8 @@ static void test_misspelled_name_gets_suggestion(void **state)
 		char *argv[8], *rest = line;
 		struct invocation inv = {0};
 		int argc = 0;
-		for (char *word; (word = strsep(&rest, " "));)
-			argv[argc++] = word;
+		for (char *arg; (arg = strsep(&rest, " "));)
+			argv[argc++] = arg;
 		assert_int_equal(command_parse(argc, argv, &inv, NULL), 0);
 		_cleanup_free_ char *hint = name_hint(&inv, m);
 		assert_string_equal(hint ? hint : "", rows[i][1]);
@@ -370,14 +370,14 @@ static void test_bash_completion_covers_all_commands_and_options(void **state)
 	FILE *bash = popen("bash -n", "w");
 
 	completion_bash(&text);
-	for (size_t i = 0; command_at(i); i++) {
-		_cleanup_free_ char *label = str_printf("\t\"%s\")\n\t\toptions=\"", command_at(i)->name);
+	for (size_t i = 0; command_by_index(i); i++) {
+		_cleanup_free_ char *label = str_printf("\t\"%s\")\n\t\toptions=\"", command_by_index(i)->name);
 		const char *at = strstr(buf_str(&text), label);
 		assert_non_null(at);
 		_cleanup_free_ char *line =
 			str_printf("%.*s", (int)strcspn(at + strlen(label), "\n"), at + strlen(label));
-		for (size_t j = 0; j < COMMAND_OPTIONS_MAX && command_at(i)->options[j].name; j++)
-			assert_non_null(strstr(line, command_at(i)->options[j].name));
+		for (size_t j = 0; j < COMMAND_OPTIONS_MAX && command_by_index(i)->options[j].name; j++)
+			assert_non_null(strstr(line, command_by_index(i)->options[j].name));
 	}
 	assert_non_null(bash);
 	assert_int_equal(fwrite(text.data, 1, text.len, bash), text.len);
@@ -410,13 +410,13 @@ static void test_help_lists_all_commands_and_options(void **state)
 	struct buf all = {0};
 
 	command_help_all(&all);
-	for (size_t i = 0; command_at(i); i++) {
+	for (size_t i = 0; command_by_index(i); i++) {
 		struct buf one = {0};
-		assert_non_null(strstr(buf_str(&all), command_at(i)->summary));
-		command_help_one(command_at(i), &one);
-		assert_non_null(strstr(buf_str(&one), command_at(i)->arguments));
-		for (size_t j = 0; j < COMMAND_OPTIONS_MAX && command_at(i)->options[j].name; j++)
-			assert_non_null(strstr(buf_str(&one), command_at(i)->options[j].help));
+		assert_non_null(strstr(buf_str(&all), command_by_index(i)->summary));
+		command_help_one(command_by_index(i), &one);
+		assert_non_null(strstr(buf_str(&one), command_by_index(i)->arguments));
+		for (size_t j = 0; j < COMMAND_OPTIONS_MAX && command_by_index(i)->options[j].name; j++)
+			assert_non_null(strstr(buf_str(&one), command_by_index(i)->options[j].help));
 		buf_free(&one);
 	}
 	buf_free(&all);
@@ -431,12 +431,12 @@ static void test_man_page_lists_all_commands_and_options(void **state)
 	assert_non_null(f);
 	text[fread(text, 1, sizeof(text) - 1, f)] = '\0';
 	fclose(f);
-	for (size_t i = 0; command_at(i); i++) {
-		_cleanup_free_ char *name = str_printf("*%s*", command_at(i)->name);
+	for (size_t i = 0; command_by_index(i); i++) {
+		_cleanup_free_ char *name = str_printf("*%s*", command_by_index(i)->name);
 		if (!strstr(text, name))
 			fail_msg("%s is not in the man page", name);
-		for (size_t j = 0; j < COMMAND_OPTIONS_MAX && command_at(i)->options[j].name; j++) {
-			_cleanup_free_ char *option = str_printf("*--%s*", command_at(i)->options[j].name);
+		for (size_t j = 0; j < COMMAND_OPTIONS_MAX && command_by_index(i)->options[j].name; j++) {
+			_cleanup_free_ char *option = str_printf("*--%s*", command_by_index(i)->options[j].name);
 			if (!strstr(text, option))
 				fail_msg("%s of %s is not in the man page", option, name);
 		}

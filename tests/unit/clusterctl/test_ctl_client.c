@@ -27,12 +27,12 @@
 /* What the fake does with each request in turn. */
 enum act {
 	HANG_UP,
-	ANSWER,
+	REPLY,
 	APPLIED_REFUSAL,
 	OVERTAKEN,
 	RETRY_ERROR,
 	SILENCE,
-	SLOW_ANSWER,
+	SLOW_REPLY,
 	TASK_RUNS,
 	TASK_DONE,
 	TASK_FAILED,
@@ -223,7 +223,7 @@ static bool act_on(struct fake *f, const Gantry__CtlMessage *m)
 		f->after_id = m->watch_events->after_id;
 	enum act act = *f->script == END ? END : *f->script++;
 	switch (act) {
-	case ANSWER:
+	case REPLY:
 		send_result(f, m->id, GANTRY__STATUS__STATUS_OK, "", false);
 		return true;
 	case APPLIED_REFUSAL:
@@ -235,7 +235,7 @@ static bool act_on(struct fake *f, const Gantry__CtlMessage *m)
 	case RETRY_ERROR:
 		send_error(f, m->id, GANTRY__STATUS__STATUS_RETRY, "syncing");
 		return true;
-	case SLOW_ANSWER:
+	case SLOW_REPLY:
 		usleep(200000);
 		send_result(f, m->id, GANTRY__STATUS__STATUS_OK, "", false);
 		return true;
@@ -330,7 +330,7 @@ static int propose(const struct fake *f, uint32_t timeout_ms, struct err *err)
 
 static void test_request_is_retried_with_same_id_after_lost_reply(void **state)
 {
-	static const enum act lost[] = {HANG_UP, HANG_UP, ANSWER, END};
+	static const enum act lost[] = {HANG_UP, HANG_UP, REPLY, END};
 	struct err err = {0};
 	struct fake f;
 
@@ -348,7 +348,7 @@ static void test_request_is_retried_with_same_id_after_lost_reply(void **state)
 
 static void test_transient_error_is_retried(void **state)
 {
-	static const enum act script[] = {RETRY_ERROR, RETRY_ERROR, ANSWER, END};
+	static const enum act script[] = {RETRY_ERROR, RETRY_ERROR, REPLY, END};
 	struct err err = {0};
 	struct fake f;
 
@@ -362,7 +362,7 @@ static void test_transient_error_is_retried(void **state)
 /* The model has decided: asking again would give the same answer for ever. */
 static void test_rejected_command_is_not_retried(void **state)
 {
-	static const enum act script[] = {APPLIED_REFUSAL, ANSWER, END};
+	static const enum act script[] = {APPLIED_REFUSAL, REPLY, END};
 	struct err err = {0};
 	struct fake f;
 
@@ -384,7 +384,7 @@ static int attempt(struct invocation *inv)
 /* Another command each time, made of what there is then; any other refusal is the end. */
 static void test_settings_update_is_rebased_after_conflict(void **state)
 {
-	static const enum act twice[] = {OVERTAKEN, OVERTAKEN, ANSWER, END},
+	static const enum act twice[] = {OVERTAKEN, OVERTAKEN, REPLY, END},
 			      refused[] = {OVERTAKEN, APPLIED_REFUSAL, END};
 
 	for (int i = 0; i < 2; i++) {
@@ -432,7 +432,7 @@ static void test_unresponsive_clusterd_causes_timeout(void **state)
 /* 'pool create' reads the model before it logs in to a SAN. */
 static void test_storage_request_extends_timeout_on_open_connection(void **state)
 {
-	static const enum act script[] = {SLOW_ANSWER, END};
+	static const enum act script[] = {SLOW_REPLY, END};
 	Gantry__CmdDomainUndefine body = GANTRY__CMD_DOMAIN_UNDEFINE__INIT;
 	struct invocation inv = {0};
 	struct ctl_client *c;
@@ -473,7 +473,7 @@ static void *listen_soon(void *data)
 /* A socket without a listener: what a killed clusterd leaves. */
 static void test_restarting_daemon_is_waited_for(void **state)
 {
-	static const enum act script[] = {ANSWER, END};
+	static const enum act script[] = {REPLY, END};
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	struct err err = {0};
 	struct fake f = {.script = script};
@@ -618,9 +618,9 @@ static void test_fence_test_command_reports_each_step(void **state)
 
 static void test_fence_command_waits_until_host_is_confirmed_off(void **state)
 {
-	static const enum act dead[] = {MODEL, ANSWER, EVENTS_OTHER, HANG_UP, EVENTS_DEAD, END},
-			      gone[] = {MODEL, ANSWER, EVENTS_GONE, END}, back[] = {MODEL, ANSWER, EVENTS_BACK, END},
-			      never[] = {MODEL, ANSWER, EVENTS_OTHER, END}, own[] = {MODEL, END},
+	static const enum act dead[] = {MODEL, REPLY, EVENTS_OTHER, HANG_UP, EVENTS_DEAD, END},
+			      gone[] = {MODEL, REPLY, EVENTS_GONE, END}, back[] = {MODEL, REPLY, EVENTS_BACK, END},
+			      never[] = {MODEL, REPLY, EVENTS_OTHER, END}, own[] = {MODEL, END},
 			      unknown[] = {MODEL, END};
 	struct fake f = {.path = "no-such.sock"};
 	struct err err = {0};

@@ -91,10 +91,10 @@ static void test_vsphere_windows_vm_is_parsed(void **state)
 	assert_int_equal(m.n_snapshots, 2);
 
 	assert_string_equal(spec->nics[0]->model, "e1000e");
-	assert_string_equal(m.cards[0].address, "192.0.2.40,192.0.2.1,24,192.0.2.10,192.0.2.11");
+	assert_string_equal(m.nics[0].address, "192.0.2.40,192.0.2.1,24,192.0.2.10,192.0.2.11");
 	assert_string_equal(spec->nics[1]->mac, "00:50:56:93:b2:07");
 	assert_string_equal(spec->nics[1]->bridge, "dvportgroup-1014");
-	assert_true(m.cards[0].slot == 192 && m.cards[1].slot == 161 && !m.cards[1].address);
+	assert_true(m.nics[0].slot == 192 && m.nics[1].slot == 161 && !m.nics[1].address);
 
 	static const char *const notes[] = {"adapter 2: it is disconnected", "Serial port 1", "UEFI", "BitLocker"};
 	assert_int_equal(m.notes.n, ARRAY_SIZE(notes));
@@ -113,7 +113,7 @@ static void test_real_vsphere_vm_description_is_parsed(void **state)
 	assert_true(m.spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS && m.spec->secure_boot && m.spec->vcpus == 2);
 	assert_true(m.n_disks == 1 && m.disks[0].size_bytes == 20ull << 30 && !m.disks[0].obstacle);
 	assert_string_equal(m.disks[0].layers[0], "[datastore1] Proof Server/Proof Server.vmdk");
-	assert_true(m.spec->n_nics == 1 && m.cards[0].slot == 192 && m.notes.n == 1);
+	assert_true(m.spec->n_nics == 1 && m.nics[0].slot == 192 && m.notes.n == 1);
 	assert_string_equal(m.spec->nics[0]->bridge, "VM Network");
 	vsphere_machine_clear(&m);
 	buf_free(&text);
@@ -138,7 +138,7 @@ static void test_rdm_shared_and_encrypted_disks_are_not_importable(void **state)
 static void test_invalid_vsphere_responses_are_rejected(void **state)
 {
 	static const struct {
-		const char *from, *to, *says;
+		const char *from, *to, *expected;
 		int rc;
 	} cases[] = {
 		{"poweredOn", "", "inaccessible", -EINVAL},
@@ -154,7 +154,7 @@ static void test_invalid_vsphere_responses_are_rejected(void **state)
 
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		assert_int_equal(read_machine("vsphere/debian.xml", cases[i].from, cases[i].to, &m, &err), cases[i].rc);
-		assert_non_null(strstr(err.text, cases[i].says));
+		assert_non_null(strstr(err.text, cases[i].expected));
 		vsphere_machine_clear(&m);
 	}
 	assert_int_equal(read_machine("vsphere/licence.xml", "Current", "a&#10;&#155;", &m, &err), -EREMOTEIO);

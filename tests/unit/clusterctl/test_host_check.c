@@ -43,7 +43,7 @@ static struct host_setup setup(const char *bridge, const char *uplink, const cha
 
 static void test_join_precheck_reports_local_host_problems(void **state)
 {
-	const struct host_setup plain = setup("gbr0", "", "auto"), card = setup("gbr0", "eth1", "auto"),
+	const struct host_setup plain = setup("gbr0", "", "auto"), nic = setup("gbr0", "eth1", "auto"),
 				tcg = setup("gbr0", "", "tcg"), kvm = setup("gbr0", "", "kvm");
 	const struct {
 		struct host_facts facts;
@@ -63,13 +63,13 @@ static void test_join_precheck_reports_local_host_problems(void **state)
 		{{.setup = &kvm, .kvm_missing = true}, "ERROR kvm-missing", NULL},
 		{{.setup = &tcg, .kvm_missing = true}, "", NULL},
 		{{.setup = &plain, .bridge_alone = true}, "warning bridge-alone", "make-bridge br0"},
-		{{.setup = &plain, .bridge_alone = true, .free_card = "eno2"}, "warning bridge-alone", "--uplink eno2"},
-		{{.setup = &plain, .bridge_alone = true, .free_card = "eno2", .other_bridge = "vmbr0"},
+		{{.setup = &plain, .bridge_alone = true, .free_nic = "eno2"}, "warning bridge-alone", "--uplink eno2"},
+		{{.setup = &plain, .bridge_alone = true, .free_nic = "eno2", .other_bridge = "vmbr0"},
 		 "warning bridge-alone",
 		 "--bridge vmbr0"},
-		{{.setup = &card, .bridge_alone = true}, "", NULL},
-		{{.setup = &card, .uplink_missing = true}, "ERROR uplink-missing", "eth1"},
-		{{.setup = &card, .uplink_has_address = true}, "ERROR uplink-used", "lost in a bridge"},
+		{{.setup = &nic, .bridge_alone = true}, "", NULL},
+		{{.setup = &nic, .uplink_missing = true}, "ERROR uplink-missing", "eth1"},
+		{{.setup = &nic, .uplink_has_address = true}, "ERROR uplink-used", "lost in a bridge"},
 		{{.setup = &plain, .left_setup = true}, "ERROR leftover", "--force"},
 		{{.setup = &plain, .left_log = true}, "ERROR leftover", "clusterd.db"},
 		{{.setup = &plain, .left_corosync = true}, "ERROR leftover", "corosync.conf"},
@@ -103,46 +103,46 @@ static void test_join_precheck_reports_peer_problems(void **state)
 		.ip = "10.0.0.1", .mtu = 1500, .here = all, __VA_ARGS__                                                \
 	}
 	const struct {
-		struct host_peer answer;
+		struct host_peer reply;
 		const char *kinds, *part;
 	} rows[] = {
-		{PEER(.said = &good), "", NULL},
-		{PEER(.said = &refusing), "ERROR refused", "in the cluster already"},
-		{PEER(.said = &old), "warning release-differs", "0.0.9"},
-		{PEER(.said = &deaf), "ERROR port-closed", "host hostA: hostB cannot reach its ports UDP 5405"},
-		{PEER(.said = &shut), "ERROR port-closed", "host hostB: hostA cannot reach its ports TCP 8002"},
-		{PEER(.said = &shut), "ERROR port-closed",
+		{PEER(.report = &good), "", NULL},
+		{PEER(.report = &refusing), "ERROR refused", "in the cluster already"},
+		{PEER(.report = &old), "warning release-differs", "0.0.9"},
+		{PEER(.report = &deaf), "ERROR port-closed", "host hostA: hostB cannot reach its ports UDP 5405"},
+		{PEER(.report = &shut), "ERROR port-closed", "host hostB: hostA cannot reach its ports TCP 8002"},
+		{PEER(.report = &shut), "ERROR port-closed",
 		 "on hostB: nft insert rule inet filter input ip saddr 10.0.0.1"},
-		{PEER(.said = &narrow), "ERROR mtu-path", "1500"},
-		{PEER(.said = &jumbo), "warning mtu-differs", "9000"},
-		{PEER(.said = &good, .clock_ahead_ms = 900), "", NULL},
-		{PEER(.said = &good, .clock_ahead_ms = -2500), "warning clock-differs", "2.5 s behind"},
-		{PEER(.said = &good, .clock_ahead_ms = 86400000), "ERROR clock-differs", "ahead"},
+		{PEER(.report = &narrow), "ERROR mtu-path", "1500"},
+		{PEER(.report = &jumbo), "warning mtu-differs", "9000"},
+		{PEER(.report = &good, .clock_ahead_ms = 900), "", NULL},
+		{PEER(.report = &good, .clock_ahead_ms = -2500), "warning clock-differs", "2.5 s behind"},
+		{PEER(.report = &good, .clock_ahead_ms = 86400000), "ERROR clock-differs", "ahead"},
 		{PEER(.error = "timed out"), "ERROR peer-silent", "ip saddr 10.0.0.2"},
 		{PEER(.error = "no free port", .unable = true), "warning peer-unable", "journalctl"},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		const struct host_facts facts = {.setup = &plain, .peer = "10.0.0.1", .answer = &rows[i].answer};
+		const struct host_facts facts = {.setup = &plain, .peer = "10.0.0.1", .reply = &rows[i].reply};
 		expect(&facts, rows[i].kinds, rows[i].part);
 	}
 	/* A worker needs no port of corosync. */
 	struct host_setup worker = plain;
 	worker.worker = true;
-	expect(&(struct host_facts){.setup = &worker, .answer = &(struct host_peer)PEER(.said = &deaf)}, "", NULL);
+	expect(&(struct host_facts){.setup = &worker, .reply = &(struct host_peer)PEER(.report = &deaf)}, "", NULL);
 }
 
 /* Its files are no leftovers: the cluster waits for this very host. */
 static void test_join_precheck_allows_resuming_interrupted_join(void **state)
 {
 	const struct host_setup plain = setup("gbr0", "", "auto");
-	Gantry__CtlHostChecked said = GANTRY__CTL_HOST_CHECKED__INIT;
-	const struct host_peer answer = {.said = &said};
-	const struct host_facts facts = {.setup = &plain, .answer = &answer, .left_setup = true, .left_log = true};
+	Gantry__CtlHostChecked reported = GANTRY__CTL_HOST_CHECKED__INIT;
+	const struct host_peer reply = {.report = &reported};
+	const struct host_facts facts = {.setup = &plain, .reply = &reply, .left_setup = true, .left_log = true};
 
-	said.release = (char *)GANTRY_VERSION;
+	reported.release = (char *)GANTRY_VERSION;
 	expect(&facts, "ERROR leftover; ERROR leftover", NULL);
-	said.waited_for = true;
+	reported.waited_for = true;
 	expect(&facts, "", NULL);
 }
 

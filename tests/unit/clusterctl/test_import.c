@@ -21,11 +21,11 @@
 #include "lib/formats/ovf.h"
 #include "lib/formats/qm_config.h"
 #include "lib/formats/xva.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 #define MIB (1024ull * 1024)
 
-static char folder[100];
+static char directory[100];
 
 static char *sample(const char *name)
 {
@@ -105,9 +105,9 @@ static void test_invalid_ovf_is_rejected(void **state)
 	static const struct {
 		const char *from, *to, *want;
 	} rows[] = {
-		{"data.vmdk", "../data.vmdk", "'../data.vmdk' is not in the folder of the OVF file"},
-		{"data.vmdk", "%2e%2e%2fdata.vmdk", "'../data.vmdk' is not in the folder of the OVF file"},
-		{"data.vmdk", "http://example.com/d", "is not in the folder of the OVF file"},
+		{"data.vmdk", "../data.vmdk", "'../data.vmdk' is not in the directory of the OVF file"},
+		{"data.vmdk", "%2e%2e%2fdata.vmdk", "'../data.vmdk' is not in the directory of the OVF file"},
+		{"data.vmdk", "http://example.com/d", "is not in the directory of the OVF file"},
 		{"data.vmdk", "web%20server-1.vmdk", "two disks use the same file"},
 		{"disk/vmdisk2", "disk/vmdisk1", "two disks use the same file"},
 		{"disk/vmdisk2", "disk/other", "there is no disk 'other'"},
@@ -142,8 +142,8 @@ static void test_proxmox_vm_config_is_parsed(void **state)
 	Gantry__DomainSpec *spec;
 	struct err err = {0};
 
-	assert_true(qm_config_is(text, strlen(text)));
-	assert_false(qm_config_is("name = 'web'\n", 13));
+	assert_true(qm_config_detect(text, strlen(text)));
+	assert_false(qm_config_detect("name = 'web'\n", 13));
 	assert_int_equal(qm_config_read("100.conf", text, strlen(text), NULL, 0, &spec, NULL, &err), -EINVAL);
 	assert_non_null(strstr(err.text, "--disk scsi0=FILE"));
 	assert_int_equal(qm_config_read("100.conf", text, strlen(text), wrong, 2, &spec, NULL, &err), -EINVAL);
@@ -238,7 +238,7 @@ static void test_invalid_xva_metadata_is_rejected(void **state)
 static void test_xva_disk_is_assembled_from_chunks(void **state)
 {
 	_cleanup_free_ char *path = str_printf("%s/ova_package/pieces.xva", IMPORT_SAMPLES),
-			    *out = str_printf("%s/disk.raw", folder);
+			    *out = str_printf("%s/disk.raw", directory);
 	struct ova_package p;
 	struct err err = {0};
 	uint64_t bytes;
@@ -249,11 +249,11 @@ static void test_xva_disk_is_assembled_from_chunks(void **state)
 	memset(want + 1024, 'c', 512);
 	memset(want + 2048, 'd', 100);
 	assert_int_equal(ova_open(path, &p, &err), 0);
-	assert_true(xva_is(&p));
-	assert_int_equal(xva_check(&p, NULL, NULL, &err), 0);
+	assert_true(xva_is_archive(&p));
+	assert_int_equal(xva_verify_checksums(&p, NULL, NULL, &err), 0);
 	assert_int_equal(xva_disk_bytes(&p, "Ref:4", &bytes, &err), 0);
 	assert_int_equal(bytes, sizeof(want));
-	assert_int_equal(xva_copy(&p, "Ref:4", fileno(f), &err), 0);
+	assert_int_equal(xva_extract_disk(&p, "Ref:4", fileno(f), &err), 0);
 	rewind(f);
 	assert_int_equal(fread(disk, 1, sizeof(disk), f), sizeof(want));
 	assert_memory_equal(disk, want, sizeof(want));
@@ -272,12 +272,12 @@ static void check_package(const char *name, const char *disk)
 	struct err err = {0};
 
 	assert_int_equal(ova_open(path, &p, &err), 0);
-	assert_int_equal(ova_envelope(&p, NULL, &text, &err), 0);
+	assert_int_equal(ova_read_envelope(&p, NULL, &text, &err), 0);
 	assert_string_equal(buf_str(&text), "<Envelope/>");
-	assert_int_equal(ova_check(&p, NULL, NULL, &err), 0);
-	assert_int_equal(ova_find(&p, disk, &part, &err), 0);
+	assert_int_equal(ova_verify_checksums(&p, NULL, NULL, &err), 0);
+	assert_int_equal(ova_find_part(&p, disk, &part, &err), 0);
 	assert_int_equal(part->size, 4);
-	assert_int_equal(ova_find(&p, "other", &part, &err), -ENOENT);
+	assert_int_equal(ova_find_part(&p, "other", &part, &err), -ENOENT);
 	buf_free(&text);
 	ova_close(&p);
 }
@@ -297,7 +297,7 @@ static void test_ova_tar_variants_are_read(void **state)
 static void check_damage(const char *name, size_t len, size_t at, const char *want)
 {
 	_cleanup_free_ char *from = str_printf("%s/ova_package/%s", IMPORT_SAMPLES, name),
-			    *path = str_printf("%s/x.ova", folder);
+			    *path = str_printf("%s/x.ova", directory);
 	uint8_t data[16384];
 	struct ova_package p;
 	struct err err = {0};
@@ -312,7 +312,8 @@ static void check_damage(const char *name, size_t len, size_t at, const char *wa
 	fclose(f);
 	int rc = ova_open(path, &p, &err);
 	if (rc == 0)
-		rc = xva_is(&p) ? xva_check(&p, NULL, NULL, &err) : ova_check(&p, NULL, NULL, &err);
+		rc = xva_is_archive(&p) ? xva_verify_checksums(&p, NULL, NULL, &err)
+					: ova_verify_checksums(&p, NULL, NULL, &err);
 	assert_int_equal(rc, -EINVAL);
 	if (!strstr(err.text, want))
 		assert_string_equal(err.text, want);
@@ -329,18 +330,18 @@ static void test_corrupt_ova_and_xva_archives_are_rejected(void **state)
 	check_damage("pieces.xva", 0, 3600, "the checksum of Ref:4/00000002 is wrong");
 }
 
-static void run_in_folder(const char *command)
+static void run_in_directory(const char *command)
 {
-	_cleanup_free_ char *line = str_printf("cd %s && %s", folder, command);
+	_cleanup_free_ char *line = str_printf("cd %s && %s", directory, command);
 
 	assert_int_equal(system(line), 0);
 }
 
-/* What a long name was said for is a folder, and the file behind it has its own. */
+/* What a long name was said for is a directory, and the file behind it has its own. */
 static void test_tar_long_name_applies_only_to_next_entry(void **state)
 {
 	static const char *const forms[] = {"pax", "gnu"};
-	_cleanup_free_ char *path = str_printf("%s/b.ova", folder);
+	_cleanup_free_ char *path = str_printf("%s/b.ova", directory);
 
 	for (size_t i = 0; i < ARRAY_SIZE(forms); i++) {
 		_cleanup_free_ char *make = str_printf("d=$(printf '%%0120d' 1) && mkdir -p $d && echo x > a.ovf && "
@@ -350,9 +351,9 @@ static void test_tar_long_name_applies_only_to_next_entry(void **state)
 		struct ova_package p;
 		struct err err = {0};
 
-		run_in_folder(make);
+		run_in_directory(make);
 		assert_int_equal(ova_open(path, &p, &err), 0);
-		assert_int_equal(ova_find(&p, "a.ovf", &part, &err), 0);
+		assert_int_equal(ova_find_part(&p, "a.ovf", &part, &err), 0);
 		ova_close(&p);
 	}
 }
@@ -360,16 +361,16 @@ static void test_tar_long_name_applies_only_to_next_entry(void **state)
 /* Who unpacked a stranger's machine does not copy his own files into it. */
 static void test_ovf_disk_symlink_is_rejected(void **state)
 {
-	_cleanup_free_ char *path = str_printf("%s/l.ovf", folder);
+	_cleanup_free_ char *path = str_printf("%s/l.ovf", directory);
 	const struct ova_part *part;
 	struct ova_package p;
 	struct err err = {0};
 
-	run_in_folder("echo '<Envelope/>' > l.ovf && ln -sf /etc/passwd l.vmdk && mkdir -p m.vmdk");
+	run_in_directory("echo '<Envelope/>' > l.ovf && ln -sf /etc/passwd l.vmdk && mkdir -p m.vmdk");
 	assert_int_equal(ova_open(path, &p, &err), 0);
-	assert_true(ova_find(&p, "l.vmdk", &part, &err) < 0);
+	assert_true(ova_find_part(&p, "l.vmdk", &part, &err) < 0);
 	assert_non_null(strstr(err.text, "it is a link: replace it with the file itself"));
-	assert_true(ova_find(&p, "m.vmdk", &part, &err) < 0);
+	assert_true(ova_find_part(&p, "m.vmdk", &part, &err) < 0);
 	assert_non_null(strstr(err.text, "which is not a regular file"));
 	ova_close(&p);
 }
@@ -382,13 +383,13 @@ static void test_sparse_tar_member_is_rejected(void **state)
 		"echo x >> s.raw && tar --sparse --format=gnu -cf s.ova s.raw",
 		"tar --sparse --format=pax -cf s.ova s.raw",
 	};
-	_cleanup_free_ char *path = str_printf("%s/s.ova", folder);
+	_cleanup_free_ char *path = str_printf("%s/s.ova", directory);
 
 	for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
 		struct ova_package p;
 		struct err err = {0};
 
-		run_in_folder(commands[i]);
+		run_in_directory(commands[i]);
 		assert_int_equal(ova_open(path, &p, &err), -EINVAL);
 		assert_non_null(strstr(err.text, "s.raw is stored as a sparse file"));
 		ova_close(&p);
@@ -397,11 +398,11 @@ static void test_sparse_tar_member_is_rejected(void **state)
 
 static void test_tar_reader_keeps_utf8_names_and_skips_links(void **state)
 {
-	_cleanup_free_ char *path = str_printf("%s/u.ova", folder);
+	_cleanup_free_ char *path = str_printf("%s/u.ova", directory);
 	struct ova_package p;
 	struct err err = {0};
 
-	run_in_folder(
+	run_in_directory(
 		"echo x > b\u00fcro && ln b*ro hard && ln -s hard soft && tar --format=pax -cf u.ova b*ro hard soft");
 	assert_int_equal(ova_open(path, &p, &err), 0);
 	assert_int_equal(p.n_parts, 1);
@@ -411,14 +412,14 @@ static void test_tar_reader_keeps_utf8_names_and_skips_links(void **state)
 
 static void test_exported_ova_is_readable_by_gnu_tar(void **state)
 {
-	_cleanup_free_ char *path = str_printf("%s/w.ova", folder);
+	_cleanup_free_ char *path = str_printf("%s/w.ova", directory);
 	FILE *in = tmpfile(), *out = fopen(path, "w");
 	const struct ova_part parts[] = {{"a.ovf", fileno(in), 0, 3}, {"a.mf", fileno(in), 3, 5}};
 	struct err err = {0};
 
 	dprintf(fileno(in), "onethree");
 	assert_int_equal(ova_write(fileno(out), parts, ARRAY_SIZE(parts), &err), 0);
-	run_in_folder("test $(tar -xOf w.ova a.ovf),$(tar -xOf w.ova a.mf) = one,three");
+	run_in_directory("test $(tar -xOf w.ova a.ovf),$(tar -xOf w.ova a.mf) = one,three");
 	fclose(in);
 	fclose(out);
 }
@@ -427,7 +428,7 @@ static void test_exported_ova_is_readable_by_gnu_tar(void **state)
 static void test_ova_export_supports_disks_of_8_gib(void **state)
 {
 	const struct ova_part disk = {"a.vmdk", open("/dev/zero", O_RDONLY), 0, UINT64_C(8) << 30};
-	_cleanup_free_ char *path = str_printf("%s/large.ova", folder);
+	_cleanup_free_ char *path = str_printf("%s/large.ova", directory);
 	int pipe_fds[2], fd = creat(path, 0600);
 	struct ova_package p;
 	struct err err = {0};
@@ -628,7 +629,7 @@ static void test_disks_of_libvirt_keep_their_order(void **state)
 static int import_text(const char *file, const char *text, struct import_options *w, struct import_machine *m,
 		       struct err *err)
 {
-	_cleanup_free_ char *path = str_printf("%s/%s", folder, file);
+	_cleanup_free_ char *path = str_printf("%s/%s", directory, file);
 	struct invocation inv = {0};
 	FILE *f = fopen(path, "w");
 
@@ -642,14 +643,14 @@ static int import_text(const char *file, const char *text, struct import_options
 
 static void test_imported_vms_get_unique_mac_addresses(void **state)
 {
-	static const char *const other_card[] = {"vif=['bridge=br0','bridge=br1']"};
+	static const char *const other_nic[] = {"vif=['bridge=br0','bridge=br1']"};
 	static const char text[] = "name='x'\ntype='hvm'\nmemory=64\nvif=['mac=00:16:3e:01:02:03']\n";
-	struct import_options w = {.settings = (const char **)other_card, .n_settings = 1};
+	struct import_options w = {.settings = (const char **)other_nic, .n_settings = 1};
 	struct import_machine a, b;
 	struct err err;
 
 	assert_int_equal(import_text("a.cfg", text, &w, &a, &err), 0);
-	/* The card that it had is the same one. */
+	/* The NIC that it had is the same one. */
 	assert_string_equal(a.spec->nics[0]->mac, "00:16:3e:01:02:03");
 	assert_string_equal(a.spec->nics[0]->bridge, "br0");
 	for (size_t i = 0; i < a.spec->n_nics; i++)
@@ -657,7 +658,7 @@ static void test_imported_vms_get_unique_mac_addresses(void **state)
 	assert_int_equal(import_text("b.cfg", text, &w, &b, &err), 0);
 	assert_true(is_noted(&b.notes, "another domain already uses the address 00:16:3e:01:02:03"));
 	for (size_t i = 0; i < 2; i++)
-		assert_false(pb_string_among(w.macs, w.n_macs, b.spec->nics[i]->mac));
+		assert_false(pb_strings_contain(w.macs, w.n_macs, b.spec->nics[i]->mac));
 	pb_strings_set(&w.macs, &w.n_macs, NULL, 0);
 	import_machine_clear(&a);
 	import_machine_clear(&b);
@@ -666,7 +667,7 @@ static void test_imported_vms_get_unique_mac_addresses(void **state)
 static void test_import_override_cannot_drop_disks(void **state)
 {
 	static const char *const no_disk[] = {"disk=[]"};
-	_cleanup_free_ char *disk = str_printf("%s/a.raw", folder),
+	_cleanup_free_ char *disk = str_printf("%s/a.raw", directory),
 			    *text = str_printf("name='x'\ntype='hvm'\nmemory=64\ndisk=['%s,raw,xvda,w']\n", disk);
 	struct import_options w = {.pool = "vms", .settings = (const char **)no_disk, .n_settings = 1};
 	struct import_machine m;
@@ -706,8 +707,8 @@ int main(void)
 		cmocka_unit_test(test_ova_export_supports_disks_of_8_gib),
 	};
 
-	temp_folder_make(folder, sizeof(folder));
+	temp_dir_make(directory, sizeof(directory));
 	int failed = cmocka_run_group_tests(tests, NULL, NULL);
-	temp_folder_remove(folder);
+	temp_dir_remove(directory);
 	return failed;
 }

@@ -1,4 +1,4 @@
-/* Moving a host's network card to a bridge in Debian's network configuration. */
+/* Moving a host's NIC to a bridge in Debian's network configuration. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,7 +21,7 @@ static void becomes(const char *text, const char *wanted)
 {
 	struct buf got = {0};
 
-	assert_int_equal(interfaces_file_bridge(text, "eno1", "br0", &got, NULL), 0);
+	assert_int_equal(interfaces_file_add_bridge(text, "eno1", "br0", &got, NULL), 0);
 	assert_string_equal(buf_str(&got), wanted);
 	buf_free(&got);
 }
@@ -41,7 +41,7 @@ static void refused(const char *text, int rc, const char *part)
 	struct buf got = {0};
 	struct err err = {0};
 
-	assert_int_equal(interfaces_file_bridge(text, "eno1", "br0", &got, &err), rc);
+	assert_int_equal(interfaces_file_add_bridge(text, "eno1", "br0", &got, &err), rc);
 	assert_non_null(strstr(err.text, part));
 	buf_free(&got);
 }

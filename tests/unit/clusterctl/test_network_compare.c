@@ -20,7 +20,7 @@ struct world {
 	Gantry__ClusterModel *s;
 	Gantry__Network *network;
 	Gantry__NetworkFacts *facts[N];
-	struct network_said said[N];
+	struct network_reply replies[N];
 };
 
 static void add_neighbour(struct world *w, size_t i, size_t of)
@@ -77,7 +77,7 @@ static int set_up(void **state)
 		for (size_t k = 0; k < N; k++)
 			if (k != i)
 				add_neighbour(w, i, k);
-		w->said[i] = (struct network_said){.host = h, .facts = w->facts[i]};
+		w->replies[i] = (struct network_reply){.host = h, .facts = w->facts[i]};
 	}
 	add_owner(w, "00:16:3E:00:00:01");
 	*state = w;
@@ -102,7 +102,7 @@ static void expect(struct world *w, const char *kinds, const char *subject)
 	struct findings found = {0};
 	char all[200] = "";
 
-	network_compare(w->s, w->network, w->said, N, &found);
+	network_compare(w->s, w->network, w->replies, N, &found);
 	for (size_t i = 0; i < found.n; i++) {
 		strcat(strcat(all, found.list[i].kind), " ");
 		assert_true(*found.list[i].remedy && *found.list[i].text);
@@ -155,9 +155,9 @@ static void test_net_check_reports_hosts_without_network(void **state)
 {
 	struct world *w = *state;
 
-	pb_set_string(&w->facts[0]->trouble, "no bridge");
-	w->said[1].facts = NULL;
-	w->said[1].no_answer = "it is old";
+	pb_set_string(&w->facts[0]->error, "no bridge");
+	w->replies[1].facts = NULL;
+	w->replies[1].no_reply = "it is old";
 	expect(w, "network-lost not-asked ", "network lan on hostA");
 }
 

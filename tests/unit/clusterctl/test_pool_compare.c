@@ -20,7 +20,7 @@ struct world {
 	Gantry__ClusterModel *s;
 	Gantry__Pool *pool;
 	Gantry__PoolReport *reports[N];
-	struct pool_said said[N];
+	struct pool_reply replies[N];
 };
 
 static Gantry__Volume *add_volume(struct world *w, const char *name, Gantry__VolumeState state)
@@ -65,7 +65,7 @@ static int set_up(void **state)
 		PB_APPEND(r->facts, devices, d);
 		r->facts->path_timeout_s = 5;
 		add_name(r->facts, "web1.raw");
-		w->said[i] = (struct pool_said){.host = hosts[i], .report = r};
+		w->replies[i] = (struct pool_reply){.host = hosts[i], .report = r};
 	}
 	*state = w;
 	return 0;
@@ -89,7 +89,7 @@ static void expect(struct world *w, const char *want)
 	struct findings found = {0};
 	struct buf got = {0};
 
-	pool_compare(w->s, w->pool, w->said, N, &found);
+	pool_compare_hosts(w->s, w->pool, w->replies, N, &found);
 	for (size_t i = 0; i < found.n; i++) {
 		assert_true(strlen(found.list[i].remedy) > 5);
 		buf_printf(&got, "%s %s; ", found.list[i].kind, found.list[i].subject);
@@ -122,8 +122,8 @@ static void test_pool_check_reports_host_without_access(void **state)
 {
 	struct world *w = *state;
 
-	w->said[0].report = NULL;
-	w->said[0].no_answer = "its agent is away";
+	w->replies[0].report = NULL;
+	w->replies[0].no_reply = "its agent is away";
 	w->reports[1]->ok = false;
 	expect(w, "not-asked host hostA; pool-lost host hostB; ");
 }
@@ -137,7 +137,7 @@ static void test_pool_check_names_target_of_unavailable_pool(void **state)
 	w->pool->type = GANTRY__POOL_TYPE__POOL_TYPE_LVM_SHARED;
 	pb_set_string(&w->pool->lun, "iscsi://10.0.0.8/iqn.2020-01.com.example:a/1");
 	w->reports[1]->ok = false;
-	pool_compare(w->s, w->pool, w->said, N, &found);
+	pool_compare_hosts(w->s, w->pool, w->replies, N, &found);
 	assert_string_equal(found.list[0].remedy,
 			    "repair the connection from hostB to iscsi://10.0.0.8/iqn.2020-01.com.example:a/1");
 	findings_free(&found);
@@ -182,7 +182,7 @@ static void test_pool_check_hint_names_right_lock_manager(void **state)
 		struct findings found = {0};
 
 		w->pool->sanlock = sanlock;
-		pool_compare(w->s, w->pool, w->said, N, &found);
+		pool_compare_hosts(w->s, w->pool, w->replies, N, &found);
 		assert_int_equal(found.n, 1);
 		assert_non_null(strstr(found.list[0].remedy, sanlock ? "now sanlock lvmlockd" : "now dlm lvmlockd"));
 		findings_free(&found);

@@ -1,5 +1,5 @@
-/* A VNC viewer whose screen is replaced: finding the ends of messages in fragments, and the data that the viewer and
- * both screens get. */
+/* A VNC viewer whose display is replaced: finding the ends of messages in fragments, and the data that the viewer and
+ * both displays get. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -69,8 +69,8 @@ static void test_rfb_message_boundaries_are_found_in_fragments(void **state)
 		memcpy(more, s->bytes, s->len);
 		more[s->len] = 2;
 		for (size_t n = 0; n <= s->len + 1; n++) {
-			int rc = s->pixel ? rfb_server_message(&u, s->pixel, more, n, &len, &err)
-					  : rfb_client_message(more, n, &len, &err);
+			int rc = s->pixel ? rfb_measure_server_message(&u, s->pixel, more, n, &len, &err)
+					  : rfb_measure_client_message(more, n, &len, &err);
 
 			if (rc != (n >= s->len))
 				fail_msg("%s: %d after %zu of %zu bytes (%s)", s->what, rc, n, s->len, err.text);
@@ -84,7 +84,7 @@ static void test_unsupported_rfb_messages_are_rejected(void **state)
 {
 	static const struct {
 		struct sample s;
-		const char *words;
+		const char *expected;
 	} cases[] = {
 		{SAMPLE("", 0, 251, 0, 0, 0), "unsupported message 251"},
 		{SAMPLE("", 0, 255, 1, 0, 0), "message 255/1"},
@@ -102,11 +102,11 @@ static void test_unsupported_rfb_messages_are_rejected(void **state)
 		struct err err = {0};
 		size_t len;
 
-		assert_int_equal(s->pixel ? rfb_server_message(&u, s->pixel, s->bytes, s->len, &len, &err)
-					  : rfb_client_message(s->bytes, s->len, &len, &err),
+		assert_int_equal(s->pixel ? rfb_measure_server_message(&u, s->pixel, s->bytes, s->len, &len, &err)
+					  : rfb_measure_client_message(s->bytes, s->len, &len, &err),
 				 -EPROTO);
-		if (!strstr(err.text, cases[i].words))
-			fail_msg("'%s' is not in '%s'", cases[i].words, err.text);
+		if (!strstr(err.text, cases[i].expected))
+			fail_msg("'%s' is not in '%s'", cases[i].expected, err.text);
 	}
 }
 
@@ -119,7 +119,7 @@ static void hears(struct buf *out, const uint8_t *bytes, size_t len)
 	out->len = 0;
 }
 
-static void viewer_says(struct rfb_relay *r, const uint8_t *bytes, size_t len)
+static void viewer_sends(struct rfb_relay *r, const uint8_t *bytes, size_t len)
 {
 	struct err err = {0};
 
@@ -128,60 +128,60 @@ static void viewer_says(struct rfb_relay *r, const uint8_t *bytes, size_t len)
 			fail_msg("%s", err.text);
 }
 
-static void screen_says(struct rfb_relay *r, const uint8_t *bytes, size_t len)
+static void display_sends(struct rfb_relay *r, const uint8_t *bytes, size_t len)
 {
 	struct err err = {0};
 
 	for (size_t i = 0; i < len; i++)
-		if (rfb_relay_from_screen(r, bytes + i, 1, &err) < 0)
+		if (rfb_relay_from_display(r, bytes + i, 1, &err) < 0)
 			fail_msg("%s", err.text);
 }
 
-#define VIEWER_SAYS(r, ...) viewer_says(r, BYTES(__VA_ARGS__))
-#define SCREEN_SAYS(r, ...) screen_says(r, BYTES(__VA_ARGS__))
+#define VIEWER_SENDS(r, ...) viewer_sends(r, BYTES(__VA_ARGS__))
+#define DISPLAY_SENDS(r, ...) display_sends(r, BYTES(__VA_ARGS__))
 #define VIEWER_HEARS(r, ...) hears(&(r)->to_viewer, BYTES(__VA_ARGS__))
-#define SCREEN_HEARS(r, ...) hears(&(r)->to_screen, BYTES(__VA_ARGS__))
+#define DISPLAY_RECEIVES(r, ...) hears(&(r)->to_display, BYTES(__VA_ARGS__))
 #define HELLO 'R', 'F', 'B', ' ', '0', '0', '3', '.', '0', '0', '8', '\n'
 
 static const uint8_t challenge[RFB_CHALLENGE_BYTES] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15};
 
-/* A screen of this size that wants no password. */
-static void screen_comes(struct rfb_relay *r, uint8_t width, uint8_t height)
+/* A display of this size that wants no password. */
+static void connect_display(struct rfb_relay *r, uint8_t width, uint8_t height)
 {
-	rfb_relay_screen_comes(r, "");
-	SCREEN_SAYS(r, HELLO);
-	SCREEN_HEARS(r, HELLO);
-	SCREEN_SAYS(r, 1, 1);
-	SCREEN_HEARS(r, 1);
-	SCREEN_SAYS(r, 0, 0, 0, 0);
-	SCREEN_HEARS(r, 1);
-	SCREEN_SAYS(r, 0, width, 0, height, FORMAT, 0, 0, 0, 2, 'v', 'm');
+	rfb_relay_display_connected(r, "");
+	DISPLAY_SENDS(r, HELLO);
+	DISPLAY_RECEIVES(r, HELLO);
+	DISPLAY_SENDS(r, 1, 1);
+	DISPLAY_RECEIVES(r, 1);
+	DISPLAY_SENDS(r, 0, 0, 0, 0);
+	DISPLAY_RECEIVES(r, 1);
+	DISPLAY_SENDS(r, 0, width, 0, height, FORMAT, 0, 0, 0, 2, 'v', 'm');
 }
 
-/* Up to its first request, which the screen has heard. */
+/* Up to its first request, which the display has heard. */
 static void viewer_comes(struct rfb_relay *r)
 {
 	rfb_relay_init(r, "", challenge);
 	VIEWER_HEARS(r, HELLO);
-	VIEWER_SAYS(r, HELLO);
+	VIEWER_SENDS(r, HELLO);
 	VIEWER_HEARS(r, 1, 1);
-	VIEWER_SAYS(r, 1);
+	VIEWER_SENDS(r, 1);
 	VIEWER_HEARS(r, 0, 0, 0, 0);
-	VIEWER_SAYS(r, 1);
+	VIEWER_SENDS(r, 1);
 	VIEWER_HEARS(r);
-	screen_comes(r, 8, 6);
+	connect_display(r, 8, 6);
 	VIEWER_HEARS(r, 0, 8, 0, 6, FORMAT, 0, 0, 0, 2, 'v', 'm');
-	VIEWER_SAYS(r, 0, 0, 0, 0, FORMAT16);
-	SCREEN_HEARS(r, 0, 0, 0, 0, FORMAT16);
+	VIEWER_SENDS(r, 0, 0, 0, 0, FORMAT16);
+	DISPLAY_RECEIVES(r, 0, 0, 0, 0, FORMAT16);
 	/* Tight and ZRLE are not for it: they go on from one picture to the next. */
-	VIEWER_SAYS(r, 2, 0, 0, 4, 0, 0, 0, 7, 0, 0, 0, 5, 0, 0, 0, 16, 0xff, 0xff, 0xff, 0x21);
-	SCREEN_HEARS(r, 2, 0, 0, 2, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0x21);
-	VIEWER_SAYS(r, 3, 1, 0, 0, 0, 0, 0, 8, 0, 6);
-	SCREEN_HEARS(r, 3, 1, 0, 0, 0, 0, 0, 8, 0, 6);
+	VIEWER_SENDS(r, 2, 0, 0, 4, 0, 0, 0, 7, 0, 0, 0, 5, 0, 0, 0, 16, 0xff, 0xff, 0xff, 0x21);
+	DISPLAY_RECEIVES(r, 2, 0, 0, 2, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0x21);
+	VIEWER_SENDS(r, 3, 1, 0, 0, 0, 0, 0, 8, 0, 6);
+	DISPLAY_RECEIVES(r, 3, 1, 0, 0, 0, 0, 0, 8, 0, 6);
 }
 
-#define WISHES 0, 0, 0, 0, FORMAT16, 2, 0, 0, 2, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0x21
-#define ASKS_ALL(w, h) 3, 0, 0, 0, 0, 0, 0, w, 0, h
+#define VIEWER_SETTINGS 0, 0, 0, 0, FORMAT16, 2, 0, 0, 2, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0x21
+#define FULL_UPDATE_REQUEST(w, h) 3, 0, 0, 0, 0, 0, 0, w, 0, h
 #define PICTURE 0, 0, 0, 1, RECT(1, 1, 0), 0xab, 0xcd
 
 static void test_vnc_relay_switches_server_without_dropping_viewer(void **state)
@@ -190,23 +190,23 @@ static void test_vnc_relay_switches_server_without_dropping_viewer(void **state)
 
 	viewer_comes(&r);
 	/* Half a picture: the viewer never hears of it. */
-	SCREEN_SAYS(&r, 0, 0, 0, 1, RECT(1, 1, 0), 0xab);
+	DISPLAY_SENDS(&r, 0, 0, 0, 1, RECT(1, 1, 0), 0xab);
 	VIEWER_HEARS(&r);
-	rfb_relay_screen_gone(&r);
-	VIEWER_SAYS(&r, 5, 0, 0, 1, 0, 1);
-	SCREEN_HEARS(&r);
-	screen_comes(&r, 8, 6);
-	SCREEN_HEARS(&r, WISHES, ASKS_ALL(8, 6));
-	SCREEN_SAYS(&r, PICTURE);
+	rfb_relay_display_closed(&r);
+	VIEWER_SENDS(&r, 5, 0, 0, 1, 0, 1);
+	DISPLAY_RECEIVES(&r);
+	connect_display(&r, 8, 6);
+	DISPLAY_RECEIVES(&r, VIEWER_SETTINGS, FULL_UPDATE_REQUEST(8, 6));
+	DISPLAY_SENDS(&r, PICTURE);
 	VIEWER_HEARS(&r, PICTURE);
-	/* It has not asked again yet: the next screen waits for that, and then shows all. */
-	rfb_relay_screen_gone(&r);
-	screen_comes(&r, 8, 6);
-	SCREEN_HEARS(&r, WISHES);
-	VIEWER_SAYS(&r, 3, 1, 0, 0, 0, 0, 0, 8, 0, 6);
-	SCREEN_HEARS(&r, ASKS_ALL(8, 6));
-	VIEWER_SAYS(&r, 3, 1, 0, 0, 0, 0, 0, 8, 0, 6);
-	SCREEN_HEARS(&r, 3, 1, 0, 0, 0, 0, 0, 8, 0, 6);
+	/* It has not asked again yet: the next display waits for that, and then shows all. */
+	rfb_relay_display_closed(&r);
+	connect_display(&r, 8, 6);
+	DISPLAY_RECEIVES(&r, VIEWER_SETTINGS);
+	VIEWER_SENDS(&r, 3, 1, 0, 0, 0, 0, 0, 8, 0, 6);
+	DISPLAY_RECEIVES(&r, FULL_UPDATE_REQUEST(8, 6));
+	VIEWER_SENDS(&r, 3, 1, 0, 0, 0, 0, 0, 8, 0, 6);
+	DISPLAY_RECEIVES(&r, 3, 1, 0, 0, 0, 0, 0, 8, 0, 6);
 	rfb_relay_free(&r);
 }
 
@@ -216,24 +216,24 @@ static void test_vnc_relay_handles_new_server_with_other_resolution(void **state
 	struct rfb_relay r;
 
 	viewer_comes(&r);
-	rfb_relay_screen_gone(&r);
-	screen_comes(&r, 9, 7);
-	SCREEN_HEARS(&r, WISHES);
+	rfb_relay_display_closed(&r);
+	connect_display(&r, 9, 7);
+	DISPLAY_RECEIVES(&r, VIEWER_SETTINGS);
 	VIEWER_HEARS(&r, 0, 0, 0, 1, RECT(9, 7, -223));
-	VIEWER_SAYS(&r, 3, 1, 0, 0, 0, 0, 0, 9, 0, 7);
-	SCREEN_HEARS(&r, ASKS_ALL(9, 7));
+	VIEWER_SENDS(&r, 3, 1, 0, 0, 0, 0, 0, 9, 0, 7);
+	DISPLAY_RECEIVES(&r, FULL_UPDATE_REQUEST(9, 7));
 	/* And one that changes it while it is there is followed. */
-	SCREEN_SAYS(&r, 0, 0, 0, 1, RECT(5, 5, -223));
+	DISPLAY_SENDS(&r, 0, 0, 0, 1, RECT(5, 5, -223));
 	VIEWER_HEARS(&r, 0, 0, 0, 1, RECT(5, 5, -223));
-	rfb_relay_screen_gone(&r);
-	screen_comes(&r, 5, 5);
-	SCREEN_HEARS(&r, WISHES, ASKS_ALL(5, 5));
+	rfb_relay_display_closed(&r);
+	connect_display(&r, 5, 5);
+	DISPLAY_RECEIVES(&r, VIEWER_SETTINGS, FULL_UPDATE_REQUEST(5, 5));
 	/* A viewer that cannot: better told than shown rubbish. */
-	VIEWER_SAYS(&r, 2, 0, 0, 0);
-	SCREEN_HEARS(&r, 2, 0, 0, 0);
-	rfb_relay_screen_comes(&r, "");
+	VIEWER_SENDS(&r, 2, 0, 0, 0);
+	DISPLAY_RECEIVES(&r, 2, 0, 0, 0);
+	rfb_relay_display_connected(&r, "");
 	assert_int_equal(
-		rfb_relay_from_screen(&r, BYTES(HELLO, 1, 1, 0, 0, 0, 0, 0, 6, 0, 6, FORMAT, 0, 0, 0, 0), &err),
+		rfb_relay_from_display(&r, BYTES(HELLO, 1, 1, 0, 0, 0, 0, 0, 6, 0, 6, FORMAT, 0, 0, 0, 0), &err),
 		-EPROTO);
 	assert_non_null(strstr(err.text, "6x6 pixels from 5x5"));
 	rfb_relay_free(&r);
@@ -245,33 +245,33 @@ static const uint8_t sesame[RFB_CHALLENGE_BYTES] = {0xbc, 0x2c, 0x97, 0x74, 0xce
 
 static void test_vnc_relay_authenticates_with_password(void **state)
 {
-	uint8_t answer[RFB_CHALLENGE_BYTES];
+	uint8_t reply[RFB_CHALLENGE_BYTES];
 	struct err err = {0};
 	struct rfb_relay r;
 
-	rfb_password_answer("sesame", challenge, answer);
-	assert_memory_equal(answer, sesame, sizeof(answer));
+	rfb_password_response("sesame", challenge, reply);
+	assert_memory_equal(reply, sesame, sizeof(reply));
 	/* From the viewer... */
 	rfb_relay_init(&r, "sesame", challenge);
 	r.to_viewer.len = 0;
-	VIEWER_SAYS(&r, HELLO, 2);
+	VIEWER_SENDS(&r, HELLO, 2);
 	assert_int_equal(r.to_viewer.len, 2 + RFB_CHALLENGE_BYTES);
 	assert_memory_equal(r.to_viewer.data + 2, challenge, sizeof(challenge));
 	r.to_viewer.len = 0;
-	viewer_says(&r, sesame, sizeof(sesame));
+	viewer_sends(&r, sesame, sizeof(sesame));
 	VIEWER_HEARS(&r, 0, 0, 0, 0);
-	/* ...and to the screen. */
-	rfb_relay_screen_comes(&r, "sesame");
-	SCREEN_SAYS(&r, HELLO, 1, 2);
-	SCREEN_HEARS(&r, HELLO, 2);
-	screen_says(&r, challenge, sizeof(challenge));
-	hears(&r.to_screen, sesame, sizeof(sesame));
-	assert_int_equal(rfb_relay_from_screen(&r, BYTES(0, 0, 0, 1), &err), -EACCES);
+	/* ...and to the display. */
+	rfb_relay_display_connected(&r, "sesame");
+	DISPLAY_SENDS(&r, HELLO, 1, 2);
+	DISPLAY_RECEIVES(&r, HELLO, 2);
+	display_sends(&r, challenge, sizeof(challenge));
+	hears(&r.to_display, sesame, sizeof(sesame));
+	assert_int_equal(rfb_relay_from_display(&r, BYTES(0, 0, 0, 1), &err), -EACCES);
 	rfb_relay_free(&r);
 	/* Old viewers are not asked which way they want. A wrong password goes no further. */
 	rfb_relay_init(&r, "sesame", challenge);
 	r.to_viewer.len = 0;
-	VIEWER_SAYS(&r, 'R', 'F', 'B', ' ', '0', '0', '3', '.', '0', '0', '3', '\n');
+	VIEWER_SENDS(&r, 'R', 'F', 'B', ' ', '0', '0', '3', '.', '0', '0', '3', '\n');
 	assert_int_equal(r.to_viewer.len, 4 + RFB_CHALLENGE_BYTES);
 	r.to_viewer.len = 0;
 	assert_int_equal(rfb_relay_from_viewer(&r, challenge, sizeof(challenge), &err), -EACCES);

@@ -12,21 +12,20 @@
 #include "lib/formats/libvirt_xml.h"
 #include "lib/spec/xlcfg.h"
 
-#define CARD(number, more) "'mac=52:54:00:00:00:0" #number ",model=virtio," more "',"
+#define NIC(number, more) "'mac=52:54:00:00:00:0" #number ",model=virtio," more "',"
 #define HEAD "name='a'\ntype='hvm'\nuuid='3f0c6a52-91d4-4b7e-a6c8-5d2e0b7f1a01'\n"
 
-static const char before[] =
-	HEAD "memory=64\nvif=[" CARD(1, "bridge=lan") CARD(2, "bridge=lan") CARD(3, "bridge=lan") "]";
-/* The first card stays, the second moves, the third goes, and the fourth is new. */
-static const char after[] = HEAD "memory=128\nvcpus=2\nlocaltime=1\nvif=[" CARD(1, "bridge=lan")
-	CARD(2, "bridge=lan,vlan=7p") CARD(4, "bridge=dmz") "]";
+static const char before[] = HEAD "memory=64\nvif=[" NIC(1, "bridge=lan") NIC(2, "bridge=lan") NIC(3, "bridge=lan") "]";
+/* The first NIC stays, the second moves, the third goes, and the fourth is new. */
+static const char after[] = HEAD "memory=128\nvcpus=2\nlocaltime=1\nvif=[" NIC(1, "bridge=lan")
+	NIC(2, "bridge=lan,vlan=7p") NIC(4, "bridge=dmz") "]";
 
 static Gantry__DomainSpec *spec_of(const char *text)
 {
 	Gantry__DomainSpec *spec = NULL;
 
 	assert_int_equal(xlcfg_parse("a.cfg", text, strlen(text), NULL, 0, &spec, NULL, NULL), 0);
-	assert_int_equal(domain_finish(spec, NULL, NULL), 0);
+	assert_int_equal(domain_finish_spec(spec, NULL, NULL), 0);
 	return spec;
 }
 
@@ -37,11 +36,11 @@ static char *written(const struct source_kind *kind, const char *config, const c
 	struct source s = {.kind = kind};
 	struct machine *m;
 
-	assert_int_equal(source_add(&s, "a", "", &m), 0);
+	assert_int_equal(source_add_machine(&s, "a", "", &m), 0);
 	m->config = str_dup(config);
 	m->spec = spec_of(before);
 	json_object_set_new(m->networks, "lan", json_string("br0"));
-	char *text = takeover_config_back(&s, m, now);
+	char *text = takeover_hand_back_config(&s, m, now);
 	assert_int_equal(m->losses.n, domain == before ? 0 : 2);
 	if (domain != before) {
 		assert_string_equal(m->losses.lines[0], "the change of 'localtime'");

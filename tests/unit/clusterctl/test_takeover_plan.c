@@ -8,7 +8,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "clusterctl/import/takeover/firmware_carry.h"
+#include "clusterctl/import/takeover/firmware_import.h"
 #include "clusterctl/import/takeover/takeover_plan.h"
 #include "clusterctl/import/takeover/takeover_record.h"
 #include "lib/base/atomic_file.h"
@@ -46,8 +46,8 @@ static char *text_of(const char *path, bool base64)
 	return text;
 }
 
-static int answer(void *data, const char *const *argv, const char *input, uint32_t timeout_s, char **ret,
-		  struct err *err)
+static int fake_source_reply(void *data, const char *const *argv, const char *input, uint32_t timeout_s, char **ret,
+			     struct err *err)
 {
 	struct world *w = data;
 	/* The first row whose text is in the command has its answer; NULL: it fails. */
@@ -103,8 +103,8 @@ static int world_read(struct world *w, const struct source_kind *kind)
 	gantry__ctl_model__init(&w->model);
 	w->model.model = &w->cluster;
 	source_clear(&w->s);
-	w->s = (struct source){.kind = kind, .url = "it", .run = answer, .data = w, .err = &w->err};
-	return takeover_read(&w->s, &w->model);
+	w->s = (struct source){.kind = kind, .url = "it", .run = fake_source_reply, .data = w, .err = &w->err};
+	return takeover_read_machines(&w->s, &w->model);
 }
 
 /* Returns the first machine. */
@@ -117,7 +117,7 @@ static struct machine *plan(struct world *w, const struct source_kind *kind)
 	return w->s.machines[0];
 }
 
-static bool says(const struct xlcfg_warnings *lines, const char *text)
+static bool has_message(const struct xlcfg_warnings *lines, const char *text)
 {
 	for (size_t i = 0; i < lines->n; i++)
 		if (strstr(lines->lines[i], text))
@@ -142,11 +142,13 @@ static void test_takeover_plans_real_proxmox_configs(void **state)
 				    *config = text_of(path, false);
 		struct world w = {.config = config, .variables = variables, .tpm = "AAAA"};
 		struct machine *m = plan(&w, &source_pve);
-		assert_true(cases[i].obstacle ? says(&m->obstacles, cases[i].obstacle) : m->obstacles.n == 0);
+		assert_true(cases[i].obstacle ? has_message(&m->obstacles, cases[i].obstacle) : m->obstacles.n == 0);
 		assert_int_equal(json_array_size(m->disks), cases[i].n_disks);
-		assert_non_null(strstr(source_text(json_array_get(m->disks, 0), "from"), cases[i].boots_from ?: ""));
-		assert_true(m->obstacles.n > 0 || (!says(&m->losses, "TPM") && !says(&m->losses, "efidisk")));
-		_cleanup_free_ char *back = takeover_config_back(&w.s, m, m->spec);
+		assert_non_null(
+			strstr(source_json_string(json_array_get(m->disks, 0), "from"), cases[i].boots_from ?: ""));
+		assert_true(m->obstacles.n > 0 ||
+			    (!has_message(&m->losses, "TPM") && !has_message(&m->losses, "efidisk")));
+		_cleanup_free_ char *back = takeover_hand_back_config(&w.s, m, m->spec);
 		assert_string_equal(back, config);
 		source_clear(&w.s);
 	}
@@ -159,13 +161,13 @@ static void test_takeover_plan_reports_firmware_state_that_is_lost(void **state)
 	struct world w = {.config = config, .variables = "AAAA", .tpm = "AgEACgAJAAAACg=="};
 	struct machine *m = plan(&w, &source_pve);
 
-	assert_true(m->obstacles.n == 0 && !firmware_carry_any(m) && m->spec->uefi_vars[0] == '\0');
-	assert_true(says(&m->losses, "not in the format of OVMF") && says(&m->losses, "it is encrypted"));
+	assert_true(m->obstacles.n == 0 && !firmware_import_is_needed(m) && m->spec->uefi_vars[0] == '\0');
+	assert_true(has_message(&m->losses, "not in the format of OVMF") && has_message(&m->losses, "it is encrypted"));
 	w.variables = no_keys;
 	w.tpm = "AAAA";
-	assert_true(says(&plan(&w, &source_pve)->losses, "suspend BitLocker"));
+	assert_true(has_message(&plan(&w, &source_pve)->losses, "suspend BitLocker"));
 	w.tpm = NULL;
-	assert_true(says(&plan(&w, &source_pve)->obstacles, "vm-101-disk-0.raw: it has failed"));
+	assert_true(has_message(&plan(&w, &source_pve)->obstacles, "vm-101-disk-0.raw: it has failed"));
 	w.tpm = "====";
 	plan(&w, &source_pve);
 	source_clear(&w.s);
@@ -176,9 +178,9 @@ static void test_takeover_plan_reports_guest_visible_differences(void **state)
 	struct world w = {.config = "scsi0: sda1:100/a.raw,ro=1,serial=ledger\n"};
 	struct machine *m = plan(&w, &source_pve);
 
-	assert_true(m->spec->disks[0]->readonly && says(&m->losses, "serial number"));
+	assert_true(m->spec->disks[0]->readonly && has_message(&m->losses, "serial number"));
 	w.config = "arch: aarch64\n";
-	assert_true(says(&plan(&w, &source_pve)->obstacles, "x86"));
+	assert_true(has_message(&plan(&w, &source_pve)->obstacles, "x86"));
 	source_clear(&w.s);
 }
 
@@ -186,7 +188,7 @@ static void test_takeover_rejects_numeric_name_matching_other_domain_id(void **s
 {
 	struct world w = {.config = "<domain type='kvm'><name>other</name><memory>65536</memory></domain>"};
 
-	assert_true(says(&plan(&w, &source_libvirt)->obstacles, "ID of another domain"));
+	assert_true(has_message(&plan(&w, &source_libvirt)->obstacles, "ID of another domain"));
 	source_clear(&w.s);
 }
 
@@ -229,12 +231,12 @@ static void test_takeover_plan_handles_uuid_collisions(void **state)
 	/* The domain of another takeover is not deleted as a leftover. */
 	domain.labels[1] = TAKEOVER_RECORD_LABEL "=other";
 	m = plan(&w, &source_pve);
-	assert_true(!m->old_uuid && says(&m->obstacles, "were changed"));
+	assert_true(!m->old_uuid && has_message(&m->obstacles, "were changed"));
 
 	/* Machine 99 would replace the record of 100, whose domain was deleted. */
 	w.cluster.n_domains = 0;
 	w.resources = "[{\"type\":\"qemu\",\"vmid\":99,\"node\":\"a\"}]";
-	assert_true(says(&plan(&w, &source_pve)->obstacles, "100, which was taken over, has the same UUID"));
+	assert_true(has_message(&plan(&w, &source_pve)->obstacles, "100, which was taken over, has the same UUID"));
 	source_clear(&w.s);
 }
 

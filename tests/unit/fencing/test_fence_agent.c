@@ -413,13 +413,13 @@ static void test_fence_status_does_not_change_power(void **state)
 	assert_file(b, "calls", "fence_off status\nfence_on status\nfence_bad status\n");
 }
 
-static int look(struct bench *b)
+static int query_power_status(struct bench *b)
 {
 	struct fence_target target = target_of(b);
 	struct err err = {0};
 
 	b->calls = 0;
-	assert_int_equal(fence_look(&b->loop, &target, on_end, b, &b->run, &err), 0);
+	assert_int_equal(fence_verify_off(&b->loop, &target, on_end, b, &b->run, &err), 0);
 	end(b);
 	return b->rc;
 }
@@ -433,10 +433,10 @@ static void test_status_confirms_fencing_if_whole_level_is_off(void **state)
 	agent(b, "fence_psu2", "[ -e $D/both ] && exit 2\nexit 0\n");
 	device(b, "fence_psu1", 1, 5, NULL);
 	device(b, "fence_psu2", 1, 5, NULL);
-	assert_int_equal(look(b), -EHOSTUNREACH);
+	assert_int_equal(query_power_status(b), -EHOSTUNREACH);
 	assert_string_equal(b->err, "hostB is not off yet: fence_psu2 (level 1): it is on");
 	agent(b, "both", "");
-	assert_int_equal(look(b), 0);
+	assert_int_equal(query_power_status(b), 0);
 	assert_has(b->confirmation, "fence_psu1 at level 1: already off, ");
 	assert_file(b, "calls", "fence_psu1 status\nfence_psu2 status\nfence_psu1 status\nfence_psu2 status\n");
 }

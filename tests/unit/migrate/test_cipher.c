@@ -24,14 +24,14 @@ static struct record sealed(struct cipher *s, const char *text)
 	struct record r = {0};
 
 	strcpy((char *)r.bytes, text);
-	cipher_close(s, r.bytes, sizeof(r.bytes), "clear", 5, r.tag);
+	cipher_encrypt(s, r.bytes, sizeof(r.bytes), "clear", 5, r.tag);
 	assert_string_not_equal((char *)r.bytes, text);
 	return r;
 }
 
 static int opened(struct cipher *s, struct record r, const char *text)
 {
-	int rc = cipher_open(s, r.bytes, sizeof(r.bytes), "clear", 5, r.tag);
+	int rc = cipher_decrypt(s, r.bytes, sizeof(r.bytes), "clear", 5, r.tag);
 
 	if (rc == 0)
 		assert_string_equal((char *)r.bytes, text);
@@ -56,17 +56,17 @@ static void test_frames_decrypt_only_in_order(void **state)
 static void test_wrong_key_fails_decryption(void **state)
 {
 	uint8_t other[CIPHER_SECRET_BYTES];
-	struct cipher *a = cipher_new(secret, false), *back = cipher_new(secret, true), *stranger;
+	struct cipher *a = cipher_new(secret, false), *back = cipher_new(secret, true), *foreign;
 	struct record r = sealed(a, "one");
 
 	memcpy(other, secret, sizeof(other));
 	other[31] ^= 1;
-	stranger = cipher_new(other, false);
+	foreign = cipher_new(other, false);
 	assert_int_equal(opened(back, r, "one"), -EBADMSG); /* reflected to its sender */
-	assert_int_equal(opened(stranger, r, "one"), -EBADMSG);
+	assert_int_equal(opened(foreign, r, "one"), -EBADMSG);
 	cipher_free(a);
 	cipher_free(back);
-	cipher_free(stranger);
+	cipher_free(foreign);
 }
 
 static void test_cipher_detects_every_bit_flip(void **state)
@@ -83,7 +83,7 @@ static void test_cipher_detects_every_bit_flip(void **state)
 		cipher_free(b);
 	}
 	struct cipher *b = cipher_new(secret, false);
-	assert_int_equal(cipher_open(b, r.bytes, sizeof(r.bytes), "cleaR", 5, r.tag),
+	assert_int_equal(cipher_decrypt(b, r.bytes, sizeof(r.bytes), "cleaR", 5, r.tag),
 			 -EBADMSG); /* the length that was sent in the clear */
 	cipher_free(b);
 	cipher_free(a);
@@ -141,12 +141,12 @@ static void test_openssl_fallback_interoperates_with_ipsec_mb(void **state)
 		size_t len = sizes[i / 2], aad_len = i % 5;
 
 		memcpy(bytes, plain, len);
-		cipher_close(from, bytes, len, "clear", aad_len, tag);
-		assert_int_equal(cipher_open(to, bytes, len, "clear", aad_len, tag), 0);
+		cipher_encrypt(from, bytes, len, "clear", aad_len, tag);
+		assert_int_equal(cipher_decrypt(to, bytes, len, "clear", aad_len, tag), 0);
 		assert_memory_equal(bytes, plain, len);
-		cipher_close(from, bytes, len, "clear", aad_len, tag);
+		cipher_encrypt(from, bytes, len, "clear", aad_len, tag);
 		tag[CIPHER_TAG_BYTES - 1] ^= 1;
-		assert_int_equal(cipher_open(to, bytes, len, "clear", aad_len, tag), -EBADMSG);
+		assert_int_equal(cipher_decrypt(to, bytes, len, "clear", aad_len, tag), -EBADMSG);
 	}
 	cipher_free(ends[0]);
 	cipher_free(ends[1]);

@@ -14,7 +14,7 @@
 
 #define MIB (1024.0 * 1024)
 #define TICK_MS 2
-#define LOOK_MS 500
+#define POLL_MS 500
 #define FIXED_MS 15
 #define DEAD 1e-9 /* MiB/s */
 
@@ -63,8 +63,8 @@ static const struct migration migrations[] = {
 struct play {
 	const struct migration *m;
 	struct convergence c;
-	struct convergence_answer a;
-	double now_ms, looked_ms, left, written; /* written: different pages since QEMU last asked for them */
+	struct convergence_decision a;
+	double now_ms, polled_ms, left, written; /* written: different pages since QEMU last asked for them */
 	double slowed;				 /* share of the vCPUs' time that QEMU takes from them */
 	uint32_t round;
 	enum end end;
@@ -77,7 +77,7 @@ static double link_rate(const struct play *p)
 	return p->now_ms > 2000 && p->m->later_mib_s > 0 ? p->m->later_mib_s : p->m->link_mib_s;
 }
 
-static void look(struct play *p)
+static void poll_convergence(struct play *p)
 {
 	double rate = link_rate(p) * MIB;
 	struct convergence_sample s = {.elapsed_ms = (uint64_t)p->now_ms,
@@ -87,7 +87,7 @@ static void look(struct play *p)
 				       .qemu_rate = (uint64_t)(rate * p->m->qemu_sees)};
 
 	convergence_step(&p->c, &s, &p->a);
-	p->looked_ms = p->now_ms;
+	p->polled_ms = p->now_ms;
 	assert_true(p->a.limit_ms >= 1);
 	if (p->a.action == CONVERGENCE_POST_COPY) {
 		p->end = BY_POST_COPY;
@@ -118,7 +118,7 @@ static void end_round(struct play *p)
 	if (p->throttled && p->round % 2 == 0)
 		p->slowed = fmin(p->slowed + 0.1, 0.99);
 	if (p->left > threshold) {
-		look(p);
+		poll_convergence(p);
 		return;
 	}
 	p->end = p->a.action == CONVERGENCE_PAUSE ? BY_PAUSE : BY_PRE_COPY;
@@ -130,7 +130,7 @@ static void play(struct play *p, const struct migration *m)
 {
 	*p = (struct play){.m = m, .left = m->ram_mib, .round = 1, .end = NEVER};
 	convergence_init(&p->c, &m->limits);
-	look(p);
+	poll_convergence(p);
 	while (p->end == NEVER && p->now_ms < 200000) {
 		double seconds = TICK_MS / 1000.0;
 
@@ -139,8 +139,8 @@ static void play(struct play *p, const struct migration *m)
 		p->written += m->writes_mib_s * (1 - p->slowed) * (1 - p->written / m->set_mib) * seconds;
 		p->written = fmin(p->written, m->set_mib);
 		end_round(p);
-		if (p->end == NEVER && p->now_ms - p->looked_ms >= LOOK_MS)
-			look(p);
+		if (p->end == NEVER && p->now_ms - p->polled_ms >= POLL_MS)
+			poll_convergence(p);
 	}
 }
 
@@ -167,11 +167,11 @@ static void test_migration_converges_as_expected_for_dirty_rate_and_link(void **
  * 2048, freshly booted, 16 MiB ever written to. Its memory is through in half a second. Then the other host's QEMU is
  * still busy with the zeros that stand in the buffers, for seconds on this slow machine, and hardly a byte moves. Such
  * a guest went over to post-copy, or was slowed down. */
-struct look {
+struct sample {
 	uint64_t elapsed_ms, round, remaining, data, zeros, written, sent, busy_ns, dirty_rate, qemu_rate, buffered;
 };
 
-static const struct look nearly_empty[][10] = {
+static const struct sample nearly_empty[][10] = {
 	{
 		{1701, 1, 2146963456, 126976, 913408, 129246, 1295529, 426948, 0, 0, 1050624},
 		{1715, 1, 2136481792, 9826304, 1695744, 9849237, 8570665, 10169861, 0, 0, 1720419},
@@ -202,20 +202,20 @@ static void test_nearly_empty_guest_is_treated_as_idle(void **state)
 {
 	for (size_t i = 0; i < sizeof(nearly_empty) / sizeof(*nearly_empty); i++) {
 		const struct convergence_limits limits = {.post_copy = true};
-		struct convergence_answer a;
+		struct convergence_decision a;
 		struct convergence c;
 		struct pace pace = {0};
 
 		convergence_init(&c, &limits);
-		for (const struct look *l = nearly_empty[i]; l < nearly_empty[i] + 10; l++) {
-			pace_note(&pace, &(struct pace_sample){.elapsed_ms = l->elapsed_ms,
-							       .round = (uint32_t)l->round,
-							       .data_bytes = l->data,
-							       .zero_bytes = l->zeros,
-							       .written_bytes = l->written,
-							       .sent_bytes = l->sent,
-							       .busy_ns = l->busy_ns,
-							       .qemu_rate = l->qemu_rate});
+		for (const struct sample *l = nearly_empty[i]; l < nearly_empty[i] + 10; l++) {
+			pace_add_sample(&pace, &(struct pace_sample){.elapsed_ms = l->elapsed_ms,
+								     .round = (uint32_t)l->round,
+								     .data_bytes = l->data,
+								     .zero_bytes = l->zeros,
+								     .written_bytes = l->written,
+								     .sent_bytes = l->sent,
+								     .busy_ns = l->busy_ns,
+								     .qemu_rate = l->qemu_rate});
 			convergence_step(&c,
 					 &(struct convergence_sample){.elapsed_ms = l->elapsed_ms,
 								      .round = (uint32_t)l->round,
@@ -244,7 +244,7 @@ static void test_small_dirty_remainder_gets_another_pre_copy_round(void **state)
 				       .true_rate = 42 << 20,
 				       .memory_rate = 1 << 30};
 	struct convergence c;
-	struct convergence_answer a;
+	struct convergence_decision a;
 
 	convergence_init(&c, &limits);
 	convergence_step(&c, &s, &a);
@@ -267,7 +267,7 @@ static void test_small_dirty_remainder_gets_another_pre_copy_round(void **state)
 static void test_migration_without_deadline_never_times_out(void **state)
 {
 	const struct convergence_limits limits = {.post_copy = true};
-	struct convergence_answer a;
+	struct convergence_decision a;
 	struct convergence c;
 
 	convergence_init(&c, &limits);
@@ -303,10 +303,10 @@ static void test_dirty_rate_curve_is_fitted_to_samples(void **state)
 				   b = {cases[i].b.seconds, cases[i].b.bytes * MIB};
 		struct dirty_curve c = dirty_curve_fit(a, b, (uint64_t)(4096 * MIB));
 
-		if (fabs(dirty_curve_rate(&c) / MIB - cases[i].rate) > 1 ||
-		    fabs(dirty_curve_at(&c, 10) / MIB - cases[i].at_10_s) > cases[i].at_10_s * 0.15)
-			fail_msg("curve %zu: %.1f MiB/s, %.1f MiB in 10 s", i, dirty_curve_rate(&c) / MIB,
-				 dirty_curve_at(&c, 10) / MIB);
+		if (fabs(dirty_curve_initial_rate(&c) / MIB - cases[i].rate) > 1 ||
+		    fabs(dirty_curve_bytes_at(&c, 10) / MIB - cases[i].at_10_s) > cases[i].at_10_s * 0.15)
+			fail_msg("curve %zu: %.1f MiB/s, %.1f MiB in 10 s", i, dirty_curve_initial_rate(&c) / MIB,
+				 dirty_curve_bytes_at(&c, 10) / MIB);
 	}
 }
 

@@ -75,7 +75,7 @@ static void open_end(struct wire *w, struct end *e, int net, bool source, Gantry
 	assert_int_equal(data_channel_open(&w->loop, &o, &callbacks, e, &e->data_channel, &err), 0);
 }
 
-static struct wire *wire_open(Gantry__Compression compression, int *ret_stranger)
+static struct wire *wire_open(Gantry__Compression compression, int *ret_intruder)
 {
 	struct wire *w = mem_alloc(sizeof(*w));
 	int net[2];
@@ -85,8 +85,8 @@ static struct wire *wire_open(Gantry__Compression compression, int *ret_stranger
 	uv_timer_start(&w->guard, on_guard, DEADLINE_MS, 0);
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, net), 0);
 	open_end(w, &w->destination, net[1], false, GANTRY__COMPRESSION__COMPRESSION_DEFAULT);
-	if (ret_stranger)
-		*ret_stranger = net[0];
+	if (ret_intruder)
+		*ret_intruder = net[0];
 	else
 		open_end(w, &w->source, net[0], true, compression);
 	return w;
@@ -147,14 +147,14 @@ static void all_arrives(Gantry__Compression compression, bool smaller)
 	struct transfer there = {.fd = w->source.qemu, .len = 40 * MIB},
 			come = {.fd = w->destination.qemu, .bytes = mem_alloc(64 * MIB)};
 	uint8_t digests[2][STREAM_DIGEST_BYTES];
-	char answer[6] = "";
+	char reply[6] = "";
 
 	there.bytes = made_bytes(there.len);
 	uv_thread_create(&there.thread, write_thread, &there);
 	uv_thread_create(&come.thread, read_thread, &come);
 	assert_int_equal(write(w->destination.qemu, "reply", 5), 5);
-	assert_int_equal(recv(w->source.qemu, answer, 5, MSG_WAITALL), 5);
-	assert_string_equal(answer, "reply");
+	assert_int_equal(recv(w->source.qemu, reply, 5, MSG_WAITALL), 5);
+	assert_string_equal(reply, "reply");
 	while (!w->source.ends || !w->destination.ends)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_int_equal(data_channel_bytes(w->source.data_channel), there.len);
@@ -162,8 +162,8 @@ static void all_arrives(Gantry__Compression compression, bool smaller)
 	assert_int_equal(data_channel_reply_bytes(w->source.data_channel), 5);
 	assert_true(smaller ? data_channel_wire_bytes(w->source.data_channel) < there.len * 6 / 10
 			    : data_channel_wire_bytes(w->source.data_channel) == there.len);
-	stream_sum_digest(data_channel_sum(w->source.data_channel), digests[0]);
-	stream_sum_digest(data_channel_sum(w->destination.data_channel), digests[1]);
+	stream_digest_get(data_channel_digest(w->source.data_channel), digests[0]);
+	stream_digest_get(data_channel_digest(w->destination.data_channel), digests[1]);
 	assert_memory_equal(digests[0], digests[1], STREAM_DIGEST_BYTES);
 	assert_int_equal(w->source.fails + w->destination.fails, 0);
 	uv_thread_join(&there.thread);
@@ -226,11 +226,11 @@ static void test_data_channel_rejects_garbage(void **state)
 	};
 
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-		int stranger;
-		struct wire *w = wire_open(GANTRY__COMPRESSION__COMPRESSION_OFF, &stranger);
+		int intruder;
+		struct wire *w = wire_open(GANTRY__COMPRESSION__COMPRESSION_OFF, &intruder);
 
-		assert_int_equal(write(stranger, cases[i].bytes, cases[i].len), cases[i].len);
-		close(stranger);
+		assert_int_equal(write(intruder, cases[i].bytes, cases[i].len), cases[i].len);
+		close(intruder);
 		w->source.qemu = dup(0);
 		expect_failure(w, cases[i].text);
 	}

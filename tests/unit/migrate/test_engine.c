@@ -26,21 +26,22 @@ static void committed(Gantry__DataPlane plane, uint32_t channels, Gantry__Compre
 	for (uint32_t i = 0; i < channels; i++)
 		assert_true(data_channel_bytes(p->source.engine->channels[i + 1].data_channel) > 0);
 	/* COMMIT is applied: the destination goes on, the source is killed. */
-	engine_activating(p->destination.engine);
-	side_ask(&p->destination, "cont", NULL);
-	RUN_UNTIL(p, engine_report(p->destination.engine)->running);
+	engine_mark_activation_start(p->destination.engine);
+	side_run_qmp(&p->destination, "cont", NULL);
+	RUN_UNTIL(p, engine_get_report(p->destination.engine)->running);
 	/* QEMU's own figures come a moment after the end of its stream. */
-	RUN_UNTIL(p, engine_report(p->destination.engine)->figures->way_bytes_per_s > 0);
+	RUN_UNTIL(p, engine_get_report(p->destination.engine)->figures->way_bytes_per_s > 0);
 	side_decide(&p->destination, true);
 	side_decide(&p->source, true);
 	assert_int_equal(p->source.settle_rc, 0);
 	assert_int_equal(p->destination.settle_rc, 0);
 	assert_false(side_runs(&p->source));
 	assert_true(side_runs(&p->destination));
-	r = engine_report(p->destination.engine);
+	r = engine_get_report(p->destination.engine);
 	assert_true(r->settled && r->running && !r->failed);
 	assert_true(r->figures->transferred_bytes > (uint64_t)FIXTURE_DATA_MIB << 20);
-	assert_int_equal(r->figures->transferred_bytes, engine_report(p->source.engine)->figures->transferred_bytes);
+	assert_int_equal(r->figures->transferred_bytes,
+			 engine_get_report(p->source.engine)->figures->transferred_bytes);
 	assert_true(r->figures->downtime_ms > 0 && r->figures->active_ms > 0);
 	assert_int_equal((r->figures->last_copy_us + r->figures->verify_us + r->figures->commit_us +
 			  r->figures->activation_us + 500) /
@@ -134,7 +135,7 @@ static void test_paused_guest_stays_paused_after_migration(void **state)
 {
 	struct pair *p = pair_open();
 
-	side_ask(&p->source, "stop", NULL);
+	side_run_qmp(&p->source, "stop", NULL);
 	pair_start(p);
 	RUN_UNTIL(p, p->destination.ready_reported && p->source.stage == GANTRY__MIGRATION_STAGE__STAGE_COMMITMENT);
 	side_decide(&p->source, false);
@@ -151,8 +152,8 @@ static void test_migration_that_arrives_paused_is_timed(void **state)
 	pair_start(p);
 	RUN_UNTIL(p, p->destination.ready_reported);
 	side_decide(&p->destination, true);
-	assert_true(engine_report(p->destination.engine)->figures->total_ms > 0);
-	assert_int_equal(engine_report(p->destination.engine)->figures->downtime_ms, 0);
+	assert_true(engine_get_report(p->destination.engine)->figures->total_ms > 0);
+	assert_int_equal(engine_get_report(p->destination.engine)->figures->downtime_ms, 0);
 	side_decide(&p->source, true);
 	pair_close(p);
 }
@@ -163,8 +164,8 @@ static void test_cancel_during_pre_copy_keeps_source_running(void **state)
 
 	p->source.goal->bandwidth_bytes_per_s = 4 << 20;
 	pair_start(p);
-	RUN_UNTIL(p, engine_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
-	assert_int_equal(engine_report(p->source.engine)->progress->downtime_ms, 0);
+	RUN_UNTIL(p, engine_get_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
+	assert_int_equal(engine_get_report(p->source.engine)->progress->downtime_ms, 0);
 	assert_true(side_runs(&p->source));
 	pair_abort(p);
 	assert_int_equal(p->source.hand_overs, 0);
@@ -180,9 +181,9 @@ static void test_non_live_migration_pauses_guest_first(void **state)
 	fixture_options.offline = false;
 	p->source.goal->bandwidth_bytes_per_s = 4 << 20;
 	pair_start(p);
-	RUN_UNTIL(p, engine_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
+	RUN_UNTIL(p, engine_get_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
 	assert_false(side_runs(&p->source));
-	assert_true(engine_report(p->source.engine)->progress->downtime_ms > 0);
+	assert_true(engine_get_report(p->source.engine)->progress->downtime_ms > 0);
 	pair_abort(p); /* it runs again */
 	pair_close(p);
 }
@@ -242,7 +243,7 @@ static void test_migration_token_is_single_use(void **state)
 
 	p->source.goal->bandwidth_bytes_per_s = 16 << 20;
 	pair_start(p);
-	RUN_UNTIL(p, engine_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
+	RUN_UNTIL(p, engine_get_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
 	again = p->source;
 	side_make_engine(&again);
 	RUN_UNTIL(p, again.failed_reported);
@@ -274,7 +275,7 @@ static void test_migration_fails_without_destination_capacity(void **state)
 	p->reserve_rc = -ENOMEM;
 	pair_start(p);
 	RUN_UNTIL(p, p->source.failed_reported && p->destination.failed_reported);
-	assert_non_null(strstr(p->source.reason, "hostB: there is no room for domain 'web1'"));
+	assert_non_null(strstr(p->source.reason, "hostB: there is no capacity for domain 'web1'"));
 	pair_abort(p);
 	pair_close(p);
 }
@@ -346,7 +347,7 @@ static void test_destination_qemu_crash_aborts_migration(void **state)
 
 	p->source.goal->bandwidth_bytes_per_s = 4 << 20;
 	pair_start(p);
-	RUN_UNTIL(p, engine_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
+	RUN_UNTIL(p, engine_get_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
 	qemu_process_kill(p->destination.qemu, SIGKILL);
 	RUN_UNTIL(p, p->source.failed_reported && p->destination.exits);
 	assert_non_null(strstr(p->source.reason, "hostB: QEMU on host 'hostB' has ended"));
@@ -363,7 +364,7 @@ static void test_destination_crash_after_transfer_is_reported(void **state)
 	RUN_UNTIL(p, p->destination.ready_reported && p->source.stage == GANTRY__MIGRATION_STAGE__STAGE_COMMITMENT);
 	qemu_process_kill(p->destination.qemu, SIGKILL);
 	RUN_UNTIL(p, p->destination.failed_reported);
-	assert_false(engine_report(p->destination.engine)->ready_to_commit);
+	assert_false(engine_get_report(p->destination.engine)->ready_to_commit);
 	pair_abort(p);
 	pair_close(p);
 }
@@ -374,7 +375,7 @@ static void test_source_qemu_crash_fails_migration(void **state)
 
 	p->source.goal->bandwidth_bytes_per_s = 4 << 20;
 	pair_start(p);
-	RUN_UNTIL(p, engine_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
+	RUN_UNTIL(p, engine_get_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
 	qemu_process_kill(p->source.qemu, SIGKILL);
 	RUN_UNTIL(p, p->source.failed_reported && p->destination.failed_reported);
 	side_decide(&p->source, false);

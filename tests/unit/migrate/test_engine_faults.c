@@ -26,7 +26,7 @@ static void test_disconnect_during_reservation_aborts_migration(void **state)
 	assert_non_null(strstr(p->destination.reason, "lost the connection to host 'hostA'"));
 	/* The agent's QEMU comes too late. */
 	side_start_qemu(&p->destination, true);
-	engine_reserved(p->destination.engine, 0, p->destination.qemu, NULL);
+	engine_on_destination_reserved(p->destination.engine, 0, p->destination.qemu, NULL);
 	both_fail_then_abort(p, true);
 }
 
@@ -60,7 +60,7 @@ static void test_disconnect_during_pre_copy_aborts_migration(void **state)
 
 	p->source.goal->bandwidth_bytes_per_s = 4 << 20;
 	pair_start(p);
-	RUN_UNTIL(p, engine_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
+	RUN_UNTIL(p, engine_get_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
 	pair_cut(p);
 	both_fail_then_abort(p, true);
 }
@@ -75,12 +75,12 @@ static void test_disconnect_at_handover_aborts_migration(void **state)
 	RUN_UNTIL(p, p->source.hand_overs);
 	RUN_UNTIL(p, p->source.failed_reported);
 	/* The leases' answer comes too late, and changes nothing. */
-	engine_leases_handed(p->source.engine, 0, NULL);
+	engine_on_leases_handed_over(p->source.engine, 0, NULL);
 	both_fail_then_abort(p, false);
 }
 
 /* The destination's answer does not reach the source: it has all, the source does not know. */
-static void hold_the_answer(struct pair *p)
+static void withhold_reply(struct pair *p)
 {
 	data_channel_test_hold(p->destination.engine->channels[0].data_channel, true);
 }
@@ -89,7 +89,7 @@ static void test_disconnect_before_final_ack_aborts_migration(void **state)
 {
 	struct pair *p = pair_open();
 
-	p->at_hand_over = hold_the_answer;
+	p->at_hand_over = withhold_reply;
 	pair_start(p);
 	RUN_UNTIL(p, p->destination.engine->destination_waits);
 	run_for(p, 100);
@@ -113,7 +113,7 @@ static void test_disconnect_after_transfer_leaves_decision_to_cluster(void **sta
 		assert_false(side_runs(&p->destination));
 		if (commit) {
 			side_decide(&p->source, true);
-			side_ask(&p->destination, "cont", NULL);
+			side_run_qmp(&p->destination, "cont", NULL);
 			side_decide(&p->destination, true);
 			assert_false(side_runs(&p->source));
 			assert_true(side_runs(&p->destination));
@@ -148,7 +148,7 @@ static struct pair *pair_frozen(void)
 	return p;
 }
 
-static void on_frozen_answer(void *data, int rc, json_t *ret, const struct err *err)
+static void on_frozen_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	*(int *)data += rc == 0;
 }
@@ -156,14 +156,14 @@ static void on_frozen_answer(void *data, int rc, json_t *ret, const struct err *
 static void test_source_stalled_in_migration_is_resumed(void **state)
 {
 	struct pair *p = pair_frozen();
-	int answers = 0;
+	int replies = 0;
 
-	assert_int_equal(
-		qmp_execute(qemu_process_qmp(p->source.qemu), "query-status", NULL, on_frozen_answer, &answers), 0);
+	assert_int_equal(qmp_execute(qemu_process_qmp(p->source.qemu), "query-status", NULL, on_frozen_reply, &replies),
+			 0);
 	run_for(p, 500);
-	assert_int_equal(answers, 0); /* it is frozen indeed: otherwise this test proves nothing */
+	assert_int_equal(replies, 0); /* it is frozen indeed: otherwise this test proves nothing */
 	pair_abort(p);
-	assert_int_equal(answers, 1);
+	assert_int_equal(replies, 1);
 	pair_close(p);
 }
 
@@ -197,7 +197,7 @@ static void test_source_guest_survives_agent_restart_before_final_ack(void **sta
 {
 	struct pair *p = pair_open();
 
-	p->at_hand_over = hold_the_answer;
+	p->at_hand_over = withhold_reply;
 	pair_start(p);
 	RUN_UNTIL(p, p->destination.engine->destination_waits);
 	agent_restarts(&p->source);

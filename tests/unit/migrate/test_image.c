@@ -63,7 +63,7 @@ static void make(struct buf *out, unsigned seed, bool compress, size_t size)
 	header.generation = 7;
 	assert_int_equal(image_writer_new(&header, compress, to_buf, out, &w, NULL), 0);
 	for (unsigned i = 0; i < CHUNKS; i++)
-		assert_int_equal(image_writer_chunk(w, bytes, content(seed, i, bytes, size), NULL), 0);
+		assert_int_equal(image_writer_add_chunk(w, bytes, content(seed, i, bytes, size), NULL), 0);
 	assert_int_equal(image_writer_end(w, NULL), 0);
 	image_writer_free(w);
 	free(bytes);
@@ -86,7 +86,7 @@ static int read_all(const struct buf *file, size_t step, struct buf *ret_bytes, 
 	if (rc == 0) {
 		assert_string_equal(image_reader_header(r)->spec->name, "web1");
 		assert_int_equal(image_reader_header(r)->generation, 7);
-		assert_int_equal(image_reader_chunks(r), CHUNKS);
+		assert_int_equal(image_reader_chunk_count(r), CHUNKS);
 	}
 	image_reader_free(r);
 	return rc;
@@ -166,7 +166,7 @@ static void split(const struct buf *file, struct parts *ret)
 static const struct {
 	const char *order;
 	int rc;
-	const char *words;
+	const char *expected;
 } orders[] = {
 	{"H1234E", 0, ""},
 	{"H134E", -EBADMSG, "chunk 2: chunk 3 is in its place"},
@@ -212,9 +212,9 @@ static void test_save_image_detects_lost_duplicate_and_reordered_records(void **
 					   r ? r->len : own.record[*c - '0'].len);
 		}
 		rc = read_all(&mixed, 0, NULL, &err);
-		if (rc != orders[i].rc || !strstr(err.text, orders[i].words))
+		if (rc != orders[i].rc || !strstr(err.text, orders[i].expected))
 			fail_msg("%s: %d, '%s'; expected %d, '%s'", orders[i].order, rc, err.text, orders[i].rc,
-				 orders[i].words);
+				 orders[i].expected);
 		buf_free(&mixed);
 	}
 	for (size_t i = 0; i < CHUNKS + 2; i++) {
@@ -230,17 +230,17 @@ static void test_save_image_error_names_corrupt_offset(void **state)
 	struct buf file = {0};
 	struct err err = {0};
 	struct parts parts;
-	char words[64];
+	char expected[64];
 	size_t at = START_BYTES;
 
 	make(&file, 1, false, 40);
 	split(&file, &parts);
 	at += parts.record[0].len + parts.record[1].len;
 	file.data[at + HEAD_BYTES + 3] ^= 0x10;
-	snprintf(words, sizeof(words), "at byte %zu, chunk 2: its checksum", at);
+	snprintf(expected, sizeof(expected), "at byte %zu, chunk 2: its checksum", at);
 	assert_int_equal(read_all(&file, 0, NULL, &err), -EBADMSG);
-	if (!strstr(err.text, words))
-		fail_msg("'%s' is not in '%s'", words, err.text);
+	if (!strstr(err.text, expected))
+		fail_msg("'%s' is not in '%s'", expected, err.text);
 	for (size_t i = 0; i < CHUNKS + 2; i++)
 		buf_free(&parts.record[i]);
 	buf_free(&file);
@@ -265,11 +265,11 @@ static void test_foreign_or_newer_save_image_is_rejected(void **state)
 
 static int full(void *data, const void *bytes, size_t len, struct err *err)
 {
-	size_t *room = data;
+	size_t *capacity = data;
 
-	if (len > *room)
+	if (len > *capacity)
 		return err_set(err, ENOSPC, "no space left");
-	*room -= len;
+	*capacity -= len;
 	return 0;
 }
 
@@ -279,13 +279,13 @@ static void test_save_image_writer_reports_full_disk_immediately(void **state)
 	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
 	struct image_writer *w;
 	struct err err = {0};
-	size_t room = 10;
+	size_t capacity = 10;
 
 	header.spec = &spec;
-	assert_int_equal(image_writer_new(&header, false, full, &room, &w, &err), -ENOSPC);
-	room = 200;
-	assert_int_equal(image_writer_new(&header, false, full, &room, &w, &err), 0);
-	assert_int_equal(image_writer_chunk(w, err.text, sizeof(err.text), &err), -ENOSPC);
+	assert_int_equal(image_writer_new(&header, false, full, &capacity, &w, &err), -ENOSPC);
+	capacity = 200;
+	assert_int_equal(image_writer_new(&header, false, full, &capacity, &w, &err), 0);
+	assert_int_equal(image_writer_add_chunk(w, err.text, sizeof(err.text), &err), -ENOSPC);
 	image_writer_free(w);
 }
 

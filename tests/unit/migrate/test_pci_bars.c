@@ -9,7 +9,7 @@
 #include "migrate/pci_bars.h"
 #include "lib/pb/pb.h"
 
-/* A bridge in slot 1, and behind it a card in slot 8 whose first BAR is not mapped and whose last is above 4 GiB. */
+/* A bridge in slot 1, and behind it a NIC in slot 8 whose first BAR is not mapped and whose last is above 4 GiB. */
 static const char machine[] =
 	"[{\"bus\": 0, \"devices\": [{\"bus\": 0, \"slot\": 0, \"function\": 0, \"regions\": []},"
 	"{\"bus\": 0, \"slot\": 1, \"function\": 0,"
@@ -31,7 +31,7 @@ static void test_pci_bridge_is_programmed_first_and_bus_mastering_enabled(void *
 	json_t *buses = json_loads(machine, 0, NULL), *commands;
 
 	pci_bars_read(buses, reserve);
-	commands = pci_bars_commands(reserve);
+	commands = pci_bars_map_commands(reserve);
 	assert_int_equal(json_array_size(commands), 2 * ARRAY_SIZE(wanted));
 	for (size_t i = 0; i < 2 * ARRAY_SIZE(wanted); i++)
 		assert_string_equal(json_string_value(json_array_get(commands, i)), wanted[i / 2][i % 2]);
@@ -42,7 +42,7 @@ static void test_pci_bridge_is_programmed_first_and_bus_mastering_enabled(void *
 
 static size_t count_commands(Gantry__MigrationBar **bars, size_t n)
 {
-	json_t *commands = pci_bars_commands(&(Gantry__MigrationReserve){.bars = bars, .n_bars = n});
+	json_t *commands = pci_bars_map_commands(&(Gantry__MigrationReserve){.bars = bars, .n_bars = n});
 	size_t count = json_array_size(commands);
 
 	json_decref(commands);

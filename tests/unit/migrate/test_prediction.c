@@ -173,7 +173,7 @@ static void test_migration_estimate_matches_guest_workloads(void **state)
 			.offline = g->offline,
 			.limits = g->limits,
 		};
-		Gantry__MigrationPrediction *p = prediction_make(&in);
+		Gantry__MigrationPrediction *p = prediction_simulate_migration(&in);
 
 		if (p->converges != g->converges || p->completes != g->completes || p->post_copy != g->post_copy ||
 		    p->total_ms < g->total_ms[0] || p->total_ms > g->total_ms[1] ||
@@ -188,8 +188,8 @@ static void test_migration_estimate_matches_guest_workloads(void **state)
 
 static void test_migration_estimate_handles_missing_measurements(void **state)
 {
-	assert_null(prediction_make(&(struct prediction_input){.copy_bytes = 1}));
-	assert_null(prediction_make(&(struct prediction_input){.bytes_per_s = 1}));
+	assert_null(prediction_simulate_migration(&(struct prediction_input){.copy_bytes = 1}));
+	assert_null(prediction_simulate_migration(&(struct prediction_input){.bytes_per_s = 1}));
 }
 
 int main(void)

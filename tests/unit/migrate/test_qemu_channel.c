@@ -57,13 +57,13 @@ static void check_last_byte(bool still_wanted)
 	int writer, reader;
 
 	connect_pair(&writer, &reader);
-	qemu_channel_widen(reader);
+	qemu_channel_grow_recv_buffer(reader);
 	pour(writer, reader);
-	assert_int_equal(qemu_channel_batch(reader, true, &received), POURED_BYTES + 1);
+	assert_int_equal(qemu_channel_set_batching(reader, true, &received), POURED_BYTES + 1);
 	assert_false(is_woken(reader));
 	if (!still_wanted)
 		received = 0; /* as if data still poured in */
-	qemu_channel_batch(reader, still_wanted, &received);
+	qemu_channel_set_batching(reader, still_wanted, &received);
 	assert_true(is_woken(reader));
 	close(writer);
 	close(reader);

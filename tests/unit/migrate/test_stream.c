@@ -22,7 +22,7 @@ static size_t make(uint8_t *out, uint64_t sequence, bool reply, const char *text
 				     .len = (uint32_t)strlen(text),
 				     .crc32c = stream_crc32c(text, strlen(text))};
 	uint8_t head[STREAM_HEAD_MAX];
-	size_t len = stream_chunk_head(&chunk, head);
+	size_t len = stream_chunk_write_header(&chunk, head);
 
 	memcpy(out, head, len);
 	memcpy(out + len, text, strlen(text));
@@ -72,32 +72,32 @@ static void test_migration_stream_detects_reordered_chunks(void **state)
 	struct stream_chunk chunk;
 	struct err err;
 
-	stream_sum_init(&one);
-	stream_sum_init(&two);
+	stream_digest_init(&one);
+	stream_digest_init(&two);
 	for (uint64_t i = 1; i <= 3; i++) {
 		stream_chunk_parse(frame, make(frame, i, false, "abc"), &chunk, &err);
-		assert_int_equal(stream_sum_add(&one, &chunk, &err), 0);
-		assert_int_equal(stream_sum_add(&one, &chunk, &err), -EPROTO); /* doubled */
+		assert_int_equal(stream_digest_add(&one, &chunk, &err), 0);
+		assert_int_equal(stream_digest_add(&one, &chunk, &err), -EPROTO); /* doubled */
 		chunk.sequence += 2;
-		assert_int_equal(stream_sum_add(&one, &chunk, &err), -EPROTO); /* one is lost */
+		assert_int_equal(stream_digest_add(&one, &chunk, &err), -EPROTO); /* one is lost */
 		stream_chunk_parse(frame, make(frame, i, false, i == 2 ? "abd" : "abc"), &chunk, &err);
-		assert_int_equal(stream_sum_add(&two, &chunk, &err), 0);
+		assert_int_equal(stream_digest_add(&two, &chunk, &err), 0);
 	}
 	assert_int_equal(one.bytes, 9);
 	assert_int_equal(one.chunks, 3);
-	stream_sum_digest(&one, a);
-	stream_sum_digest(&one, b);
+	stream_digest_get(&one, a);
+	stream_digest_get(&one, b);
 	assert_memory_equal(a, b, sizeof(a)); /* asking changes nothing */
-	stream_sum_digest(&two, b);
+	stream_digest_get(&two, b);
 	assert_memory_not_equal(a, b, sizeof(a));
-	stream_sum_free(&one);
-	stream_sum_free(&two);
+	stream_digest_free(&one);
+	stream_digest_free(&two);
 }
 
 /* What a QEMU says that its guest has taken over may cost this host no memory. */
 static void test_stand_in_for_lost_destination_uses_bounded_memory(void **state)
 {
-	static const uint8_t asks[] = {8, 0, 10, 0, 7, 6, 'p', 'c', '.', 'r', 'a', 'm'};
+	static const uint8_t requests[] = {8, 0, 10, 0, 7, 6, 'p', 'c', '.', 'r', 'a', 'm'};
 	static const char *const lists[] = {
 		"pc.ram    4 KiB  0x0000000000000000 0x0000000008000000 0x0000000008000000\n",
 		"pc.ram    4 KiB  0x0000000000000000 0xffffffffffff0000 0x0000000008000000\n"};
@@ -109,7 +109,7 @@ static void test_stand_in_for_lost_destination_uses_bounded_memory(void **state)
 
 		assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
 		s = fake_destination_new(fds[0], lists[i]);
-		assert_int_equal(write(fds[1], asks, sizeof(asks)), sizeof(asks));
+		assert_int_equal(write(fds[1], requests, sizeof(requests)), sizeof(requests));
 		assert_int_equal(fake_destination_serve(s, &err), i == 0 ? 0 : -EPROTO);
 		fake_destination_free(s);
 		close(fds[1]);

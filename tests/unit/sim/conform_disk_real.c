@@ -1,5 +1,5 @@
-/* The shipped store: SQLite in a folder of its own, on a loop of its own. Death is a loss of power at one of the next
- * operations of its files (faulty_vfs.h), with some of what was not synced undone. */
+/* The shipped store: SQLite in a directory of its own, on a loop of its own. Death is a loss of power at one of the
+ * next operations of its files (faulty_vfs.h), with some of what was not synced undone. */
 #include "tests/unit/conform_disk.h"
 
 #include <assert.h>
@@ -10,18 +10,18 @@
 #include "clusterd/daemon/store.h"
 #include "lib/base/limits.h"
 #include "tests/unit/faulty_vfs.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 #define LAST_OPERATIONS 12 /* of the files, among which the power goes: a transaction has about five */
 
 struct real_disk {
-	char folder[64], path[96];
+	char directory[64], path[96];
 	uv_loop_t loop;
 	struct store_db *db; /* the store's */
 	struct store *store;
 	size_t waiting; /* for an answer */
 	bool closed;
-	disk_side_answer answer;
+	disk_side_done_fn reply;
 	void *data;
 	unsigned rng;
 };
@@ -38,7 +38,7 @@ static void on_batch(void *data, uint64_t serial, int rc, const struct err *err)
 	struct real_disk *d = data;
 
 	d->waiting--;
-	d->answer(d->data, false, serial, rc);
+	d->reply(d->data, false, serial, rc);
 }
 
 static void on_snapshot(void *data, uint64_t index, int rc, const struct err *err)
@@ -46,7 +46,7 @@ static void on_snapshot(void *data, uint64_t index, int rc, const struct err *er
 	struct real_disk *d = data;
 
 	d->waiting--;
-	d->answer(d->data, true, index, rc);
+	d->reply(d->data, true, index, rc);
 }
 
 static void on_closed(void *data)
@@ -54,15 +54,15 @@ static void on_closed(void *data)
 	((struct real_disk *)data)->closed = true;
 }
 
-static void *real_make(uint64_t seed, disk_side_answer answer, void *data)
+static void *real_make(uint64_t seed, disk_side_done_fn reply, void *data)
 {
 	struct real_disk *d = mem_alloc(sizeof(*d));
 
-	d->answer = answer;
+	d->reply = reply;
 	d->data = data;
 	d->rng = (unsigned)seed;
-	temp_folder_make(d->folder, sizeof(d->folder));
-	snprintf(d->path, sizeof(d->path), "%s/clusterd.db", d->folder);
+	temp_dir_make(d->directory, sizeof(d->directory));
+	snprintf(d->path, sizeof(d->path), "%s/clusterd.db", d->directory);
 	uv_loop_init(&d->loop);
 	faulty_vfs_install(0);
 	faulty.keeps_undo = true;
@@ -81,7 +81,7 @@ static int real_begin(void *disk, struct clog_disk_state *ret, struct buf *ret_s
 	int rc = store_db_open(d->path, &db, &err);
 
 	if (rc == 0)
-		rc = store_db_is_forgetful(db, ret_forgetful, &err);
+		rc = store_db_is_incomplete(db, ret_forgetful, &err);
 	if (rc == 0)
 		rc = store_db_load(db, ret, ret_snapshot, &err);
 	if (rc < 0) {
@@ -123,7 +123,7 @@ static void real_free(void *disk)
 
 	end_process(d);
 	uv_loop_close(&d->loop);
-	temp_folder_remove(d->folder);
+	temp_dir_remove(d->directory);
 	free(d);
 }
 
@@ -147,7 +147,7 @@ static void real_snapshot(void *disk, uint64_t index, uint64_t epoch, const void
 static void real_mark_forgetful(void *disk)
 {
 	struct err err = {0};
-	int rc = store_db_set_forgetful(((struct real_disk *)disk)->db, &err);
+	int rc = store_db_set_incomplete(((struct real_disk *)disk)->db, &err);
 
 	assert(rc == 0);
 }

@@ -10,7 +10,7 @@ struct simulated_disk {
 	struct sim s; /* first: an answer finds the rest by it */
 	struct sim_result r;
 	struct sim_disk *disk;
-	disk_side_answer answer;
+	disk_side_done_fn reply;
 	void *data;
 };
 
@@ -18,17 +18,17 @@ static void on_done(struct sim *s, struct sim_host *h, bool snapshot, uint64_t s
 {
 	struct simulated_disk *d = (struct simulated_disk *)s;
 
-	d->answer(d->data, snapshot, serial_or_index, rc);
+	d->reply(d->data, snapshot, serial_or_index, rc);
 }
 
-static void *sim_make(uint64_t seed, disk_side_answer answer, void *data)
+static void *sim_make(uint64_t seed, disk_side_done_fn reply, void *data)
 {
 	struct simulated_disk *d = mem_alloc(sizeof(*d));
 
 	d->s.r = &d->r;
 	d->s.o.seed = seed;
 	d->s.host[1].id = 1;
-	d->answer = answer;
+	d->reply = reply;
 	d->data = data;
 	d->disk = disk_new(on_done);
 	return d;
@@ -47,7 +47,7 @@ static int sim_begin(void *disk, struct clog_disk_state *ret, struct buf *ret_sn
 {
 	struct simulated_disk *d = disk;
 
-	if (disk_fault(d->disk))
+	if (disk_find_corruption(d->disk))
 		return -EBADMSG;
 	disk_load(d->disk, ret, ret_snapshot, ret_forgetful);
 	return 0;
@@ -58,7 +58,7 @@ static void sim_die(void *disk)
 	struct simulated_disk *d = disk;
 
 	d->s.host[1].life[LIFE_CLUSTERD]++;
-	disk_cut(&d->s, &d->s.host[1], d->disk);
+	disk_interrupt_writes(&d->s, &d->s.host[1], d->disk);
 }
 
 static void sim_write(void *disk, const struct clog_disk_batch *b)
@@ -78,7 +78,7 @@ static void sim_snapshot(void *disk, uint64_t index, uint64_t epoch, const void 
 
 static void sim_mark_forgetful(void *disk)
 {
-	disk_mark_forgetful(((struct simulated_disk *)disk)->disk);
+	disk_mark_log_incomplete(((struct simulated_disk *)disk)->disk);
 }
 
 static void sim_go_on(void *disk, bool until_quiet)
@@ -92,7 +92,7 @@ static void sim_go_on(void *disk, bool until_quiet)
 
 static void sim_set_full(void *disk, bool full)
 {
-	disk_set_mood(((struct simulated_disk *)disk)->disk, full ? DISK_FULL : DISK_WORKS);
+	disk_set_fault_mode(((struct simulated_disk *)disk)->disk, full ? DISK_FULL : DISK_WORKS);
 }
 
 const struct disk_side disk_side_sim = {

@@ -12,16 +12,16 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 struct real_fence {
-	char folder[64];
+	char directory[64];
 	char *old_path;
 	uv_loop_t loop;
 	uv_timer_t timer;
 	struct fence_runner *runner;
-	bool answered, late;
-	fence_side_answer answer;
+	bool replied, late;
+	fence_side_done_fn reply;
 	void *data;
 };
 
@@ -39,7 +39,7 @@ static const char agent[] = "#!/bin/sh\n"
 
 static void put_file(struct real_fence *f, const char *name, const char *text)
 {
-	_cleanup_free_ char *path = str_printf("%s/%s", f->folder, name);
+	_cleanup_free_ char *path = str_printf("%s/%s", f->directory, name);
 	FILE *file = fopen(path, "w");
 
 	if (!file || fputs(text, file) < 0 || fclose(file) != 0 || chmod(path, 0755) < 0)
@@ -50,22 +50,22 @@ static void on_fenced(void *data, const char *host, int rc, Gantry__FenceMethod 
 {
 	struct real_fence *f = data;
 
-	f->answered = true;
-	f->answer(f->data, host, rc, text);
+	f->replied = true;
+	f->reply(f->data, host, rc, text);
 }
 
-static void *real_make(fence_side_answer answer, void *data)
+static void *real_make(fence_side_done_fn reply, void *data)
 {
 	struct real_fence *f = mem_alloc(sizeof(*f));
 	_cleanup_free_ char *path = NULL;
 
-	f->answer = answer;
+	f->reply = reply;
 	f->data = data;
-	temp_folder_make(f->folder, sizeof(f->folder));
+	temp_dir_make(f->directory, sizeof(f->directory));
 	put_file(f, "fence_conform", agent);
 	put_file(f, "mood", "works");
 	f->old_path = str_dup(getenv("PATH"));
-	path = str_printf("%s:%s", f->folder, f->old_path);
+	path = str_printf("%s:%s", f->directory, f->old_path);
 	setenv("PATH", path, 1);
 	uv_loop_init(&f->loop);
 	uv_timer_init(&f->loop, &f->timer);
@@ -85,21 +85,21 @@ static void real_free(void *side)
 		abort();
 	setenv("PATH", f->old_path, 1);
 	free(f->old_path);
-	temp_folder_remove(f->folder);
+	temp_dir_remove(f->directory);
 	free(f);
 }
 
 static void real_set_mood(void *side, enum fence_side_mood mood)
 {
-	static const char *const words[] = {"works", "slow", "fails", "lies"};
+	static const char *const names[] = {"works", "slow", "fails", "lies"};
 
-	put_file(side, "mood", words[mood]);
+	put_file(side, "mood", names[mood]);
 }
 
 static void real_set_power(void *side, bool on)
 {
 	struct real_fence *f = side;
-	_cleanup_free_ char *path = str_printf("%s/is_off", f->folder);
+	_cleanup_free_ char *path = str_printf("%s/is_off", f->directory);
 
 	if (on)
 		unlink(path);
@@ -110,12 +110,12 @@ static void real_set_power(void *side, bool on)
 static bool real_has_power(void *side)
 {
 	struct real_fence *f = side;
-	_cleanup_free_ char *path = str_printf("%s/is_off", f->folder);
+	_cleanup_free_ char *path = str_printf("%s/is_off", f->directory);
 
 	return access(path, F_OK) < 0;
 }
 
-static void real_start(void *side, const char *target, bool look)
+static void real_start(void *side, const char *target, bool check_only)
 {
 	struct real_fence *f = side;
 	Gantry__FenceDevice device = GANTRY__FENCE_DEVICE__INIT, *devices[] = {&device};
@@ -127,7 +127,7 @@ static void real_start(void *side, const char *target, bool look)
 	host.name = (char *)target;
 	host.fence = devices;
 	host.n_fence = strcmp(target, CONFORM_NOBODY) != 0;
-	fence_runner_start(f->runner, &host, look);
+	fence_runner_start(f->runner, &host, check_only);
 }
 
 static void real_cancel(void *side)
@@ -144,10 +144,10 @@ static void real_pass(void *side, unsigned ms)
 {
 	struct real_fence *f = side;
 
-	f->answered = f->late = false;
+	f->replied = f->late = false;
 	uv_update_time(&f->loop);
 	uv_timer_start(&f->timer, on_late, ms, 0);
-	while (!f->answered && !f->late)
+	while (!f->replied && !f->late)
 		uv_run(&f->loop, UV_RUN_ONCE);
 	uv_timer_stop(&f->timer);
 }

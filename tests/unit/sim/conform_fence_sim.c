@@ -9,8 +9,8 @@
 struct simulated_fence {
 	struct sim s; /* first: an answer finds the rest by it */
 	struct sim_result r;
-	bool answered;
-	fence_side_answer answer;
+	bool replied;
+	fence_side_done_fn reply;
 	void *data;
 };
 
@@ -31,7 +31,7 @@ void host_power_on(struct sim *s, struct sim_host *h)
 	h->powered = true;
 }
 
-bool check_fence_asked(struct sim *s, const struct sim_host *target)
+bool check_fence_requested(struct sim *s, const struct sim_host *target)
 {
 	return false;
 }
@@ -40,24 +40,24 @@ void check_fenced(struct sim *s, const struct sim_host *by, const struct sim_hos
 {
 }
 
-void host_fence_answer(struct sim *s, struct sim_host *by, const char *target, int rc, const char *text, bool by_time)
+void host_fence_reply(struct sim *s, struct sim_host *by, const char *target, int rc, const char *text, bool by_time)
 {
 	struct simulated_fence *f = (struct simulated_fence *)s;
 
-	f->answered = true;
-	f->answer(f->data, target, rc, text);
+	f->replied = true;
+	f->reply(f->data, target, rc, text);
 }
 
 /* ---- the side */
 
-static void *sim_make(fence_side_answer answer, void *data)
+static void *sim_make(fence_side_done_fn reply, void *data)
 {
 	struct simulated_fence *f = mem_alloc(sizeof(*f));
 
 	f->s.r = &f->r;
 	f->s.o.seed = 77;
 	f->s.o.hosts = 3;
-	f->answer = answer;
+	f->reply = reply;
 	f->data = data;
 	for (unsigned i = 1; i <= 3; i++) {
 		f->s.host[i].id = i;
@@ -86,7 +86,7 @@ static void sim_set_mood(void *side, enum fence_side_mood mood)
 {
 	static const enum fence_mood moods[] = {FENCE_WORKS, FENCE_SLOW, FENCE_FAILS, FENCE_LIES};
 
-	fence_set_mood(&((struct simulated_fence *)side)->s, target_of(side), moods[mood]);
+	fence_set_fault_mode(&((struct simulated_fence *)side)->s, target_of(side), moods[mood]);
 }
 
 static void sim_set_power(void *side, bool on)
@@ -99,11 +99,11 @@ static bool sim_has_power(void *side)
 	return target_of(side)->powered;
 }
 
-static void sim_start(void *side, const char *target, bool look)
+static void sim_start(void *side, const char *target, bool check_only)
 {
 	struct simulated_fence *f = side;
 
-	fence_run(&f->s, &f->s.host[1], target, false, look);
+	fence_run(&f->s, &f->s.host[1], target, false, check_only);
 }
 
 static void sim_cancel(void *side)
@@ -117,8 +117,8 @@ static void sim_pass(void *side, unsigned ms)
 {
 	struct simulated_fence *f = side;
 
-	f->answered = false;
-	for (uint64_t end = f->s.now_us + ms * MS; f->s.now_us < end && !f->answered;)
+	f->replied = false;
+	for (uint64_t end = f->s.now_us + ms * MS; f->s.now_us < end && !f->replied;)
 		sim_run_until(&f->s, f->s.now_us + MS);
 }
 

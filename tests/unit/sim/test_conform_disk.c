@@ -45,8 +45,8 @@ struct bench {
 	struct log durable; /* as it was when the process began */
 	struct log last;    /* as it is when all steps are done */
 	struct step steps[STEPS_MAX];
-	size_t n_steps, answered; /* steps; those before the last answer, which count as answered */
-	size_t failed_from;	  /* the first step that was answered with an error; STEPS_MAX: none */
+	size_t n_steps, replied; /* steps; those before the last answer, which count as answered */
+	size_t failed_from;	 /* the first step that was answered with an error; STEPS_MAX: none */
 	uint64_t serial, rng, most_accepted;
 	size_t echoes;		  /* so many of the next answers are followed by a write at once */
 	unsigned lost, got_there; /* deaths at which a step was lost; at which one that was not answered was not */
@@ -168,21 +168,21 @@ static bool log_is(const struct log *l, const struct clog_disk_state *s, const s
 
 static void echo(struct bench *b);
 
-static void on_answer(void *data, bool snapshot, uint64_t which, int rc)
+static void on_reply(void *data, bool snapshot, uint64_t which, int rc)
 {
 	struct bench *b = data;
 	const struct step *st;
 
 	/* In order, and nothing that was not asked. */
-	assert_true(b->answered < b->n_steps);
-	st = &b->steps[b->answered];
+	assert_true(b->replied < b->n_steps);
+	st = &b->steps[b->replied];
 	assert_int_equal(snapshot, st->kind == OWN_SNAPSHOT);
 	assert_int_equal(which, snapshot ? st->snapshot_index : st->serial);
 	if (rc < 0 && b->failed_from == STEPS_MAX)
-		b->failed_from = b->answered;
+		b->failed_from = b->replied;
 	/* After a failure nothing succeeds any more. */
-	assert_int_equal(rc < 0, b->failed_from <= b->answered);
-	b->answered++;
+	assert_int_equal(rc < 0, b->failed_from <= b->replied);
+	b->replied++;
 	if (b->echoes && b->n_steps < STEPS_MAX) {
 		b->echoes--;
 		echo(b);
@@ -204,17 +204,17 @@ static void begin(struct bench *b)
 {
 	struct clog_disk_state found = {0};
 	struct buf snapshot = {0};
-	size_t answered = b->answered < b->failed_from ? b->answered : b->failed_from, at = 0;
+	size_t replied = b->replied < b->failed_from ? b->replied : b->failed_from, at = 0;
 	bool forgetful = false;
 
 	assert_int_equal(b->side->begin(b->disk, &found, &snapshot, &forgetful), 0);
-	for (at = 0; at < answered; at++)
+	for (at = 0; at < replied; at++)
 		log_do(&b->durable, &b->steps[at], b->side->kept);
 	while (!log_is(&b->durable, &found, &snapshot, forgetful)) {
 		if (at == b->n_steps)
 			fail_msg("%s: %zu of %zu steps were answered; no step from there on leads to what is there: "
 				 "accepted %lu, committed %lu, snapshot %lu, %zu entries to %lu%s",
-				 b->side->name, answered, b->n_steps, (unsigned long)found.accepted_epoch,
+				 b->side->name, replied, b->n_steps, (unsigned long)found.accepted_epoch,
 				 (unsigned long)found.commit_index, (unsigned long)found.snapshot_index,
 				 found.n_entries,
 				 found.n_entries ? (unsigned long)found.entries[found.n_entries - 1]->index : 0,
@@ -222,12 +222,12 @@ static void begin(struct bench *b)
 		log_do(&b->durable, &b->steps[at++], b->side->kept);
 	}
 	b->lost += at < b->n_steps;
-	b->got_there += at > answered;
+	b->got_there += at > replied;
 	/* The accepted epoch is what the safety of the log rests on: told apart. */
 	assert_true(found.accepted_epoch >= b->most_accepted);
 	b->most_accepted = found.accepted_epoch;
 	give_back(&found, &snapshot);
-	b->n_steps = b->answered = 0;
+	b->n_steps = b->replied = 0;
 	b->failed_from = STEPS_MAX;
 	log_copy(&b->last, &b->durable);
 }
@@ -235,7 +235,7 @@ static void begin(struct bench *b)
 static void die_and_begin(struct bench *b)
 {
 	b->side->die(b->disk);
-	for (size_t i = 0; i < b->answered && i < b->failed_from; i++)
+	for (size_t i = 0; i < b->replied && i < b->failed_from; i++)
 		if (b->steps[i].kind == BATCH && b->steps[i].accepted > b->most_accepted)
 			b->most_accepted = b->steps[i].accepted;
 	begin(b);
@@ -244,7 +244,7 @@ static void die_and_begin(struct bench *b)
 static void bench_start(struct bench *b, const struct disk_side *side, uint64_t seed)
 {
 	*b = (struct bench){.side = side, .rng = seed, .failed_from = STEPS_MAX};
-	b->disk = side->make(seed, on_answer, b);
+	b->disk = side->make(seed, on_reply, b);
 	log_copy(&b->durable, &(struct log){0});
 	begin(b);
 }
@@ -341,10 +341,10 @@ static struct step adopted(struct step st)
 	return st;
 }
 
-static void all_answered(struct bench *b)
+static void wait_all_replies(struct bench *b)
 {
 	b->side->go_on(b->disk, true);
-	assert_int_equal(b->answered, b->n_steps);
+	assert_int_equal(b->replied, b->n_steps);
 }
 
 /* ---- named cases */
@@ -371,7 +371,7 @@ static void test_acknowledged_log_writes_survive_crash(void **state)
 		do_step(&b, append(&b, 3, 1, 100));
 		do_step(&b, append(&b, 2, 1, 0));
 		do_step(&b, append(&b, 4, 2, 9000));
-		all_answered(&b);
+		wait_all_replies(&b);
 		do_step(&b, append(&b, 5, 2, 10));
 		die_and_begin(&b);
 		assert_true(b.durable.n == 9 || b.durable.n == 14);
@@ -389,7 +389,7 @@ static void test_log_tail_is_truncated_and_replaced(void **state)
 	st = append(&b, 2, 3, 70);
 	st.truncate_from = st.first = 5;
 	do_step(&b, st);
-	all_answered(&b);
+	wait_all_replies(&b);
 	die_and_begin(&b);
 	assert_int_equal(b.durable.n, 6);
 	assert_int_equal(b.durable.entries[4].epoch, 3);
@@ -397,7 +397,7 @@ static void test_log_tail_is_truncated_and_replaced(void **state)
 	st = append(&b, 0, 4, 0);
 	st.truncate_from = 1;
 	do_step(&b, st);
-	all_answered(&b);
+	wait_all_replies(&b);
 	die_and_begin(&b);
 	assert_int_equal(b.durable.n, 0);
 	assert_int_equal(b.durable.accepted, 4);
@@ -437,13 +437,13 @@ static void test_log_snapshot_index_never_decreases(void **state)
 	do_step(&b, append(&b, 9, 1, 50));
 	do_step(&b, own_snapshot(7, 1));
 	do_step(&b, own_snapshot(4, 1));
-	all_answered(&b);
+	wait_all_replies(&b);
 	die_and_begin(&b);
 	assert_int_equal(b.durable.snapshot_index, 7);
 	/* One that a replacement overtook. */
 	do_step(&b, replacement(100, 9, 5));
 	do_step(&b, own_snapshot(9, 1));
-	all_answered(&b);
+	wait_all_replies(&b);
 	die_and_begin(&b);
 	assert_int_equal(b.durable.snapshot_index, 100);
 	assert_int_equal(b.durable.n_voters, 5);
@@ -461,11 +461,11 @@ static void test_log_is_compacted_behind_snapshot(void **state)
 	for (size_t i = 0; i < 11; i++)
 		do_step(&b, append(&b, kept / 10, 1, 4));
 	do_step(&b, own_snapshot(kept, 1));
-	all_answered(&b);
+	wait_all_replies(&b);
 	die_and_begin(&b);
 	assert_int_equal(b.durable.entries[0].index, 1 + (b.durable.n < kept / 10 * 11));
 	do_step(&b, own_snapshot(kept + kept / 20, 1));
-	all_answered(&b);
+	wait_all_replies(&b);
 	die_and_begin(&b);
 	assert_int_equal(b.durable.entries[0].index, kept / 20 + 1);
 	assert_int_equal(log_last(&b.durable), kept / 10 * 11);
@@ -494,11 +494,11 @@ static void test_log_stays_marked_lost_until_it_adopts_epoch(void **state)
 	b.side->mark_forgetful(b.disk);
 	b.durable.forgetful = b.last.forgetful = true;
 	do_step(&b, append(&b, 2, 1, 10));
-	all_answered(&b);
+	wait_all_replies(&b);
 	die_and_begin(&b);
 	assert_true(b.durable.forgetful);
 	do_step(&b, adopted(append(&b, 1, 1, 10)));
-	all_answered(&b);
+	wait_all_replies(&b);
 	die_and_begin(&b);
 	assert_false(b.durable.forgetful);
 	assert_int_equal(b.durable.n, 3);
@@ -512,7 +512,7 @@ static void test_log_store_fails_all_writes_after_first_error(void **state)
 
 	bench_start(&b, SIDE(state), 7);
 	do_step(&b, append(&b, 2, 1, 1000));
-	all_answered(&b);
+	wait_all_replies(&b);
 	b.side->set_full(b.disk, true);
 	while (b.failed_from == STEPS_MAX) {
 		do_step(&b, append(&b, 4, 1, 20000));
@@ -522,20 +522,20 @@ static void test_log_store_fails_all_writes_after_first_error(void **state)
 	assert_true(failed >= 1);
 	do_step(&b, own_snapshot(1, 1));
 	do_step(&b, append(&b, 1, 1, 1));
-	all_answered(&b);
-	/* There is room again: what the failure left is unknown all the same. */
+	wait_all_replies(&b);
+	/* There is capacity again: what the failure left is unknown all the same. */
 	b.side->set_full(b.disk, false);
 	do_step(&b, append(&b, 1, 1, 1));
 	do_step(&b, adopted(append(&b, 1, 1, 1)));
 	do_step(&b, own_snapshot(2, 1));
-	all_answered(&b);
+	wait_all_replies(&b);
 	assert_int_equal(b.failed_from, failed);
 	/* A new process begins with what was answered before, and can write. Nothing of what failed is there. */
 	b.n_steps = failed;
-	b.answered = failed;
+	b.replied = failed;
 	die_and_begin(&b);
 	do_step(&b, append(&b, 3, 2, 5));
-	all_answered(&b);
+	wait_all_replies(&b);
 	assert_int_equal(b.failed_from, STEPS_MAX);
 	die_and_begin(&b);
 	bench_end(&b);
@@ -548,7 +548,7 @@ static void test_log_store_completes_many_queued_writes(void **state)
 	bench_start(&b, SIDE(state), 8);
 	for (size_t i = 0; i < 150; i++)
 		do_step(&b, i == 70 ? own_snapshot(30, 1) : append(&b, 1, 1 + i / 50, 10));
-	all_answered(&b);
+	wait_all_replies(&b);
 	die_and_begin(&b);
 	assert_int_equal(b.durable.n, 149);
 	bench_end(&b);
@@ -565,7 +565,7 @@ static void test_log_write_can_be_issued_from_completion_callback(void **state)
 			do_step(&b, append(&b, 1, 1, 10));
 		b.echoes = 60;
 		if (seed % 2) {
-			all_answered(&b);
+			wait_all_replies(&b);
 			assert_int_equal(b.n_steps, 100);
 		} else {
 			for (size_t i = 0; i < seed; i++)
@@ -597,7 +597,7 @@ static void test_log_store_rejects_invalid_operations(void **state)
 		bench_start(&b, SIDE(state), 9);
 		do_step(&b, append(&b, 3, 2, 5));
 		do_step(&b, bad[i]);
-		all_answered(&b);
+		wait_all_replies(&b);
 		b.side->die(b.disk);
 		if (b.failed_from == STEPS_MAX && b.side->begin(b.disk, &found, &snapshot, &forgetful) != -EBADMSG)
 			fail_msg("%s: case %zu was taken", b.side->name, i);

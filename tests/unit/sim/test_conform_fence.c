@@ -16,12 +16,12 @@ struct bench {
 	const struct fence_side *side;
 	void *device;
 	bool passing;
-	int answers, rc;
-	bool power_at_answer;
+	int replies, rc;
+	bool power_at_reply;
 	char text[300], target[32];
 };
 
-static void on_answer(void *data, const char *target, int rc, const char *text)
+static void on_reply(void *data, const char *target, int rc, const char *text)
 {
 	struct bench *b = data;
 
@@ -30,9 +30,9 @@ static void on_answer(void *data, const char *target, int rc, const char *text)
 	assert_non_null(text);
 	assert_true(text[0] != '\0');
 	assert_true(rc <= 0);
-	b->answers++;
+	b->replies++;
 	b->rc = rc;
-	b->power_at_answer = b->side->has_power(b->device);
+	b->power_at_reply = b->side->has_power(b->device);
 	snprintf(b->text, sizeof(b->text), "%s", text);
 	snprintf(b->target, sizeof(b->target), "%s", target);
 }
@@ -40,7 +40,7 @@ static void on_answer(void *data, const char *target, int rc, const char *text)
 static void bench_start(struct bench *b, void **state)
 {
 	*b = (struct bench){.side = *state};
-	b->device = b->side->make(on_answer, b);
+	b->device = b->side->make(on_reply, b);
 	assert_true(b->side->has_power(b->device));
 }
 
@@ -53,21 +53,21 @@ static void pass(struct bench *b, unsigned ms)
 
 static void fence(struct bench *b, enum fence_side_mood mood)
 {
-	b->answers = 0;
+	b->replies = 0;
 	b->side->set_mood(b->device, mood);
 	b->side->start(b->device, CONFORM_TARGET, false);
 	pass(b, mood == DEVICE_SLOW ? b->side->patience_ms : b->side->quick_ms);
-	assert_int_equal(b->answers, 1);
+	assert_int_equal(b->replies, 1);
 	assert_string_equal(b->target, CONFORM_TARGET);
 }
 
 /* Each run is answered once. */
 static void bench_end(struct bench *b)
 {
-	int answers = b->answers;
+	int replies = b->replies;
 
 	pass(b, AFTERWARDS_MS);
-	assert_int_equal(b->answers, answers);
+	assert_int_equal(b->replies, replies);
 	b->side->free(b->device);
 }
 
@@ -78,7 +78,7 @@ static void test_host_is_off_before_fencing_is_confirmed(void **state)
 	bench_start(&b, state);
 	fence(&b, DEVICE_WORKS);
 	assert_int_equal(b.rc, 0);
-	assert_false(b.power_at_answer);
+	assert_false(b.power_at_reply);
 	bench_end(&b);
 }
 
@@ -100,7 +100,7 @@ static void test_device_failure_does_not_confirm_fencing(void **state)
 	bench_start(&b, state);
 	fence(&b, DEVICE_FAILS);
 	assert_true(b.rc < 0);
-	assert_true(b.power_at_answer);
+	assert_true(b.power_at_reply);
 	/* Nor if the host is off: nobody has said so. */
 	b.side->set_power(b.device, false);
 	fence(&b, DEVICE_FAILS);
@@ -109,7 +109,7 @@ static void test_device_failure_does_not_confirm_fencing(void **state)
 	b.side->set_power(b.device, true);
 	fence(&b, DEVICE_WORKS);
 	assert_int_equal(b.rc, 0);
-	assert_false(b.power_at_answer);
+	assert_false(b.power_at_reply);
 	bench_end(&b);
 }
 
@@ -120,7 +120,7 @@ static void test_slow_fence_device_still_completes(void **state)
 	bench_start(&b, state);
 	fence(&b, DEVICE_SLOW);
 	assert_int_equal(b.rc, 0);
-	assert_false(b.power_at_answer);
+	assert_false(b.power_at_reply);
 	bench_end(&b);
 }
 
@@ -130,11 +130,11 @@ static void test_fence_status_query_leaves_power_unchanged(void **state)
 
 	bench_start(&b, state);
 	for (unsigned on = 2; on--;) {
-		b.answers = 0;
+		b.replies = 0;
 		b.side->set_power(b.device, on);
 		b.side->start(b.device, CONFORM_TARGET, true);
 		pass(&b, b.side->quick_ms);
-		assert_int_equal(b.answers, 1);
+		assert_int_equal(b.replies, 1);
 		assert_int_equal(b.rc == 0, !on);
 		assert_int_equal(b.side->has_power(b.device), on);
 	}
@@ -149,7 +149,7 @@ static void test_false_success_of_fence_device_is_trusted(void **state)
 	bench_start(&b, state);
 	fence(&b, DEVICE_LIES);
 	assert_int_equal(b.rc, 0);
-	assert_true(b.power_at_answer);
+	assert_true(b.power_at_reply);
 	bench_end(&b);
 }
 
@@ -184,9 +184,9 @@ static void test_fencing_restarted_after_cancel_reports_once(void **state)
 	b.side->cancel(b.device);
 	fence(&b, DEVICE_WORKS);
 	assert_int_equal(b.rc, 0);
-	assert_false(b.power_at_answer);
+	assert_false(b.power_at_reply);
 	pass(&b, b.side->patience_ms / 10);
-	assert_int_equal(b.answers, 1);
+	assert_int_equal(b.replies, 1);
 	bench_end(&b);
 }
 
@@ -209,7 +209,7 @@ static void test_fencing_without_device_fails_asynchronously(void **state)
 	bench_start(&b, state);
 	b.side->start(b.device, CONFORM_NOBODY, false);
 	pass(&b, b.side->quick_ms);
-	assert_int_equal(b.answers, 1);
+	assert_int_equal(b.replies, 1);
 	assert_true(b.rc < 0);
 	assert_string_equal(b.target, CONFORM_NOBODY);
 	bench_end(&b);

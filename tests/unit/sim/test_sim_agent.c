@@ -44,7 +44,7 @@ static bool is_held(void)
 }
 static bool is_activating(void)
 {
-	struct sim_domain *d = domain_find(world->s.host[2].agent, uuid_of(1), shape_key(uuid_of(1)));
+	struct sim_domain *d = domain_find(world->s.host[2].agent, uuid_of(1), sim_uuid_key(uuid_of(1)));
 
 	return d && d->life.run.activating;
 }
@@ -93,7 +93,7 @@ static void test_sim_agent_reports_shutdown_and_crash(void **state)
 {
 	world_new(2, 2);
 	world_domain(1, "host1");
-	assert_true(qemu_guest_ends(&world->s, uuid_of(1), true));
+	assert_true(qemu_stop_guest(&world->s, uuid_of(1), true));
 	world_ms(5000);
 	assert_string_not_equal(dom(1)->host, ""); /* HA: started again */
 	assert_int_equal(dom(1)->restart_failures, 1);
@@ -101,7 +101,7 @@ static void test_sim_agent_reports_shutdown_and_crash(void **state)
 	world_ms(5000);
 	assert_int_equal(dom(1)->restart_failures, 2);
 	assert_settled();
-	assert_true(qemu_guest_ends(&world->s, uuid_of(1), false));
+	assert_true(qemu_stop_guest(&world->s, uuid_of(1), false));
 	world_ms(5000);
 	assert_int_equal(dom(1)->state, STATE(STOPPED));
 	assert_settled();
@@ -355,11 +355,11 @@ static void test_simulated_fence_device_works_fails_or_lies(void **state)
 	world_new(3, 10);
 	t = &world->s.host[1];
 	world_domain(1, "host1");
-	fence_set_mood(&world->s, t, FENCE_FAILS);
+	fence_set_fault_mode(&world->s, t, FENCE_FAILS);
 	fence_and_wait(1);
-	assert_int_equal(world->fences_answered, 1);
+	assert_int_equal(world->fences_replied, 1);
 	assert_true(world->fence_rc < 0 && t->powered);
-	fence_set_mood(&world->s, t, FENCE_WORKS);
+	fence_set_fault_mode(&world->s, t, FENCE_WORKS);
 	world->cut[2][0] = true; /* the controllers are out of reach */
 	fence_and_wait(1);
 	assert_true(world->fence_rc < 0 && t->powered);
@@ -371,7 +371,7 @@ static void test_simulated_fence_device_works_fails_or_lies(void **state)
 	assert_false(t->powered);
 	world_ms(61000);
 	assert_true(t->powered);
-	fence_set_mood(&world->s, t, FENCE_LIES);
+	fence_set_fault_mode(&world->s, t, FENCE_LIES);
 	fence_and_wait(1);
 	assert_true(world->fence_rc == 0 && t->powered && t->lied_about);
 	assert_well();

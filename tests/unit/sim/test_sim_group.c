@@ -13,10 +13,10 @@
 #define HOSTS 4
 #define SECOND 1000000ull
 
-static unsigned told;	    /* how often host 1 was told of a ring of two */
+static unsigned reported;   /* how often host 1 was told of a ring of two */
 static uint32_t ended_mask; /* who had left in an orderly way, as it was told each time */
 
-bool host_clusterd_answers(const struct sim_host *h)
+bool host_clusterd_is_responsive(const struct sim_host *h)
 {
 	return true;
 }
@@ -34,7 +34,7 @@ void host_on_ring(struct sim *s, struct sim_host *h, const uint32_t *nodes, size
 		return;
 	for (size_t i = 0; i < n_ended; i++)
 		mask |= 1u << ended[i];
-	ended_mask = told++ ? ended_mask & mask : mask;
+	ended_mask = reported++ ? ended_mask & mask : mask;
 }
 
 void host_on_message(struct sim *s, struct sim_host *h, uint32_t sender, const uint8_t *data, size_t len,
@@ -57,18 +57,18 @@ static void test_clean_leave_is_reported_after_later_ring_change(void **state)
 		s->host[i].id = i;
 		s->host[i].powered = true;
 		group_port_new(&s->host[i]);
-		group_corosync(s, &s->host[i], true);
+		group_set_corosync_running(s, &s->host[i], true);
 	}
 	group_changed(s, 0);
 	sim_run_until(s, SECOND);
 	for (unsigned i = HOSTS; i > HOSTS - 2; i--) {
-		group_corosync_ends(s, &s->host[i]);
+		group_stop_corosync(s, &s->host[i]);
 		group_changed(s, 0);
 		sim_run_until(s, s->now_us + 1);
 	}
-	assert_int_equal(told, 0);
+	assert_int_equal(reported, 0);
 	sim_run_until(s, 2 * SECOND);
-	assert_true(told > 0);
+	assert_true(reported > 0);
 	assert_int_equal(ended_mask, 1u << HOSTS | 1u << (HOSTS - 1));
 	sim_events_drop(s);
 	group_free(s);

@@ -32,11 +32,11 @@ static uint64_t post_copy_begins(uint64_t seed)
 }
 
 /* A QEMU that waits for a page may not speak to a new agent. */
-static uint64_t post_copy_begins_with(uint64_t seed, bool speaks)
+static uint64_t post_copy_begins_with(uint64_t seed, bool responsive)
 {
 	uint64_t serial = post_copy_begins(seed);
 
-	vm_at(2, 1)->locks_up = !speaks;
+	vm_at(2, 1)->locks_up = !responsive;
 	return serial;
 }
 

@@ -61,7 +61,7 @@ static int close_pool(void **state)
 {
 	pool_fs_close(fs);
 	pool_fs_close(other);
-	return pool_fs_forget(&pool, &err);
+	return pool_fs_clean_up_host(&pool, &err);
 }
 
 static void test_ceph_metadata_records_support_file_operations(void **state)

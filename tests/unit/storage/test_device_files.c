@@ -22,13 +22,13 @@
 #include "storage/pool_stream.h"
 #include "storage/qcow2_header.h"
 #include "storage/volume.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 #define FIRST_BYTES (1 << 20) /* the devices begin smaller than was asked: they have to grow */
 #define PART 300000
 #define PARTS 12
 
-static char folder[64];
+static char directory[64];
 static struct err err;
 static unsigned grown, released;
 static uint64_t least_bytes; /* of a new device */
@@ -40,7 +40,7 @@ static struct {
 
 static char *path_of(const char *name)
 {
-	return str_printf("%s/%s", folder, name);
+	return str_printf("%s/%s", directory, name);
 }
 
 static int set_size(const char *name, uint64_t bytes, int flags)
@@ -153,7 +153,7 @@ const struct volume_ops lvm__volumes = {
 	.size = fake_size,
 	.publish = fake_rename,
 	.remove = fake_remove,
-	.address = files__address,
+	.address = files__volume_uri,
 };
 const struct volume_locks lvm__locks = {.check_free = fake_check_free, .remove = fake_check_free};
 
@@ -161,7 +161,7 @@ int lvm__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *e)
 {
 	struct device_files *f = mem_alloc(sizeof(*f));
 
-	device_files__init(f, folder);
+	device_files__init(f, directory);
 	if (pool->type == GANTRY__POOL_TYPE__POOL_TYPE_LVM)
 		assert_int_equal(dir__open(pool, &f->fs.leases, e), 0);
 	f->ops.close = fake_close;
@@ -169,7 +169,7 @@ int lvm__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *e)
 	return 0;
 }
 
-int lvm__forget(const Gantry__Pool *pool, struct err *e)
+int lvm__clean_up_host(const Gantry__Pool *pool, struct err *e)
 {
 	return 0;
 }
@@ -180,7 +180,7 @@ static Gantry__Pool san(void)
 
 	pool.name = (char *)"san";
 	pool.type = GANTRY__POOL_TYPE__POOL_TYPE_LVM_SHARED;
-	pool.target = folder;
+	pool.target = directory;
 	return pool;
 }
 
@@ -193,16 +193,16 @@ static struct pool_fs *open_pool(void)
 	return fs;
 }
 
-static int make_folder(void **state)
+static int make_directory(void **state)
 {
-	temp_folder_make(folder, sizeof(folder));
+	temp_dir_make(directory, sizeof(directory));
 	grown = released = 0;
 	return 0;
 }
 
-static int remove_folder(void **state)
+static int remove_directory(void **state)
 {
-	temp_folder_remove(folder);
+	temp_dir_remove(directory);
 	return 0;
 }
 
@@ -334,7 +334,7 @@ static void test_retried_create_recognizes_its_finished_device(void **state)
 	assert_int_equal(of_task(volume_create, 35, false), 0);
 	assert_int_equal(released, 1); /* its maker may have had it active */
 	assert_int_equal(of_task(volume_create, 36, false), -EEXIST);
-	assert_int_equal(of_task(volume_known, 35, false), 0);
+	assert_int_equal(of_task(volume_clear_creator_task, 35, false), 0);
 	assert_int_equal(of_task(volume_create, 35, false), -EEXIST);
 }
 
@@ -375,7 +375,7 @@ static void test_linked_clone_on_block_device_has_backing_file(void **state)
 	assert_int_equal(run(volume_create, &linked), -ENOENT);
 	assert_int_equal(set_size("base.raw", 3 << 20, O_CREAT), 0);
 	assert_int_equal(run(volume_create, &linked), 0);
-	below = qcow2_backing(path);
+	below = qcow2_read_backing_file(path);
 	assert_string_equal(below, base);
 	free(below);
 	/* The guest of the device below saw all of it. */
@@ -383,13 +383,13 @@ static void test_linked_clone_on_block_device_has_backing_file(void **state)
 	assert_non_null(f);
 	assert_int_equal(fread(head, 1, sizeof(head), f), sizeof(head));
 	fclose(f);
-	assert_true(qcow2_sizes(head, sizeof(head), &size, &snapshots));
+	assert_true(qcow2_parse_sizes(head, sizeof(head), &size, &snapshots));
 	assert_int_equal(size, 3 << 20);
-	/* A copy is whole, and has room for that. */
+	/* A copy is whole, and has capacity for that. */
 	copy.copy_of = (char *)"web1";
 	assert_int_equal(run(volume_create, &copy), 0);
 	assert_true(made.bytes > 3 << 20);
-	assert_null(qcow2_backing(copied));
+	assert_null(qcow2_read_backing_file(copied));
 	free(base);
 	free(path);
 	free(copied);
@@ -433,27 +433,27 @@ static void test_export_waits_for_the_host_that_deactivates_the_volume(void **st
 /* A guest that writes beyond the old end of its image must not lose that to zeros. */
 static void test_volume_format_is_taken_from_last_file_extension(void **state)
 {
-	assert_true(volume_file_is("web1.raw", "raw"));
-	assert_true(volume_file_is("web1.raw.copy", "raw"));
-	assert_false(volume_file_is("web1.raw.qcow2", "raw"));
-	assert_true(volume_file_is("web1.raw.qcow2", "qcow2"));
-	assert_false(volume_file_is(".raw", "raw"));
+	assert_true(volume_file_has_format("web1.raw", "raw"));
+	assert_true(volume_file_has_format("web1.raw.copy", "raw"));
+	assert_false(volume_file_has_format("web1.raw.qcow2", "raw"));
+	assert_true(volume_file_has_format("web1.raw.qcow2", "qcow2"));
+	assert_false(volume_file_has_format(".raw", "raw"));
 }
 
-#define WITH_FOLDER(f) cmocka_unit_test_setup_teardown(f, make_folder, remove_folder)
+#define WITH_DIRECTORY(f) cmocka_unit_test_setup_teardown(f, make_directory, remove_directory)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_FOLDER(test_small_file_on_block_device_keeps_its_length),
-		WITH_FOLDER(test_firmware_store_is_read_with_its_tpm),
-		WITH_FOLDER(test_streamed_write_extends_block_device),
-		WITH_FOLDER(test_unsynced_file_on_block_device_is_not_readable),
-		WITH_FOLDER(test_retried_create_recognizes_its_finished_device),
-		WITH_FOLDER(test_device_of_abandoned_create_is_deleted),
-		WITH_FOLDER(test_cancel_discards_only_unfinished_volume),
-		WITH_FOLDER(test_linked_clone_on_block_device_has_backing_file),
-		WITH_FOLDER(test_local_lvm_volume_is_usable_after_its_domain_is_undefined),
+		WITH_DIRECTORY(test_small_file_on_block_device_keeps_its_length),
+		WITH_DIRECTORY(test_firmware_store_is_read_with_its_tpm),
+		WITH_DIRECTORY(test_streamed_write_extends_block_device),
+		WITH_DIRECTORY(test_unsynced_file_on_block_device_is_not_readable),
+		WITH_DIRECTORY(test_retried_create_recognizes_its_finished_device),
+		WITH_DIRECTORY(test_device_of_abandoned_create_is_deleted),
+		WITH_DIRECTORY(test_cancel_discards_only_unfinished_volume),
+		WITH_DIRECTORY(test_linked_clone_on_block_device_has_backing_file),
+		WITH_DIRECTORY(test_local_lvm_volume_is_usable_after_its_domain_is_undefined),
 		cmocka_unit_test(test_export_waits_for_the_host_that_deactivates_the_volume),
 		cmocka_unit_test(test_volume_format_is_taken_from_last_file_extension),
 	};

@@ -26,17 +26,17 @@ static void on_end(void *data, const struct subprocess_result *result)
 static void expect(const char *target, const char *script, const char *output)
 {
 	const char *argv[] = {"sh", "-c", script, volume, image, NULL};
-	_cleanup_free_ char *said = NULL;
+	_cleanup_free_ char *message = NULL;
 	struct err err = {0};
 	uv_loop_t loop;
 
 	uv_loop_init(&loop);
 	assert_int_equal(image_sandbox_run(&loop, &(struct subprocess_options){.argv = argv}, image, target, on_end,
-					   &said, NULL, &err),
+					   &message, NULL, &err),
 			 0);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	uv_loop_close(&loop);
-	assert_string_equal(said, output);
+	assert_string_equal(message, output);
 }
 
 static void test_sandbox_can_read_image_and_write_volume(void **state)

@@ -14,9 +14,9 @@
 #include "storage/lease.h"
 #include "storage/lease_record.h"
 #include "storage/driver.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
-static char folder[64];
+static char directory[64];
 static struct pool_fs *fs;
 static struct err err;
 
@@ -24,16 +24,16 @@ static int open_pool(void **state)
 {
 	Gantry__Pool pool = GANTRY__POOL__INIT;
 
-	temp_folder_make(folder, sizeof(folder));
+	temp_dir_make(directory, sizeof(directory));
 	pool.name = (char *)"fast";
-	pool.target = folder;
+	pool.target = directory;
 	return pool_fs_open(&pool, &fs, &err);
 }
 
 static int close_pool(void **state)
 {
 	pool_fs_close(fs);
-	temp_folder_remove(folder);
+	temp_dir_remove(directory);
 	return 0;
 }
 
@@ -100,7 +100,7 @@ static void put(const char *host, uint64_t generation, uint64_t incarnation, enu
 	pool_fs_mkdir(fs, ".gantry/disk", NULL);
 	strcpy(r.owner.host, host);
 	strcpy(r.uuid, "d-1");
-	lease_record_name(&r, name);
+	lease_record_file_name(&r, name);
 	lease_record_format(&r, content);
 	snprintf(path, sizeof(path), ".gantry/disk/%s", name);
 	assert_int_equal(pool_fs_create(fs, path, content, sizeof(content), &err), 0);
@@ -168,7 +168,7 @@ static void test_reacquiring_own_lease_is_idempotent(void **state)
 static void test_lease_of_deleted_domain_is_void(void **state)
 {
 	assert_int_equal(take("hostA", 1), 0);
-	assert_int_equal(lease_void(fs, "disk", "d-1", 1, &err), 0);
+	assert_int_equal(lease_purge_domain(fs, "disk", "d-1", 1, &err), 0);
 	assert_int_equal(renew("hostA", 1), -ESTALE);
 }
 
@@ -376,7 +376,7 @@ static void test_lease_file_names_are_parsed_strictly(void **state)
 	assert_true(lease_record_parse_name("lease.18446744073709551615.2.0f-1.host.a", &r));
 	assert_true(r.owner.generation == UINT64_MAX && r.incarnation == 2);
 	assert_string_equal(r.owner.host, "host.a");
-	lease_record_name(&r, name);
+	lease_record_file_name(&r, name);
 	assert_string_equal(name, "lease.18446744073709551615.2.0f-1.host.a");
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
 		if (lease_record_parse_name(bad[i], &r))

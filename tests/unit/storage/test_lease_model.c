@@ -92,7 +92,7 @@ static void put_record(struct world *w, const char *host, uint64_t generation, e
 
 	strcpy(r.owner.host, host);
 	strcpy(r.uuid, "u-1");
-	lease_record_name(&r, name);
+	lease_record_file_name(&r, name);
 	snprintf(f->name, sizeof(f->name), ".gantry/v/%s", name);
 	lease_record_format(&r, f->data);
 	f->len = LEASE_RECORD_BYTES;
@@ -169,7 +169,7 @@ static void test_lease_is_exclusive_when_handover_races_with_revert(void **state
 
 /* The old owner stopped writing, as was confirmed, but is still there and asks: once the new one holds, it is told so.
  */
-static void ask_again(struct host *h)
+static void retry_acquire(struct host *h)
 {
 	struct lease_id id = host_id(h, 1);
 	bool over = h->world->hosts[1].holds;
@@ -192,7 +192,7 @@ static void take_2_by_confirmation(struct host *h)
 static void prepare_stale_owner(struct world *w)
 {
 	put_record(w, "hostA", 1, LEASE_HELD);
-	world_add(w, "hostA", ask_again);
+	world_add(w, "hostA", retry_acquire);
 	world_add(w, "hostB", take_2_by_confirmation);
 }
 

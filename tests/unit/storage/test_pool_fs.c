@@ -1,6 +1,6 @@
-/* One suite for every kind of pool, the simulator's pool in memory too. That and a folder always; an NFS export where
- * GANTRY_TEST_NFS=nfs://ADDRESS/EXPORT names one (the lab's: nfs://10.79.0.254/pool; the test works in a folder of its
- * own there, made and removed by it). */
+/* One suite for every kind of pool, the simulator's pool in memory too. That and a directory always; an NFS export
+ * where GANTRY_TEST_NFS=nfs://ADDRESS/EXPORT names one (the lab's: nfs://10.79.0.254/pool; the test works in a
+ * directory of its own there, made and removed by it). */
 #include <errno.h>
 #include <net/if.h>
 #include <netinet/in.h>
@@ -26,20 +26,20 @@
 #include "storage/driver.h"
 #include "storage/pool_stream.h"
 #include "tests/sim/mem_pool.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
-static char folder[64];
+static char directory[64];
 static struct err err;
 
-static int make_folder(void **state)
+static int make_directory(void **state)
 {
-	temp_folder_make(folder, sizeof(folder));
+	temp_dir_make(directory, sizeof(directory));
 	return 0;
 }
 
-static int remove_folder(void **state)
+static int remove_directory(void **state)
 {
-	temp_folder_remove(folder);
+	temp_dir_remove(directory);
 	return 0;
 }
 
@@ -48,7 +48,7 @@ static Gantry__Pool dir_pool(void)
 	Gantry__Pool p = GANTRY__POOL__INIT;
 
 	p.name = (char *)"fast";
-	p.target = folder;
+	p.target = directory;
 	return p;
 }
 
@@ -96,7 +96,7 @@ static void check_files(struct pool_fs *fs)
 	assert_int_equal(pool_fs_read(fs, "t/none", 10, &b, &err), -ENOENT);
 	assert_int_equal(pool_fs_read(fs, "t/a", 2, &b, &err), -EFBIG);
 	assert_int_equal(b.len, 0);
-	assert_int_equal(pool_fs_peek(fs, "t/a", 2, &b, &err), 0);
+	assert_int_equal(pool_fs_read_head(fs, "t/a", 2, &b, &err), 0);
 	assert_string_equal(buf_str(&b), "si");
 	assert_int_equal(pool_fs_remove(fs, "t/a", &err), 0);
 	assert_int_equal(pool_fs_remove(fs, "t/a", &err), -ENOENT);
@@ -159,7 +159,7 @@ static void check_stream(struct pool_fs *fs)
 	free(got);
 }
 
-static void check_folders(struct pool_fs *fs)
+static void check_directories(struct pool_fs *fs)
 {
 	char name[32], **names;
 	bool seen[120] = {0};
@@ -261,7 +261,7 @@ static void check_length(struct pool_fs *fs)
 		assert_int_equal(fs->ops->extend(fs, "t/long", 1u << 20, &err), 0);
 	assert_int_equal(pool_fs_exists(fs, "t/long", &size, &err), 0);
 	assert_int_equal(size, fs->ops->extend ? 1u << 20 : 3);
-	assert_int_equal(pool_fs_peek(fs, "t/long", 3, &got, &err), 0);
+	assert_int_equal(pool_fs_read_head(fs, "t/long", 3, &got, &err), 0);
 	assert_memory_equal(got.data, "abc", 3);
 	buf_free(&got);
 	assert_int_equal(pool_fs_remove(fs, "t/long", &err), 0);
@@ -299,7 +299,7 @@ static void check_all(struct pool_fs *a, struct pool_fs *b)
 	check_large_file(a);
 	if (a->ops->stream_open)
 		check_stream(a);
-	check_folders(a);
+	check_directories(a);
 	check_two_hosts(a, b);
 	check_removed_by_another(a, b);
 	check_lease(a, b);
@@ -427,10 +427,10 @@ static void test_pool_open_rejects_invalid_targets(void **state)
 
 	pool.target = (char *)"relative/path";
 	assert_int_equal(pool_fs_open(&pool, &fs, &err), -EINVAL);
-	pool.target = (char *)"/no/such/folder";
+	pool.target = (char *)"/no/such/directory";
 	assert_int_equal(pool_fs_open(&pool, &fs, &err), -ENOENT);
 	assert_non_null(strstr(err.text, "pool 'fast'"));
-	assert_non_null(strstr(err.text, "/no/such/folder"));
+	assert_non_null(strstr(err.text, "/no/such/directory"));
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
 		pool = nfs_pool(bad[i]);
 		assert_int_equal(pool_fs_open(&pool, &fs, &err), -EINVAL);
@@ -445,7 +445,7 @@ static void test_symlink_out_of_pool_is_not_followed(void **state)
 	char link[100];
 
 	assert_int_equal(pool_fs_open(&pool, &fs, &err), 0);
-	snprintf(link, sizeof(link), "%s/out", folder);
+	snprintf(link, sizeof(link), "%s/out", directory);
 	assert_int_equal(symlink("/etc", link), 0);
 	assert_true(pool_fs_read(fs, "out/passwd", 4096, &b, &err) < 0);
 	assert_true(pool_fs_create(fs, "out/gantry-was-here", "x", 1, &err) < 0);
@@ -462,26 +462,26 @@ static void test_replaced_pool_directory_is_detected(void **state)
 	char other[100];
 
 	assert_int_equal(pool_fs_open(&pool, &fs, &err), 0);
-	snprintf(other, sizeof(other), "%s.old", folder);
-	assert_int_equal(rename(folder, other), 0);
-	assert_int_equal(mkdir(folder, 0755), 0);
+	snprintf(other, sizeof(other), "%s.old", directory);
+	assert_int_equal(rename(directory, other), 0);
+	assert_int_equal(mkdir(directory, 0755), 0);
 	assert_int_equal(pool_fs_space(fs, &total, &available, &err), -ENXIO);
 	assert_int_equal(rmdir(other), 0);
 	pool_fs_close(fs);
 }
 
-#define WITH_FOLDER(f) cmocka_unit_test_setup_teardown(f, make_folder, remove_folder)
+#define WITH_DIRECTORY(f) cmocka_unit_test_setup_teardown(f, make_directory, remove_directory)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_FOLDER(test_directory_pool_supports_all_file_operations),
+		WITH_DIRECTORY(test_directory_pool_supports_all_file_operations),
 		cmocka_unit_test(test_in_memory_pool_supports_all_file_operations),
 		cmocka_unit_test(test_nfs_pool_supports_all_file_operations),
 		cmocka_unit_test(test_nfs_server_restart_only_delays_io),
-		WITH_FOLDER(test_pool_open_rejects_invalid_targets),
-		WITH_FOLDER(test_symlink_out_of_pool_is_not_followed),
-		WITH_FOLDER(test_replaced_pool_directory_is_detected),
+		WITH_DIRECTORY(test_pool_open_rejects_invalid_targets),
+		WITH_DIRECTORY(test_symlink_out_of_pool_is_not_followed),
+		WITH_DIRECTORY(test_replaced_pool_directory_is_detected),
 		cmocka_unit_test(test_dead_nfs_server_times_out), /* last: it leaves the network namespace */
 	};
 

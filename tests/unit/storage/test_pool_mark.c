@@ -4,15 +4,15 @@
 #include "storage/pool_fs.h"
 #include "tests/unit/storage_async_fixture.h"
 
-struct said {
+struct outcome {
 	bool ok;
 	char reason[500], mark[200], cluster[60];
 	unsigned calls;
 };
 
-static void on_said(void *data, const Gantry__PoolReport *report)
+static void on_outcome(void *data, const Gantry__PoolReport *report)
 {
-	struct said *s = data;
+	struct outcome *s = data;
 
 	s->calls++;
 	s->ok = report->ok;
@@ -22,7 +22,7 @@ static void on_said(void *data, const Gantry__PoolReport *report)
 		snprintf(s->cluster, sizeof(s->cluster), "%s", report->facts->clusters[0]);
 }
 
-static void wait_said(const struct said *s)
+static void wait_outcome(const struct outcome *s)
 {
 	for (unsigned turns = 0; s->calls == 0 && turns < 20000; turns++) {
 		uv_run(&loop, UV_RUN_NOWAIT);
@@ -41,29 +41,29 @@ static void join(struct storage *host, const char *uuid, const char *cluster, co
 	if (volume)
 		PB_APPEND(goals, known_volumes,
 			  volume_new("one", volume, GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 8 << 20));
-	storage_set_known(host, goals);
+	storage_set_cluster_info(host, goals);
 	gantry__agent_goals__free_unpacked(goals, NULL);
 }
 
-static struct said try_pool(struct storage *host, const char *share_with)
+static struct outcome try_pool(struct storage *host, const char *share_with)
 {
 	Gantry__PoolCheck check = GANTRY__POOL_CHECK__INIT;
-	struct said s = {0};
+	struct outcome s = {0};
 
 	check.pool = pools[0];
 	check.share_with = (char *)share_with;
-	storage_pool_try(host, &check, on_said, &s);
-	wait_said(&s);
+	storage_pool_probe(host, &check, on_outcome, &s);
+	wait_outcome(&s);
 	return s;
 }
 
 static int make_volume(struct storage *host, const char *name)
 {
 	Gantry__Volume *v = volume_new("one", name, GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 8 << 20);
-	struct answer a = {0};
-	int rc = storage_volume_do(host, volume_create, v, on_answer, &a, &err);
+	struct reply a = {0};
+	int rc = storage_volume_run_op(host, volume_create, v, on_reply, &a, &err);
 
-	rc = rc < 0 ? rc : wait_answer(&a, 60);
+	rc = rc < 0 ? rc : wait_reply(&a, 60);
 	err = a.err;
 	gantry__volume__free_unpacked(v, NULL);
 	return rc;
@@ -98,7 +98,7 @@ static void test_empty_mount_point_is_not_mistaken_for_pool(void **state)
 {
 	char aside[100];
 	struct pool_fs *fs = NULL;
-	struct said s;
+	struct outcome s;
 
 	join(host_a, "uuid-1", "lab", NULL);
 	s = try_pool(host_a, "");
@@ -160,13 +160,13 @@ static void test_unmarked_pool_is_marked_only_by_host_that_sees_its_volume(void 
 static int adopt(bool shared)
 {
 	Gantry__Volume *v = volume_new("one", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 0);
-	struct answer a = {0};
+	struct reply a = {0};
 	int rc;
 
 	v->adopt = true;
 	v->adopt_shared = shared;
-	rc = storage_volume_do(host_b, volume_adopt, v, on_answer, &a, &err);
-	rc = rc < 0 ? rc : wait_answer(&a, 60);
+	rc = storage_volume_run_op(host_b, volume_adopt, v, on_reply, &a, &err);
+	rc = rc < 0 ? rc : wait_reply(&a, 60);
 	err = a.err;
 	gantry__volume__free_unpacked(v, NULL);
 	return rc;
@@ -174,7 +174,7 @@ static int adopt(bool shared)
 
 static void test_two_clusters_on_one_export_notice_each_other(void **state)
 {
-	struct said s;
+	struct outcome s;
 
 	join(host_a, "uuid-1", "lab", NULL);
 	join(host_b, "uuid-2", "office", NULL);
@@ -193,8 +193,8 @@ static void test_two_clusters_on_one_export_notice_each_other(void **state)
 	assert_non_null(strstr(err.text, "cluster 'lab' also uses this pool"));
 	assert_int_equal(adopt(true), 0);
 	memset(&s, 0, sizeof(s));
-	assert_int_equal(storage_pool_look(host_b, "one", on_said, &s, &err), 0);
-	wait_said(&s);
+	assert_int_equal(storage_pool_inspect(host_b, "one", on_outcome, &s, &err), 0);
+	wait_outcome(&s);
 	assert_string_equal(s.cluster, "lab");
 }
 

@@ -66,12 +66,12 @@ static void test_sanlock_leases_are_queried_only_while_host_is_dead(void **state
 	Gantry__AgentGoals goals = GANTRY__AGENT_GOALS__INIT;
 
 	sanlock_set_hosts(&goals);
-	sanlock_release_dead("san");
+	sanlock_release_dead_hosts("san");
 	assert_int_equal(commands, 0);
 	goals.dead_nodes = (uint32_t[]){2};
 	goals.n_dead_nodes = 1;
 	sanlock_set_hosts(&goals);
-	sanlock_release_dead("san");
+	sanlock_release_dead_hosts("san");
 	assert_int_equal(commands, 1);
 }
 

@@ -7,11 +7,11 @@
 static int create_volume(const char *pool, const char *name, Gantry__DiskFormat format, uint64_t size_bytes)
 {
 	Gantry__Volume *v = volume_new(pool, name, format, size_bytes);
-	struct answer a = {0};
-	int rc = storage_volume_do(host_a, volume_create, v, on_answer, &a, &err);
+	struct reply a = {0};
+	int rc = storage_volume_run_op(host_a, volume_create, v, on_reply, &a, &err);
 
 	if (rc == 0) {
-		rc = wait_answer(&a, 60);
+		rc = wait_reply(&a, 60);
 		err = a.err;
 	}
 	gantry__volume__free_unpacked(v, NULL);
@@ -23,7 +23,7 @@ static void put_file(const char *name, const char *content, mode_t mode)
 	char path[200];
 	FILE *f;
 
-	snprintf(path, sizeof(path), "%s/%s", folder, name);
+	snprintf(path, sizeof(path), "%s/%s", directory, name);
 	f = fopen(path, "w");
 	assert_non_null(f);
 	fputs(content, f);
@@ -68,13 +68,13 @@ static void test_interrupted_volume_create_starts_over(void **state)
 static int of_task(volume_verb verb, uint64_t task_id)
 {
 	Gantry__Volume *v = volume_new("one", "told", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 8 << 20);
-	struct answer a = {0};
+	struct reply a = {0};
 	int rc;
 
 	v->task_id = task_id;
-	rc = storage_volume_do(host_a, verb, v, on_answer, &a, &err);
+	rc = storage_volume_run_op(host_a, verb, v, on_reply, &a, &err);
 	gantry__volume__free_unpacked(v, NULL);
-	return rc == 0 ? wait_answer(&a, 60) : rc;
+	return rc == 0 ? wait_reply(&a, 60) : rc;
 }
 
 /* Its maker died before he could say so: the same task finds it done, on whichever host, and no other one takes it. */
@@ -83,7 +83,7 @@ static void test_retried_create_recognizes_its_finished_volume(void **state)
 	assert_int_equal(of_task(volume_create, 35), 0);
 	assert_int_equal(of_task(volume_create, 35), 0);
 	assert_int_equal(of_task(volume_create, 36), -EEXIST);
-	assert_int_equal(of_task(volume_known, 35), 0);
+	assert_int_equal(of_task(volume_clear_creator_task, 35), 0);
 	assert_int_equal(file_size("one/told.qcow2.made"), -1);
 	assert_int_equal(of_task(volume_create, 35), -EEXIST);
 	assert_int_equal(of_task(volume_delete, 37), 0);
@@ -101,13 +101,13 @@ static void test_volume_of_abandoned_create_is_deleted(void **state)
 	put_file("one/told.qcow2.copy", "half", 0644);
 	v->half = true;
 	v->half_of = 34;
-	assert_int_equal(storage_volume_do(host_a, volume_delete, v, on_answer, &answers[0], &err), 0);
-	assert_int_equal(wait_answer(&answers[0], 20), 0);
+	assert_int_equal(storage_volume_run_op(host_a, volume_delete, v, on_reply, &replies[0], &err), 0);
+	assert_int_equal(wait_reply(&replies[0], 20), 0);
 	assert_int_equal(file_size("one/told.qcow2.copy"), -1);
 	assert_true(file_size("one/told.qcow2") > 0);
 	v->half_of = 35;
-	assert_int_equal(storage_volume_do(host_a, volume_delete, v, on_answer, &answers[1], &err), 0);
-	assert_int_equal(wait_answer(&answers[1], 20), 0);
+	assert_int_equal(storage_volume_run_op(host_a, volume_delete, v, on_reply, &replies[1], &err), 0);
+	assert_int_equal(wait_reply(&replies[1], 20), 0);
 	assert_true(file_size("one/told.qcow2") == -1 && file_size("one/told.qcow2.made") == -1);
 	gantry__volume__free_unpacked(v, NULL);
 }
@@ -115,11 +115,11 @@ static void test_volume_of_abandoned_create_is_deleted(void **state)
 static int adopt(const char *name, Gantry__Volume **ret)
 {
 	Gantry__Volume *v = volume_new("one", name, GANTRY__DISK_FORMAT__DISK_FORMAT_RAW, 0);
-	struct answer a = {0};
-	int rc = storage_volume_do(host_a, volume_adopt, v, on_answer, &a, &err);
+	struct reply a = {0};
+	int rc = storage_volume_run_op(host_a, volume_adopt, v, on_reply, &a, &err);
 
 	if (rc == 0) {
-		rc = wait_answer(&a, 60);
+		rc = wait_reply(&a, 60);
 		err = a.err;
 	}
 	if (ret && rc == 0)
@@ -129,9 +129,9 @@ static int adopt(const char *name, Gantry__Volume **ret)
 	return rc;
 }
 
-static void run_in_folder(const char *script)
+static void run_in_directory(const char *script)
 {
-	char *command = str_printf("cd %s/one && %s", folder, script);
+	char *command = str_printf("cd %s/one && %s", directory, script);
 
 	assert_int_equal(system(command), 0);
 	free(command);
@@ -141,13 +141,13 @@ static void test_existing_image_is_adopted_as_volume(void **state)
 {
 	Gantry__Volume *v = NULL;
 
-	run_in_folder("qemu-img create -q -f qcow2 web1.qcow2 64M && touch -d @1000000 web1.qcow2 && sha256sum "
-		      "web1.qcow2 > sum && truncate -s 3M data.raw");
+	run_in_directory("qemu-img create -q -f qcow2 web1.qcow2 64M && touch -d @1000000 web1.qcow2 && sha256sum "
+			 "web1.qcow2 > sum && truncate -s 3M data.raw");
 	assert_int_equal(adopt("web1", &v), 0);
 	assert_int_equal(v->format, GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2);
 	assert_int_equal(v->size_bytes, 64 << 20);
 	gantry__volume__free_unpacked(v, NULL);
-	run_in_folder("sha256sum --quiet -c sum && test $(stat -c %Y web1.qcow2) = 1000000");
+	run_in_directory("sha256sum --quiet -c sum && test $(stat -c %Y web1.qcow2) = 1000000");
 	assert_int_equal(adopt("data", &v), 0);
 	assert_int_equal(v->format, GANTRY__DISK_FORMAT__DISK_FORMAT_RAW);
 	assert_int_equal(v->size_bytes, 3 << 20);
@@ -181,13 +181,13 @@ static void test_unsuitable_images_are_not_adopted(void **state)
 	struct pool_fs *fs;
 
 	for (size_t i = 0; i < sizeof(images) / sizeof(*images); i++) {
-		run_in_folder("rm -f it.*");
-		run_in_folder(images[i].make);
+		run_in_directory("rm -f it.*");
+		run_in_directory(images[i].make);
 		assert_int_equal(adopt("it", NULL), images[i].rc);
 		assert_non_null(strstr(err.text, "volume 'one/it': "));
 		assert_non_null(strstr(err.text, images[i].reason));
 	}
-	run_in_folder("rm -f it.* && truncate -s 1M it.raw");
+	run_in_directory("rm -f it.* && truncate -s 1M it.raw");
 	assert_int_equal(pool_fs_open(pools[0], &fs, &err), 0);
 	assert_int_equal(lease_acquire(fs, &id, NULL, &err), 0);
 	pool_fs_close(fs);
@@ -206,17 +206,17 @@ static void test_full_clone_matches_source_volume(void **state)
 	put_file("one/web1.raw", content, 0644);
 	put_file("one/web2.raw.copy", "half of one that was cut short", 0644);
 	pb_set_string(&v->copy_of, "web1");
-	assert_int_equal(storage_volume_do(host_a, volume_create, v, on_answer, &answers[0], &err), 0);
-	assert_int_equal(wait_answer(&answers[0], 20), 0);
+	assert_int_equal(storage_volume_run_op(host_a, volume_create, v, on_reply, &replies[0], &err), 0);
+	assert_int_equal(wait_reply(&replies[0], 20), 0);
 	assert_int_equal(file_size("one/web2.raw"), 4096);
 	assert_int_equal(file_size("one/web2.raw.copy"), -1);
 	/* Again: the name is taken. */
-	assert_int_equal(storage_volume_do(host_a, volume_create, v, on_answer, &answers[1], &err), 0);
-	assert_int_equal(wait_answer(&answers[1], 20), -EEXIST);
+	assert_int_equal(storage_volume_run_op(host_a, volume_create, v, on_reply, &replies[1], &err), 0);
+	assert_int_equal(wait_reply(&replies[1], 20), -EEXIST);
 	pb_set_string(&v->name, "web3");
 	pb_set_string(&v->copy_of, "web9");
-	assert_int_equal(storage_volume_do(host_a, volume_create, v, on_answer, &answers[2], &err), 0);
-	assert_int_equal(wait_answer(&answers[2], 20), -ENOENT);
+	assert_int_equal(storage_volume_run_op(host_a, volume_create, v, on_reply, &replies[2], &err), 0);
+	assert_int_equal(wait_reply(&replies[2], 20), -ENOENT);
 	assert_int_equal(file_size("one/web3.raw.copy"), -1);
 	gantry__volume__free_unpacked(v, NULL);
 }
@@ -227,22 +227,22 @@ static void test_restored_raw_volume_is_written_by_caller(void **state)
 
 	v->task_id = 7;
 	v->backup = PB_NEW(Gantry__BackupPart, gantry__backup_part__init);
-	assert_int_equal(storage_volume_do(host_a, volume_create, v, on_answer, &answers[0], &err), 0);
-	assert_int_equal(wait_answer(&answers[0], 20), VOLUME_WAITS);
+	assert_int_equal(storage_volume_run_op(host_a, volume_create, v, on_reply, &replies[0], &err), 0);
+	assert_int_equal(wait_reply(&replies[0], 20), VOLUME_WAITS);
 	assert_int_equal(file_size("one/web1.raw"), -1);
-	run_in_folder("test -e web1.raw.copy && yes | head -c 4096 > web1.raw.copy");
-	assert_int_equal(storage_volume_do(host_a, volume_publish, v, on_answer, &answers[1], &err), 0);
-	assert_int_equal(wait_answer(&answers[1], 20), 0);
+	run_in_directory("test -e web1.raw.copy && yes | head -c 4096 > web1.raw.copy");
+	assert_int_equal(storage_volume_run_op(host_a, volume_publish, v, on_reply, &replies[1], &err), 0);
+	assert_int_equal(wait_reply(&replies[1], 20), 0);
 	assert_int_equal(file_size("one/web1.raw"), 4096);
 	/* The agent died before it could report that. */
-	assert_int_equal(storage_volume_do(host_a, volume_create, v, on_answer, &answers[2], &err), 0);
-	assert_int_equal(wait_answer(&answers[2], 20), 0);
+	assert_int_equal(storage_volume_run_op(host_a, volume_create, v, on_reply, &replies[2], &err), 0);
+	assert_int_equal(wait_reply(&replies[2], 20), 0);
 
 	pb_set_string(&v->name, "web2");
-	assert_int_equal(storage_volume_do(host_a, volume_create, v, on_answer, &answers[3], &err), 0);
-	assert_int_equal(wait_answer(&answers[3], 20), VOLUME_WAITS);
-	assert_int_equal(storage_volume_do(host_a, volume_discard, v, on_answer, &answers[4], &err), 0);
-	assert_int_equal(wait_answer(&answers[4], 20), 0);
+	assert_int_equal(storage_volume_run_op(host_a, volume_create, v, on_reply, &replies[3], &err), 0);
+	assert_int_equal(wait_reply(&replies[3], 20), VOLUME_WAITS);
+	assert_int_equal(storage_volume_run_op(host_a, volume_discard_partial, v, on_reply, &replies[4], &err), 0);
+	assert_int_equal(wait_reply(&replies[4], 20), 0);
 	assert_int_equal(file_size("one/web2.raw.copy"), -1);
 	gantry__volume__free_unpacked(v, NULL);
 }
@@ -251,15 +251,15 @@ static void test_cross_pool_clone_reports_progress(void **state)
 {
 	Gantry__Volume *v = volume_new("two", "web2", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW, 4 << 20);
 
-	run_in_folder("yes | head -c 4M > web1.raw");
+	run_in_directory("yes | head -c 4M > web1.raw");
 	pb_set_string(&v->copy_of, "web1");
 	pb_set_string(&v->copy_from, "one");
-	assert_int_equal(storage_volume_do(host_a, volume_create, v, on_answer, &answers[0], &err), 0);
-	assert_int_equal(wait_answer(&answers[0], 20), 0);
+	assert_int_equal(storage_volume_run_op(host_a, volume_create, v, on_reply, &replies[0], &err), 0);
+	assert_int_equal(wait_reply(&replies[0], 20), 0);
 	assert_int_equal(v->done_bytes, 4 << 20);
-	run_in_folder("cmp web1.raw ../two/web2.raw");
+	run_in_directory("cmp web1.raw ../two/web2.raw");
 	pb_set_string(&v->copy_from, "three");
-	assert_int_equal(storage_volume_do(host_a, volume_create, v, on_answer, &answers[1], &err), -ENOENT);
+	assert_int_equal(storage_volume_run_op(host_a, volume_create, v, on_reply, &replies[1], &err), -ENOENT);
 	assert_non_null(strstr(err.text, "pool 'three' is not known"));
 	gantry__volume__free_unpacked(v, NULL);
 }
@@ -270,28 +270,29 @@ static void test_linked_clone_reads_from_backing_volume(void **state)
 
 	pb_set_string(&v->stands_on, "base");
 	v->stands_on_format = GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
-	assert_int_equal(storage_volume_do(host_a, volume_create, v, on_answer, &answers[0], &err), 0);
-	assert_int_equal(wait_answer(&answers[0], 20), -ENOENT);
+	assert_int_equal(storage_volume_run_op(host_a, volume_create, v, on_reply, &replies[0], &err), 0);
+	assert_int_equal(wait_reply(&replies[0], 20), -ENOENT);
 	assert_int_equal(file_size("one/web1.qcow2"), -1);
-	run_in_folder("yes | head -c 1M > base.raw");
-	assert_int_equal(storage_volume_do(host_a, volume_create, v, on_answer, &answers[1], &err), 0);
-	assert_int_equal(wait_answer(&answers[1], 20), 0);
+	run_in_directory("yes | head -c 1M > base.raw");
+	assert_int_equal(storage_volume_run_op(host_a, volume_create, v, on_reply, &replies[1], &err), 0);
+	assert_int_equal(wait_reply(&replies[1], 20), 0);
 	/* What is written goes into the new one only. */
-	run_in_folder("qemu-img compare -q web1.qcow2 base.raw && sha256sum base.raw > sum && qemu-io -f qcow2 -c "
-		      "'write -P 1 0 64k' web1.qcow2 > /dev/null && sha256sum --quiet -c sum && ! qemu-img compare -q "
-		      "web1.qcow2 base.raw");
+	run_in_directory(
+		"qemu-img compare -q web1.qcow2 base.raw && sha256sum base.raw > sum && qemu-io -f qcow2 -c "
+		"'write -P 1 0 64k' web1.qcow2 > /dev/null && sha256sum --quiet -c sum && ! qemu-img compare -q "
+		"web1.qcow2 base.raw");
 	gantry__volume__free_unpacked(v, NULL);
 }
 
 /* One of those that fill in the volume. */
 static int work_on(Gantry__Volume *v, bool resize)
 {
-	struct answer a = {0};
-	int rc = resize ? storage_volume_do(host_a, volume_resize, v, on_answer, &a, &err)
-			: storage_volume_do(host_a, volume_copy_file, v, on_answer, &a, &err);
+	struct reply a = {0};
+	int rc = resize ? storage_volume_run_op(host_a, volume_resize, v, on_reply, &a, &err)
+			: storage_volume_run_op(host_a, volume_copy_file, v, on_reply, &a, &err);
 
 	if (rc == 0) {
-		rc = wait_answer(&a, 60);
+		rc = wait_reply(&a, 60);
 		err = a.err;
 	}
 	return rc;
@@ -321,7 +322,7 @@ static void test_volume_is_resized(void **state)
 	Gantry__Volume *v = volume_new("one", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW, 1 << 20), *found = NULL;
 	struct pool_fs *fs;
 
-	run_in_folder("truncate -s 1M web1.raw && qemu-img create -q -f qcow2 web2.qcow2 1M");
+	run_in_directory("truncate -s 1M web1.raw && qemu-img create -q -f qcow2 web2.qcow2 1M");
 	v->new_size_bytes = 3 << 20;
 	/* Again: whoever was cut short does so. */
 	for (int i = 0; i < 2; i++) {
@@ -353,7 +354,7 @@ static int copy_file(Gantry__Volume *v, const char *name, const char *format)
 	char path[200];
 	int rc;
 
-	snprintf(path, sizeof(path), "%s/one", folder);
+	snprintf(path, sizeof(path), "%s/one", directory);
 	int fd = open(path, O_RDONLY | O_DIRECTORY);
 	snprintf(path, sizeof(path), "/proc/%d/fd/%d/%s", (int)getpid(), fd, name);
 	if (!v->file)
@@ -370,7 +371,7 @@ static void test_volume_export_and_import_round_trip(void **state)
 	static const char *const formats[] = {"qcow2", "vmdk", "vhdx", "vdi", "raw"};
 	Gantry__Volume *v = volume_new("one", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW, 4 << 20);
 
-	run_in_folder("seq 999999 | head -c 4M > web1.raw");
+	run_in_directory("seq 999999 | head -c 4M > web1.raw");
 	for (size_t i = 0; i < sizeof(formats) / sizeof(*formats); i++) {
 		pb_set_string(&v->name, "web1");
 		v->state = GANTRY__VOLUME_STATE__VOLUME_STATE_EXPORTING;
@@ -381,7 +382,7 @@ static void test_volume_export_and_import_round_trip(void **state)
 		v->size_bytes = 0;
 		assert_int_equal(copy_file(v, "out", strcmp(formats[i], "raw") == 0 ? "raw" : NULL), 0);
 		assert_int_equal(v->size_bytes, 4 << 20);
-		run_in_folder("cmp web1.raw web2.raw && rm web2.raw");
+		run_in_directory("cmp web1.raw web2.raw && rm web2.raw");
 	}
 	/* Its maker died before he could say so, and the file is gone with the program that had it. */
 	v->task_id = 35;
@@ -411,44 +412,44 @@ static void test_images_that_are_not_self_contained_are_not_imported(void **stat
 	Gantry__Volume *v = volume_new("one", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 0);
 
 	for (size_t i = 0; i < sizeof(images) / sizeof(*images); i++) {
-		run_in_folder("rm -f in base");
-		run_in_folder(images[i].make);
+		run_in_directory("rm -f in base");
+		run_in_directory(images[i].make);
 		assert_true(copy_file(v, "in", NULL) < 0);
 		assert_non_null(strstr(err.text, images[i].reason));
-		run_in_folder("test -z \"$(ls | grep web1)\"");
+		run_in_directory("test -z \"$(ls | grep web1)\"");
 	}
 	pb_set_string(&v->file->path, "/etc/passwd");
 	assert_int_equal(work_on(v, false), -EINVAL);
 	gantry__volume__free_unpacked(v, NULL);
 }
 
-static int provide(const char *name, const char *like, const char *content, struct answer *a)
+static int provide(const char *name, const char *like, const char *content, struct reply *a)
 {
-	assert_int_equal(storage_file_provide(host_a, "one", name, like, content, strlen(content), on_answer, a, &err),
+	assert_int_equal(storage_file_ensure(host_a, "one", name, like, content, strlen(content), on_reply, a, &err),
 			 0);
-	return wait_answer(a, 20);
+	return wait_reply(a, 20);
 }
 
-static int put(const char *name, const char *content, struct answer *a)
+static int put(const char *name, const char *content, struct reply *a)
 {
-	assert_int_equal(storage_file_put(host_a, "one", name, content, strlen(content), on_answer, a, &err), 0);
-	return wait_answer(a, 20);
+	assert_int_equal(storage_file_put(host_a, "one", name, content, strlen(content), on_reply, a, &err), 0);
+	return wait_reply(a, 20);
 }
 
 static void test_uefi_variable_file_is_created_once_or_replaced(void **state)
 {
 	char got[8] = "";
 
-	assert_int_equal(provide("a.uefi", NULL, "first", &answers[0]), 0);
-	assert_int_equal(provide("a.uefi", NULL, "again", &answers[1]), 0);
-	assert_int_equal(provide("b.uefi", "a.uefi", "empty", &answers[2]), 0);
-	assert_int_equal(provide("c.uefi", "x.uefi", "empty", &answers[3]), 0);
-	assert_int_equal(put("d.uefi", "first", &answers[4]), 0);
-	assert_int_equal(put("d.uefi", "again", &answers[5]), 0);
+	assert_int_equal(provide("a.uefi", NULL, "first", &replies[0]), 0);
+	assert_int_equal(provide("a.uefi", NULL, "again", &replies[1]), 0);
+	assert_int_equal(provide("b.uefi", "a.uefi", "empty", &replies[2]), 0);
+	assert_int_equal(provide("c.uefi", "x.uefi", "empty", &replies[3]), 0);
+	assert_int_equal(put("d.uefi", "first", &replies[4]), 0);
+	assert_int_equal(put("d.uefi", "again", &replies[5]), 0);
 	for (int i = 0; i < 4; i++) {
 		static const char *const want[] = {"first", "first", "empty", "again"};
 		char path[128];
-		snprintf(path, sizeof(path), "%s/one/%c.uefi", folder, 'a' + i);
+		snprintf(path, sizeof(path), "%s/one/%c.uefi", directory, 'a' + i);
 		FILE *f = fopen(path, "r");
 		assert_non_null(f);
 		assert_non_null(fgets(got, sizeof(got), f));
@@ -472,7 +473,7 @@ static void test_invalid_volume_create_is_rejected(void **state)
 
 static void test_qemu_img_that_fails_leaves_nothing(void **state)
 {
-	char *path = str_dup(getenv("PATH")), *changed = str_printf("%s:%s", folder, path);
+	char *path = str_dup(getenv("PATH")), *changed = str_printf("%s:%s", directory, path);
 
 	put_file("qemu-img", "#!/bin/sh\necho half > \"$5\"\necho \"the disk is made of cheese\" >&2\nexit 1\n", 0755);
 	setenv("PATH", changed, 1);
@@ -505,11 +506,11 @@ static void test_volumes_are_created_and_deleted_on_nfs(void **state)
 				 0);
 		assert_int_equal(create_volume("nfs", "async-test", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 8 << 20),
 				 -EEXIST);
-		assert_int_equal(storage_check_volumes(host_a, s, on_answer, &answers[0], &err), 0);
-		assert_int_equal(wait_answer(&answers[0], 5), 0);
+		assert_int_equal(storage_check_volumes(host_a, s, on_reply, &replies[0], &err), 0);
+		assert_int_equal(wait_reply(&replies[0], 5), 0);
 		assert_int_equal(delete_volume("nfs", "async-test", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2), 0);
-		assert_int_equal(storage_check_volumes(host_a, s, on_answer, &answers[1], &err), 0);
-		assert_int_equal(wait_answer(&answers[1], 5), -ENOENT);
+		assert_int_equal(storage_check_volumes(host_a, s, on_reply, &replies[1], &err), 0);
+		assert_int_equal(wait_reply(&replies[1], 5), -ENOENT);
 	}
 	gantry__domain_spec__free_unpacked(s, NULL);
 	gantry__pool__free_unpacked(nfs, NULL);
@@ -523,7 +524,7 @@ static void test_volume_maps_to_qemu_path_or_url(void **state)
 	Gantry__Volume *v = volume_new("nfs", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 0);
 	Gantry__DomainSpec *s = spec_new();
 	Gantry__Disk *d = spec_add(s, "one", "web1");
-	char *uri = volume_uri(nfs, v), *expected = str_printf("%s/one/web1.qcow2", folder);
+	char *uri = volume_uri(nfs, v), *expected = str_printf("%s/one/web1.qcow2", directory);
 
 	assert_string_equal(uri, "nfs://10.79.0.254/pool/web1.qcow2");
 	free(uri);
@@ -551,23 +552,23 @@ static void test_unreachable_volumes_are_reported(void **state)
 	Gantry__DomainSpec *s = spec_new();
 	Gantry__Disk *second;
 
-	assert_int_equal(storage_check_volumes(host_a, s, on_answer, &answers[0], &err), 0);
-	assert_int_equal(answers[0].calls, 0);
-	assert_int_equal(wait_answer(&answers[0], 5), 0);
+	assert_int_equal(storage_check_volumes(host_a, s, on_reply, &replies[0], &err), 0);
+	assert_int_equal(replies[0].calls, 0);
+	assert_int_equal(wait_reply(&replies[0], 5), 0);
 	put_file("one/web1.qcow2", "x", 0644);
 	spec_add(s, "one", "web1");
 	second = spec_add(s, "two", "data");
-	assert_int_equal(storage_check_volumes(host_a, s, on_answer, &answers[1], &err), 0);
-	assert_int_equal(wait_answer(&answers[1], 5), -ENOENT);
-	assert_non_null(strstr(answers[1].err.text, "pool 'two'"));
-	assert_non_null(strstr(answers[1].err.text, "data.qcow2"));
+	assert_int_equal(storage_check_volumes(host_a, s, on_reply, &replies[1], &err), 0);
+	assert_int_equal(wait_reply(&replies[1], 5), -ENOENT);
+	assert_non_null(strstr(replies[1].err.text, "pool 'two'"));
+	assert_non_null(strstr(replies[1].err.text, "data.qcow2"));
 	put_file("two/data.qcow2", "", 0644);
-	assert_int_equal(storage_check_volumes(host_a, s, on_answer, &answers[2], &err), 0);
-	assert_int_equal(wait_answer(&answers[2], 5), 0);
+	assert_int_equal(storage_check_volumes(host_a, s, on_reply, &replies[2], &err), 0);
+	assert_int_equal(wait_reply(&replies[2], 5), 0);
 	pb_set_string(&second->pool, "none");
-	assert_int_equal(storage_check_volumes(host_a, s, on_answer, &answers[3], &err), 0);
-	assert_int_equal(wait_answer(&answers[3], 5), -ENOENT);
-	assert_non_null(strstr(answers[3].err.text, "none"));
+	assert_int_equal(storage_check_volumes(host_a, s, on_reply, &replies[3], &err), 0);
+	assert_int_equal(wait_reply(&replies[3], 5), -ENOENT);
+	assert_non_null(strstr(replies[3].err.text, "none"));
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
@@ -575,27 +576,27 @@ static void on_tried(void *data, const Gantry__PoolReport *report)
 {
 	struct err err = {0};
 
-	on_answer(data, report->ok ? 0 : err_set(&err, EIO, "%s", report->reason), &err);
+	on_reply(data, report->ok ? 0 : err_set(&err, EIO, "%s", report->reason), &err);
 }
 
 static void test_pool_is_probed_without_being_added(void **state)
 {
-	Gantry__Pool *there = pool_new("new", folder), *wrong = pool_new("new", "/no/such/folder");
+	Gantry__Pool *there = pool_new("new", directory), *wrong = pool_new("new", "/no/such/directory");
 	Gantry__PoolCheck first = GANTRY__POOL_CHECK__INIT, second = GANTRY__POOL_CHECK__INIT;
 
 	first.pool = there;
 	second.pool = wrong;
-	storage_pool_try(host_a, &first, on_tried, &answers[0]);
-	storage_pool_try(host_a, &second, on_tried, &answers[1]);
-	assert_int_equal(wait_answer(&answers[0], 5), 0);
-	assert_true(wait_answer(&answers[1], 5) < 0);
-	assert_non_null(strstr(answers[1].err.text, "/no/such/folder"));
+	storage_pool_probe(host_a, &first, on_tried, &replies[0]);
+	storage_pool_probe(host_a, &second, on_tried, &replies[1]);
+	assert_int_equal(wait_reply(&replies[0], 5), 0);
+	assert_true(wait_reply(&replies[1], 5) < 0);
+	assert_non_null(strstr(replies[1].err.text, "/no/such/directory"));
 	assert_null(storage_find_pool(host_a, "new"));
 	gantry__pool__free_unpacked(there, NULL);
 	gantry__pool__free_unpacked(wrong, NULL);
 }
 
-static void on_look(void *data, const Gantry__PoolReport *report)
+static void on_inspected(void *data, const Gantry__PoolReport *report)
 {
 	struct err err = {0};
 
@@ -603,7 +604,7 @@ static void on_look(void *data, const Gantry__PoolReport *report)
 	/* A file that is none of a volume's is nobody's business. */
 	assert_int_equal(report->facts->n_names, 1);
 	err_set(&err, EIO, "%s", report->facts->names[0]);
-	on_answer(data, 0, &err);
+	on_reply(data, 0, &err);
 }
 
 static void test_pool_inspection_lists_volume_files(void **state)
@@ -612,30 +613,31 @@ static void test_pool_inspection_lists_volume_files(void **state)
 
 	put_file("one/web1.qcow2", "x", 0644);
 	put_file("one/readme", "x", 0644);
-	assert_int_equal(storage_pool_look(host_a, "one", on_look, &answers[0], &err), 0);
-	assert_int_equal(wait_answer(&answers[0], 5), 0);
-	assert_string_equal(answers[0].err.text, "web1.qcow2");
-	assert_int_equal(storage_pool_look(host_a, "none", on_look, &answers[1], &err), -ENOENT);
+	assert_int_equal(storage_pool_inspect(host_a, "one", on_inspected, &replies[0], &err), 0);
+	assert_int_equal(wait_reply(&replies[0], 5), 0);
+	assert_string_equal(replies[0].err.text, "web1.qcow2");
+	assert_int_equal(storage_pool_inspect(host_a, "none", on_inspected, &replies[1], &err), -ENOENT);
 }
 
 static void test_missing_nfs_mount_options_are_detected(void **state)
 {
-	assert_string_equal(
-		file_facts_mount_lacks("rw,vers=4.2,acregmin=0,acregmax=0,acdirmin=0,acdirmax=0,lookupcache=none"), "");
-	assert_string_equal(file_facts_mount_lacks("rw,vers=4.2,noac,lookupcache=none"), "");
-	assert_string_equal(file_facts_mount_lacks("rw,vers=4.2,lookupcache=none"), "actimeo=0");
-	assert_string_equal(file_facts_mount_lacks("rw,vers=4.2,noac,lookupcache=pos"), "lookupcache=none");
+	assert_string_equal(file_facts_missing_mount_opt(
+				    "rw,vers=4.2,acregmin=0,acregmax=0,acdirmin=0,acdirmax=0,lookupcache=none"),
+			    "");
+	assert_string_equal(file_facts_missing_mount_opt("rw,vers=4.2,noac,lookupcache=none"), "");
+	assert_string_equal(file_facts_missing_mount_opt("rw,vers=4.2,lookupcache=none"), "actimeo=0");
+	assert_string_equal(file_facts_missing_mount_opt("rw,vers=4.2,noac,lookupcache=pos"), "lookupcache=none");
 }
 
 static void test_pool_status_is_reported(void **state)
 {
-	Gantry__Pool *changed[2] = {pools[0], pool_new("two", "/no/such/folder")};
+	Gantry__Pool *changed[2] = {pools[0], pool_new("two", "/no/such/directory")};
 	Gantry__PoolReport *const *reports;
 	const Gantry__PoolReport *two;
 	size_t n;
 
 	storage_set_pools(host_a, changed, 2);
-	assert_string_equal(storage_find_pool(host_a, "two")->target, "/no/such/folder");
+	assert_string_equal(storage_find_pool(host_a, "two")->target, "/no/such/directory");
 	for (int i = 0; i < 200; i++) {
 		uv_run(&loop, UV_RUN_NOWAIT);
 		usleep(1000);
@@ -644,7 +646,7 @@ static void test_pool_status_is_reported(void **state)
 	assert_int_equal(n, 2);
 	two = strcmp(reports[0]->name, "two") == 0 ? reports[0] : reports[1];
 	assert_false(two->ok);
-	assert_non_null(strstr(two->reason, "/no/such/folder"));
+	assert_non_null(strstr(two->reason, "/no/such/directory"));
 	two = two == reports[0] ? reports[1] : reports[0];
 	assert_true(two->ok && two->capacity_bytes > 0 && two->free_bytes > 0);
 	assert_string_equal(two->reason, "");
@@ -660,9 +662,9 @@ static void test_image_lock_conflict_is_retried(void **state)
 		.exit_status = 1,
 		.err_out = (char *)"qemu-img: Could not open 'a.raw': Failed to get shared \"write\" lock\n"};
 
-	assert_int_equal(volume_check_image(&result, &err), -EAGAIN);
+	assert_int_equal(volume_check_qemu_img_result(&result, &err), -EAGAIN);
 	result.err_out = (char *)"qemu-img: Could not open 'locked.raw': No such file or directory\n";
-	assert_int_equal(volume_check_image(&result, &err), -EIO);
+	assert_int_equal(volume_check_qemu_img_result(&result, &err), -EIO);
 }
 
 int main(void)

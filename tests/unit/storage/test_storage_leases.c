@@ -11,38 +11,38 @@ static Gantry__DomainSpec *two_disks(void)
 	return s;
 }
 
-static struct storage_lease_set *ask(struct storage *st, const Gantry__DomainSpec *spec, uint64_t generation,
-				     struct answer *a)
+static struct storage_lease_set *start_acquire(struct storage *st, const Gantry__DomainSpec *spec, uint64_t generation,
+					       struct reply *a)
 {
 	struct storage_lease_request rq = {.spec = spec, .generation = generation};
 	struct storage_lease_set *ls = NULL;
 
 	memset(a, 0, sizeof(*a));
-	assert_int_equal(storage_leases_acquire(st, &rq, on_answer, a, &ls, &err), 0);
+	assert_int_equal(storage_leases_acquire(st, &rq, on_reply, a, &ls, &err), 0);
 	assert_int_equal(a->calls, 0);
 	return ls;
 }
 
 static struct storage_lease_set *take(struct storage *st, const Gantry__DomainSpec *spec, uint64_t generation)
 {
-	struct storage_lease_set *ls = ask(st, spec, generation, &answers[7]);
+	struct storage_lease_set *ls = start_acquire(st, spec, generation, &replies[7]);
 
-	if (wait_answer(&answers[7], 10) < 0)
-		fail_msg("%s", answers[7].err.text);
+	if (wait_reply(&replies[7], 10) < 0)
+		fail_msg("%s", replies[7].err.text);
 	return ls;
 }
 
 static int try_take(struct storage *st, const Gantry__DomainSpec *spec, uint64_t generation)
 {
-	ask(st, spec, generation, &answers[7]);
-	return wait_answer(&answers[7], 10);
+	start_acquire(st, spec, generation, &replies[7]);
+	return wait_reply(&replies[7], 10);
 }
 
 static void release(struct storage_lease_set *ls)
 {
-	memset(&answers[6], 0, sizeof(answers[6]));
-	storage_leases_release(ls, on_answer, &answers[6]);
-	assert_int_equal(wait_answer(&answers[6], 10), 0);
+	memset(&replies[6], 0, sizeof(replies[6]));
+	storage_leases_release(ls, on_reply, &replies[6]);
+	assert_int_equal(wait_reply(&replies[6], 10), 0);
 }
 
 static void assert_lease(const char *pool_path, const char *volume, const char *part)
@@ -52,7 +52,7 @@ static void assert_lease(const char *pool_path, const char *volume, const char *
 	struct pool_fs *fs;
 	struct buf text = {0};
 
-	snprintf(path, sizeof(path), "%s/%s", folder, pool_path);
+	snprintf(path, sizeof(path), "%s/%s", directory, pool_path);
 	pool.name = (char *)"check";
 	pool.target = path;
 	assert_int_equal(pool_fs_open(&pool, &fs, &err), 0);
@@ -73,8 +73,8 @@ static void test_leases_are_taken_all_or_none(void **state)
 	pb_set_string(&data->name, "db1");
 	b = take(host_b, data, 1);
 	assert_int_equal(try_take(host_a, both, 1), -EBUSY);
-	assert_non_null(strstr(answers[7].err.text, "hostB"));
-	assert_non_null(strstr(answers[7].err.text, "db1"));
+	assert_non_null(strstr(replies[7].err.text, "hostB"));
+	assert_non_null(strstr(replies[7].err.text, "db1"));
 	assert_lease("one", "web1", "free");
 	release(b);
 	a = take(host_a, both, 2);
@@ -107,17 +107,17 @@ static void test_undefined_domain_holds_no_leases(void **state)
 	pb_set_string(&v->void_uuid, gone->uuid);
 	v->void_generation = 2;
 	PB_APPEND(goals, known_volumes, pb_clone(v));
-	storage_set_known(host_b, goals);
+	storage_set_cluster_info(host_b, goals);
 	assert_int_equal(try_take(host_b, next, 1), -EBUSY);
 	goals->known_volumes[0]->void_generation = v->void_generation = 3;
-	storage_set_known(host_b, goals);
+	storage_set_cluster_info(host_b, goals);
 	b = take(host_b, next, 1);
 	assert_lease("one", "web1", "held by hostB");
 	release(b);
 	storage_leases_drop(a);
 	a = take(host_a, gone, 3);
-	assert_int_equal(storage_volume_do(host_b, volume_delete, v, on_answer, &answers[0], &err), 0);
-	assert_int_equal(wait_answer(&answers[0], 20), 0);
+	assert_int_equal(storage_volume_run_op(host_b, volume_delete, v, on_reply, &replies[0], &err), 0);
+	assert_int_equal(wait_reply(&replies[0], 20), 0);
 	storage_leases_drop(a);
 	gantry__agent_goals__free_unpacked(goals, NULL);
 	gantry__volume__free_unpacked(v, NULL);
@@ -130,17 +130,17 @@ static void test_leases_move_with_a_migration_and_back(void **state)
 	Gantry__DomainSpec *s = two_disks();
 	struct storage_lease_set *a = take(host_a, s, 1), *b;
 
-	assert_int_equal(storage_leases_hand_over(a, "hostB", 2, on_answer, &answers[0]), 0);
-	assert_int_equal(wait_answer(&answers[0], 5), 0);
+	assert_int_equal(storage_leases_hand_over(a, "hostB", 2, on_reply, &replies[0]), 0);
+	assert_int_equal(wait_reply(&replies[0], 5), 0);
 	assert_lease("two", "data", "handed over by hostA");
-	assert_int_equal(storage_leases_take_back(a, on_answer, &answers[1]), 0);
-	assert_int_equal(wait_answer(&answers[1], 5), 0);
+	assert_int_equal(storage_leases_reclaim(a, on_reply, &replies[1]), 0);
+	assert_int_equal(wait_reply(&replies[1], 5), 0);
 	assert_int_equal(try_take(host_b, s, 2), -EBUSY);
-	assert_int_equal(storage_leases_hand_over(a, "hostB", 2, on_answer, &answers[2]), 0);
-	assert_int_equal(wait_answer(&answers[2], 5), 0);
+	assert_int_equal(storage_leases_hand_over(a, "hostB", 2, on_reply, &replies[2]), 0);
+	assert_int_equal(wait_reply(&replies[2], 5), 0);
 	b = take(host_b, s, 2);
-	assert_int_equal(storage_leases_take_back(a, on_answer, &answers[3]), 0);
-	assert_int_equal(wait_answer(&answers[3], 5), -ESTALE);
+	assert_int_equal(storage_leases_reclaim(a, on_reply, &replies[3]), 0);
+	assert_int_equal(wait_reply(&replies[3], 5), -ESTALE);
 	storage_leases_drop(a);
 	assert_lease("two", "data", "held by hostB");
 	release(b);
@@ -154,15 +154,15 @@ static void test_fenced_host_loses_its_leases_and_notices(void **state)
 	struct storage_lease_request rq = {
 		.spec = s, .generation = 2, .break_host = "", .break_generation = 1, .break_confirmation = "fenced"};
 
-	storage_leases_on_lost(a, on_answer, &answers[0]);
-	assert_int_equal(storage_leases_acquire(host_b, &rq, on_answer, &answers[1], &b, &err), 0);
-	assert_int_equal(wait_answer(&answers[1], 5), -EBUSY);
+	storage_leases_on_lost(a, on_reply, &replies[0]);
+	assert_int_equal(storage_leases_acquire(host_b, &rq, on_reply, &replies[1], &b, &err), 0);
+	assert_int_equal(wait_reply(&replies[1], 5), -EBUSY);
 	rq.break_host = "hostA";
-	assert_int_equal(storage_leases_acquire(host_b, &rq, on_answer, &answers[2], &b, &err), 0);
-	assert_int_equal(wait_answer(&answers[2], 5), 0);
+	assert_int_equal(storage_leases_acquire(host_b, &rq, on_reply, &replies[2], &b, &err), 0);
+	assert_int_equal(wait_reply(&replies[2], 5), 0);
 	/* Its next renewal. */
-	assert_int_equal(wait_answer(&answers[0], LEASE_RENEW_MS / 1000 + 3), -ESTALE);
-	assert_non_null(strstr(answers[0].err.text, "hostB has generation 2"));
+	assert_int_equal(wait_reply(&replies[0], LEASE_RENEW_MS / 1000 + 3), -ESTALE);
+	assert_non_null(strstr(replies[0].err.text, "hostB has generation 2"));
 	storage_leases_drop(a);
 	release(b);
 	gantry__domain_spec__free_unpacked(s, NULL);
@@ -179,23 +179,23 @@ static void test_disk_hotplug_keeps_leases_of_other_disks(void **state)
 	pb_set_string(&other->uuid, "99999999-89ab-cdef-0123-456789abcdef");
 	a = take(host_a, s, 1);
 	b = take(host_b, other, 1);
-	assert_int_equal(storage_leases_add(a, both->disks[1], on_answer, &answers[0], &err), 0);
-	assert_int_equal(answers[0].calls, 0);
-	assert_int_equal(wait_answer(&answers[0], 5), -EBUSY);
+	assert_int_equal(storage_leases_add(a, both->disks[1], on_reply, &replies[0], &err), 0);
+	assert_int_equal(replies[0].calls, 0);
+	assert_int_equal(wait_reply(&replies[0], 5), -EBUSY);
 	assert_lease("one", "web1", "hostA");
 	assert_lease("two", "data", "hostB");
 	release(b);
-	memset(answers, 0, sizeof(answers));
-	assert_int_equal(storage_leases_add(a, both->disks[1], on_answer, &answers[0], &err), 0);
-	assert_int_equal(wait_answer(&answers[0], 5), 0);
+	memset(replies, 0, sizeof(replies));
+	assert_int_equal(storage_leases_add(a, both->disks[1], on_reply, &replies[0], &err), 0);
+	assert_int_equal(wait_reply(&replies[0], 5), 0);
 	assert_lease("two", "data", "hostA");
 	/* Taken again, it is still one: the removal below leaves nothing of it. */
-	memset(answers, 0, sizeof(answers));
-	assert_int_equal(storage_leases_add(a, both->disks[0], on_answer, &answers[0], &err), 0);
-	assert_int_equal(wait_answer(&answers[0], 5), 0);
-	assert_int_equal(storage_leases_remove(a, both->disks[0], on_answer, &answers[1]), 0);
-	assert_int_equal(wait_answer(&answers[1], 5), 0);
-	assert_int_equal(storage_leases_remove(a, both->disks[0], on_answer, &answers[2]), -ENOENT);
+	memset(replies, 0, sizeof(replies));
+	assert_int_equal(storage_leases_add(a, both->disks[0], on_reply, &replies[0], &err), 0);
+	assert_int_equal(wait_reply(&replies[0], 5), 0);
+	assert_int_equal(storage_leases_remove(a, both->disks[0], on_reply, &replies[1]), 0);
+	assert_int_equal(wait_reply(&replies[1], 5), 0);
+	assert_int_equal(storage_leases_remove(a, both->disks[0], on_reply, &replies[2]), -ENOENT);
 	assert_lease("one", "web1", "free");
 	assert_lease("two", "data", "hostA");
 	release(a);
@@ -210,28 +210,28 @@ static void test_domain_without_volumes_needs_no_lease(void **state)
 	Gantry__DomainSpec *s = spec_new();
 	struct storage_lease_set *a = take(host_a, s, 1);
 
-	assert_int_equal(storage_leases_hand_over(a, "hostB", 2, on_answer, &answers[0]), 0);
-	assert_int_equal(answers[0].calls, 0);
-	assert_int_equal(wait_answer(&answers[0], 5), 0);
-	storage_leases_release(a, on_answer, &answers[1]);
-	assert_int_equal(answers[1].calls, 0);
-	assert_int_equal(wait_answer(&answers[1], 5), 0);
+	assert_int_equal(storage_leases_hand_over(a, "hostB", 2, on_reply, &replies[0]), 0);
+	assert_int_equal(replies[0].calls, 0);
+	assert_int_equal(wait_reply(&replies[0], 5), 0);
+	storage_leases_release(a, on_reply, &replies[1]);
+	assert_int_equal(replies[1].calls, 0);
+	assert_int_equal(wait_reply(&replies[1], 5), 0);
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
 static void test_cancelled_acquire_leaves_no_lease_held(void **state)
 {
 	Gantry__DomainSpec *s = two_disks();
-	struct storage_lease_set *a = ask(host_a, s, 1, &answers[0]);
+	struct storage_lease_set *a = start_acquire(host_a, s, 1, &replies[0]);
 
-	storage_leases_release(a, on_answer, &answers[1]);
-	assert_int_equal(wait_answer(&answers[0], 5), -ECANCELED);
-	assert_int_equal(answers[1].calls ? answers[1].rc : wait_answer(&answers[1], 5), 0);
+	storage_leases_release(a, on_reply, &replies[1]);
+	assert_int_equal(wait_reply(&replies[0], 5), -ECANCELED);
+	assert_int_equal(replies[1].calls ? replies[1].rc : wait_reply(&replies[1], 5), 0);
 	assert_lease("one", "web1", "free");
 	assert_lease("two", "data", "free");
-	a = ask(host_a, s, 2, &answers[2]);
+	a = start_acquire(host_a, s, 2, &replies[2]);
 	storage_leases_drop(a);
-	assert_int_equal(wait_answer(&answers[2], 5), -ECANCELED);
+	assert_int_equal(wait_reply(&replies[2], 5), -ECANCELED);
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
@@ -240,12 +240,12 @@ static void test_lease_operations_run_in_request_order(void **state)
 	Gantry__DomainSpec *s = two_disks();
 	struct storage_lease_set *a = take(host_a, s, 1);
 
-	storage_leases_hand_over(a, "hostB", 2, on_answer, &answers[0]);
-	storage_leases_take_back(a, on_answer, &answers[1]);
-	storage_leases_release(a, on_answer, &answers[2]);
-	assert_int_equal(wait_answer(&answers[2], 5), 0);
-	assert_int_equal(answers[0].calls + answers[1].calls, 2);
-	assert_int_equal(answers[0].rc | answers[1].rc, 0);
+	storage_leases_hand_over(a, "hostB", 2, on_reply, &replies[0]);
+	storage_leases_reclaim(a, on_reply, &replies[1]);
+	storage_leases_release(a, on_reply, &replies[2]);
+	assert_int_equal(wait_reply(&replies[2], 5), 0);
+	assert_int_equal(replies[0].calls + replies[1].calls, 2);
+	assert_int_equal(replies[0].rc | replies[1].rc, 0);
 	assert_lease("one", "web1", "free");
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
@@ -260,7 +260,7 @@ static void test_lease_can_be_released_after_pool_removal(void **state)
 	assert_lease("two", "data", "free");
 	release(take(host_b, s, 2));
 	assert_int_equal(storage_leases_acquire(host_a, &(struct storage_lease_request){.spec = s, .generation = 3},
-						on_answer, &answers[1], &a, &err),
+						on_reply, &replies[1], &a, &err),
 			 -ENOENT);
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
@@ -277,14 +277,14 @@ static void test_unresponsive_pool_times_out_only_once(void **state)
 	pb_set_string(&gone->target, "nfs://127.99.99.99/pool");
 	spec_add(s, "gone", "v");
 	storage_set_pools(host_a, &gone, 1);
-	ask(host_a, s, 1, &answers[0]);
-	ask(host_a, s, 1, &answers[1]);
+	start_acquire(host_a, s, 1, &replies[0]);
+	start_acquire(host_a, s, 1, &replies[1]);
 	uv_update_time(&loop);
 	begin = uv_now(&loop);
-	wait_answer(&answers[1], 30);
+	wait_reply(&replies[1], 30);
 	assert_true(uv_now(&loop) - begin < 14000);
-	assert_int_equal(answers[0].calls ? answers[0].rc : wait_answer(&answers[0], 5), -ETIMEDOUT);
-	assert_int_equal(answers[1].rc, -ETIMEDOUT);
+	assert_int_equal(replies[0].calls ? replies[0].rc : wait_reply(&replies[0], 5), -ETIMEDOUT);
+	assert_int_equal(replies[1].rc, -ETIMEDOUT);
 	assert_int_equal(storage_pool_reports(host_a, &reports), 1);
 	assert_false(reports[0]->ok);
 	gantry__domain_spec__free_unpacked(s, NULL);
@@ -310,7 +310,7 @@ static void test_urgent_lease_operations_overtake_renewals(void **state)
 	static const struct {
 		const char *name;
 		enum storage_turn turn;
-	} asked[] = {
+	} requests[] = {
 		{"a", TURN_CAN_WAIT}, {"b", TURN_CAN_WAIT}, {"c", TURN_IN_ORDER},
 		{"d", TURN_CAN_WAIT}, {"e", TURN_CAN_WAIT}, {"f", TURN_HURRIES},
 	};
@@ -318,10 +318,10 @@ static void test_urgent_lease_operations_overtake_renewals(void **state)
 
 	order[0] = '\0';
 	assert_int_equal(storage__pool_ref(host_a, "one", &pool, &err), 0);
-	for (size_t i = 0; i < sizeof(asked) / sizeof(asked[0]); i++) {
-		struct storage_op *op = storage__op_new(note_work, nothing, (void *)asked[i].name);
+	for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++) {
+		struct storage_op *op = storage__op_new(note_work, nothing, (void *)requests[i].name);
 
-		op->turn = asked[i].turn;
+		op->turn = requests[i].turn;
 		assert_int_equal(storage__op_queue(pool, op, &err), 0);
 	}
 	for (unsigned turns = 0; strlen(order) < 6 && turns < 5000; turns++, usleep(1000))

@@ -18,18 +18,18 @@
 #include "lib/pb/pb.h"
 #include "storage/qcow2_header.h"
 #include "storage/storage_async.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 #define TAG "gantry-7-before"
 
-struct answer {
+struct reply {
 	unsigned calls;
 	int rc;
 	char text[ERR_TEXT_MAX];
 };
 
 static uv_loop_t loop;
-static char folder[64];
+static char directory[64];
 static struct storage *storage;
 static Gantry__Pool *pool;
 static Gantry__DomainSpec *spec;
@@ -45,16 +45,16 @@ static void wait_calls(const unsigned *calls)
 
 static void on_end(void *data, const struct subprocess_result *result)
 {
-	struct answer *a = data;
+	struct reply *a = data;
 
 	a->calls++;
 	a->rc = result->rc < 0 ? result->rc : result->exit_status;
 	snprintf(a->text, sizeof(a->text), "%s", result->out);
 }
 
-static struct answer program(const char *const *argv)
+static struct reply program(const char *const *argv)
 {
-	struct answer a = {0};
+	struct reply a = {0};
 	struct err err;
 
 	assert_int_equal(subprocess_run(&loop, &(struct subprocess_options){.argv = argv}, on_end, &a, NULL, &err), 0);
@@ -64,14 +64,14 @@ static struct answer program(const char *const *argv)
 
 static char *path_of(const char *volume)
 {
-	return str_printf("%s/%s.qcow2", folder, volume);
+	return str_printf("%s/%s.qcow2", directory, volume);
 }
 
 /* What the guest would read at the begin of the disk. */
 static bool reads(const char *volume, const char *pattern)
 {
 	char *path = path_of(volume), *command = str_printf("read -P %s 0 64k", pattern);
-	struct answer a = program((const char *const[]){"qemu-io", "-f", "qcow2", "-c", command, path, NULL});
+	struct reply a = program((const char *const[]){"qemu-io", "-f", "qcow2", "-c", command, path, NULL});
 
 	free(path);
 	free(command);
@@ -91,7 +91,7 @@ static void writes(const char *volume, const char *pattern)
 static unsigned count(const char *volume)
 {
 	char *path = path_of(volume);
-	struct answer a = program((const char *const[]){"qemu-img", "snapshot", "-l", path, NULL});
+	struct reply a = program((const char *const[]){"qemu-img", "snapshot", "-l", path, NULL});
 	unsigned n = 0;
 
 	for (const char *p = a.text; (p = strstr(p, "gantry-")); p++)
@@ -118,11 +118,11 @@ static void add_disk(const char *volume, Gantry__DiskFormat format)
 
 static int setup(void **state)
 {
-	temp_folder_make(folder, sizeof(folder));
+	temp_dir_make(directory, sizeof(directory));
 	uv_loop_init(&loop);
 	pool = PB_NEW(Gantry__Pool, gantry__pool__init);
 	pb_set_string(&pool->name, "vms");
-	pb_set_string(&pool->target, folder);
+	pb_set_string(&pool->target, directory);
 	storage_new(&loop, "hostA", &storage);
 	storage_set_pools(storage, &pool, 1);
 	spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
@@ -137,23 +137,23 @@ static int teardown(void **state)
 	assert_int_equal(uv_loop_close(&loop), 0);
 	gantry__pool__free_unpacked(pool, NULL);
 	gantry__domain_spec__free_unpacked(spec, NULL);
-	temp_folder_remove(folder);
+	temp_dir_remove(directory);
 	return 0;
 }
 
 static void on_done(void *data, int rc, const struct err *err)
 {
-	struct answer *a = data;
+	struct reply *a = data;
 
 	a->calls++;
 	a->rc = rc;
 	snprintf(a->text, sizeof(a->text), "%s", err ? err->text : "");
 }
 
-static struct answer snapshot(enum storage_snapshot_op op, const char *tag, bool cancel)
+static struct reply snapshot(enum storage_snapshot_op op, const char *tag, bool cancel)
 {
 	struct storage_snapshot *s;
-	struct answer a = {0};
+	struct reply a = {0};
 	struct err err;
 
 	a.rc = storage_snapshot_begin(storage, spec, op, tag, on_done, &a, &s, &err);
@@ -194,7 +194,7 @@ static void test_offline_snapshot_reverts_all_disks(void **state)
 
 static void test_revert_changes_nothing_if_one_disk_lacks_snapshot(void **state)
 {
-	struct answer a;
+	struct reply a;
 
 	add_disk("one", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2);
 	writes("one", "1");
@@ -230,16 +230,16 @@ static void test_qcow2_end_offset_matches_qemu_img(void **state)
 
 	add_disk("one", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2);
 	fd = open(path, O_RDONLY);
-	assert_true(qcow2_end(fd, &end));
+	assert_true(qcow2_find_end_offset(fd, &end));
 	assert_int_equal(end, strtoull(strstr(program(check).text, "offset: ") + 8, NULL, 10));
 	program((const char *const[]){"qemu-io", "-c", "write 512k 256k", path, NULL});
-	assert_true(qcow2_end(fd, &larger));
+	assert_true(qcow2_find_end_offset(fd, &larger));
 	assert_int_equal(larger, strtoull(strstr(program(check).text, "offset: ") + 8, NULL, 10));
 	assert_true(larger > end);
 	close(fd);
 	free(path);
 	fd = open("/dev/zero", O_RDONLY);
-	assert_false(qcow2_end(fd, &end));
+	assert_false(qcow2_find_end_offset(fd, &end));
 	close(fd);
 }
 

@@ -7,7 +7,7 @@ export class Problem extends Error {
     readonly status: number,
     message: string,
     /** The whole answer. */
-    readonly told: object = {},
+    readonly details: object = {},
   ) {
     super(message);
   }
@@ -17,25 +17,25 @@ const BASE = "api/v1/";
 /** The last answers with their tags, so that the server can reply 304 if nothing has changed. */
 const known = new Map<string, { tag: string; value: unknown }>();
 
-async function ask(path: string, request: RequestInit): Promise<Response> {
-  let answer;
+async function sendRequest(path: string, request: RequestInit): Promise<Response> {
+  let reply;
   try {
-    answer = await fetch(BASE + path, request);
+    reply = await fetch(BASE + path, request);
   } catch {
     throw new Problem(0, "The server does not answer. Every host of the cluster serves this console: try another one.");
   }
-  if (answer.ok || answer.status === 304) return answer;
-  const told = await answer.json().catch(() => ({}));
-  throw new Problem(answer.status, told.detail ?? `The server answered ${answer.status}.`, told);
+  if (reply.ok || reply.status === 304) return reply;
+  const details = await reply.json().catch(() => ({}));
+  throw new Problem(reply.status, details.detail ?? `The server answered ${reply.status}.`, details);
 }
 
 /** Returns the identical object while nothing has changed. */
 export async function get<T>(path: string, signal?: AbortSignal): Promise<T> {
   const before = known.get(path);
-  const answer = await ask(path, { headers: before ? { "If-None-Match": before.tag } : {}, signal });
-  if (before && answer.status === 304) return before.value as T;
-  const value = await answer.json();
-  const tag = answer.headers.get("ETag");
+  const reply = await sendRequest(path, { headers: before ? { "If-None-Match": before.tag } : {}, signal });
+  if (before && reply.status === 304) return before.value as T;
+  const value = await reply.json();
+  const tag = reply.headers.get("ETag");
   if (tag) known.set(path, { tag, value });
   return value;
 }
@@ -48,7 +48,7 @@ export async function getTagged<T>(path: string): Promise<{ tag: string; value: 
 
 export async function send<T>(path: string, body: unknown, method: string, more: HeadersInit = {}): Promise<T> {
   const headers = { "Content-Type": "application/json", ...more };
-  return (await ask(path, { method, headers, body: JSON.stringify(body) })).json();
+  return (await sendRequest(path, { method, headers, body: JSON.stringify(body) })).json();
 }
 
 /** Sends a change or a query. */
@@ -60,7 +60,7 @@ export async function putPart<T>(path: string, part: Blob, at: number, signal: A
     "Content-Type": "application/octet-stream",
     "Content-Range": `bytes ${at}-${at + part.size - 1}/*`,
   };
-  return (await ask(path, { method: "PUT", headers, body: part, signal })).json();
+  return (await sendRequest(path, { method: "PUT", headers, body: part, signal })).json();
 }
 
 /** For a link. */
@@ -68,7 +68,7 @@ export const addressOf = (path: string) => BASE + path;
 
 /** Sends a request that is answered by events until its end, which can take hours. Returns the data of the last one. */
 export async function follow<T>(path: string): Promise<T> {
-  const reader = (await ask(path, { method: "POST" })).body!.pipeThrough(new TextDecoderStream()).getReader();
+  const reader = (await sendRequest(path, { method: "POST" })).body!.pipeThrough(new TextDecoderStream()).getReader();
   let text = "";
   for (;;) {
     const { done, value } = await reader.read();
@@ -77,17 +77,17 @@ export async function follow<T>(path: string): Promise<T> {
     const last = /^event: end\ndata: (.*)\n\n/m.exec(text);
     text = text.replace(/^[^]*\n\n/, "");
     if (!last) continue;
-    const told = JSON.parse(last[1]!);
-    if (told.detail) throw new Problem(told.status, told.detail);
-    return told;
+    const details = JSON.parse(last[1]!);
+    if (details.detail) throw new Problem(details.status, details.detail);
+    return details;
   }
 }
 
 /** Escapes names, which may contain any character. */
-export const pathOf = (...words: string[]) => words.map(encodeURIComponent).join("/");
+export const pathOf = (...segments: string[]) => segments.map(encodeURIComponent).join("/");
 
 /** The path of a request whose answer waits for the end of its task. */
-export const awaited = (...words: string[]) => `${pathOf(...words)}?wait=600`;
+export const awaited = (...segments: string[]) => `${pathOf(...segments)}?wait=600`;
 
 /** The address of a domain's page, or of one of its tabs. */
 export const pageOf = (domain: string, tab = "") => `#/${pathOf("domain", domain)}${tab && `/${tab}`}`;

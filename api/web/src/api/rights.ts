@@ -9,7 +9,7 @@ export const RIGHTS = {
   metrics: "read metrics",
   view: "see objects",
   audit: "read the audit log",
-  console: "use consoles and screens",
+  console: "use consoles and displays",
   operate: "start, stop and pause domains",
   migrate: "migrate domains",
   snapshot: "snapshots, saved domains and backups",

@@ -37,13 +37,13 @@ let timer = 0;
 let news: ClusterEvent[] = [];
 let waiting = false;
 let verified = { at: 0, took_ms: 0 };
-let answered = 0;
+let replied = 0;
 let reading: Promise<void> | undefined;
 /** Whether the domains have to be read: loads and progress change without them. */
 let changed = false;
 
 /** The time of the last answer of the server. */
-export const answeredAt = () => answered;
+export const repliedAt = () => replied;
 
 /** Reads something that users with a role on only a part of the cluster may be unable to see. */
 async function ifAllowed<T>(path: string, otherwise: T, abort?: AbortSignal): Promise<T> {
@@ -60,9 +60,9 @@ async function verify(fresh: ClusterEvent[], abort: AbortSignal): Promise<Findin
   const matters = (event: ClusterEvent) =>
     verified.took_ms < CHEAP_MS || event.severity !== "info" || event.kind.startsWith("host-");
   if (began - verified.at < FINDINGS_MS && !fresh.some(matters)) return findings.value;
-  const answer = await ifAllowed<{ findings: Finding[] }>("cluster/verify", { findings: [] }, abort);
+  const reply = await ifAllowed<{ findings: Finding[] }>("cluster/verify", { findings: [] }, abort);
   verified = { at: began, took_ms: Date.now() - began };
-  return answer.findings;
+  return reply.findings;
 }
 
 /** Events are shown together with the lists and problems that were read after them. */
@@ -79,7 +79,7 @@ async function read() {
     withDomains ? get<Domain[]>("domains", abort) : domains.value,
     verify(fresh, abort),
   ]);
-  answered = Date.now();
+  replied = Date.now();
   news = news.slice(fresh.length);
   // Users who do not see the whole cluster get no event when their roles change.
   changed ||= !withDomains && who !== me.value;
@@ -121,7 +121,7 @@ function watch(path: string, items: Signal<unknown[]>): () => void {
     let stale = false;
     const load = () =>
       ifAllowed<unknown[]>(path, []).then(
-        (answer) => stale || (items.value = answer),
+        (reply) => stale || (items.value = reply),
         () => {},
       );
     const again = window.setInterval(() => document.hidden || !connected.value || load(), FINDINGS_MS);
@@ -153,7 +153,7 @@ export function reload(path: string) {
   const list = lists.get(path);
   if (list?.users)
     get<unknown[]>(path).then(
-      (answer) => (list.items.value = answer),
+      (reply) => (list.items.value = reply),
       () => {},
     );
 }
@@ -162,16 +162,16 @@ export function reload(path: string) {
  * Sends a request, and again when `inputs` change. Returns its answer or its error; undefined until there is one, or if
  * `request` sends none.
  */
-export function useAnswer<T>(request: () => Promise<T> | undefined, inputs: unknown[]): T | Problem | undefined {
-  const [answer, setAnswer] = useState<T | Problem>();
+export function useResponse<T>(request: () => Promise<T> | undefined, inputs: unknown[]): T | Problem | undefined {
+  const [reply, setReply] = useState<T | Problem>();
   useEffect(() => {
     let stale = false;
-    const show = (value: T | Problem) => stale || setAnswer(value);
-    setAnswer(undefined);
+    const show = (value: T | Problem) => stale || setReply(value);
+    setReply(undefined);
     request()?.then(show, show);
     return () => void (stale = true);
   }, inputs);
-  return answer;
+  return reply;
 }
 
 /** Handles several successive events with one refresh. */

@@ -49,7 +49,7 @@ async function sendPart(file: File, transfer: Transfer, abort: AbortSignal): Pro
   }
 }
 
-export interface UploadWish {
+export interface UploadOptions {
   pool: string;
   name: string;
   format: string;
@@ -57,8 +57,8 @@ export interface UploadWish {
 }
 
 /** Begins or continues the upload of this file, and waits until the volume exists. `abort` deletes the upload. */
-export async function upload(file: File, wish: UploadWish, show: (now: Transfer) => void, abort: AbortSignal) {
-  const { format, ...volume } = wish;
+export async function upload(file: File, options: UploadOptions, show: (now: Transfer) => void, abort: AbortSignal) {
+  const { format, ...volume } = options;
   let now = await post<Transfer>("uploads", { ...volume, size_bytes: file.size, modified_ms: file.lastModified });
   try {
     for (show(now); now.done_bytes < file.size; show(now))

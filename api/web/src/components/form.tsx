@@ -109,7 +109,7 @@ export function useAction(onDone: () => void) {
   return { ...state, perform };
 }
 
-interface AskProps {
+interface DialogButtonProps {
   /** Of the button that confirms; the one that opens the dialog has `opener`, or this with dots. */
   label: string;
   opener?: string;
@@ -124,7 +124,7 @@ interface AskProps {
   run: (values: Values) => Promise<unknown>;
 }
 
-function AskDialog({ label, title, text, fields = [], danger, command, run, onClose }: AskProps & Closes) {
+function ActionDialog({ label, title, text, fields = [], danger, command, run, onClose }: DialogButtonProps & Closes) {
   const [values, inputs] = useFields(fields);
   const { busy, refusal, perform } = useAction(onClose);
 
@@ -155,7 +155,7 @@ interface Closes {
   onClose: () => void;
 }
 
-export function Ask(props: AskProps) {
+export function DialogButton(props: DialogButtonProps) {
   const [open, setOpen] = useState(false);
   if (props.offered === false) return null;
   return (
@@ -168,7 +168,7 @@ export function Ask(props: AskProps) {
       >
         {props.opener ?? props.label}…
       </Button>
-      {open && <AskDialog {...props} onClose={() => setOpen(false)} />}
+      {open && <ActionDialog {...props} onClose={() => setOpen(false)} />}
     </>
   );
 }

@@ -40,7 +40,7 @@ export function count(n: number, thing: string): string {
   return `${n.toLocaleString("en-GB").replaceAll(",", "\u202f")} ${thing}${n === 1 ? "" : "s"}`;
 }
 
-/** "vms/web1", a path on the host, or "empty" for a drive without a disc. */
+/** "vms/web1", a path on the host, or "empty" for a drive without a CD-ROM. */
 export function diskName(disk: Disk): string {
   return disk.volume ? `${disk.pool}/${disk.volume}` : disk.path || "empty";
 }

@@ -3,7 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 import { clock } from "./format";
 import { otherConsoles } from "../api/otherhosts";
 import { Button } from "./parts";
-import { answeredAt, hosts, session } from "../api/store";
+import { repliedAt, hosts, session } from "../api/store";
 
 /** Longer than a restart of gantry-httpd or clusterd takes. */
 const LEAVE_S = 15;
@@ -23,7 +23,7 @@ export function Outage() {
     <div class="outage">
       <p role="alert">
         <b>
-          No connection to {own || location.hostname} since {clock(answeredAt())}.
+          No connection to {own || location.hostname} since {clock(repliedAt())}.
         </b>{" "}
         This page shows the state of that time.
       </p>

@@ -72,15 +72,15 @@ const hinted = signal("");
 
 export function CommandLine() {
   useEffect(() => {
-    const look = (event: Event) => {
+    const onTarget = (event: Event) => {
       const at = (event.target as Element).closest?.("[data-command]");
       hinted.value = at?.getAttribute("data-command") ?? "";
     };
-    document.addEventListener("pointerover", look);
-    document.addEventListener("focusin", look);
+    document.addEventListener("pointerover", onTarget);
+    document.addEventListener("focusin", onTarget);
     return () => {
-      document.removeEventListener("pointerover", look);
-      document.removeEventListener("focusin", look);
+      document.removeEventListener("pointerover", onTarget);
+      document.removeEventListener("focusin", onTarget);
     };
   }, []);
   return hinted.value ? (
@@ -111,7 +111,7 @@ export function Button({ offered = true, command, kind, children, type = "button
   );
 }
 
-/** Opens the console or screen in a window of its own and closes it here; renders nothing in such a window. */
+/** Opens the console or display in a window of its own and closes it here; renders nothing in such a window. */
 export function OwnWindow({ domain, what }: { domain: string; what: string }) {
   if (location.hash.startsWith("#/window/")) return null;
   return (
@@ -200,7 +200,7 @@ export function Table({ columns, children }: { columns: string[]; children: Comp
 }
 
 /** The hosts that cannot use a pool or a network, with their reasons. */
-export function Troubles({ hosts }: { hosts: OnHost[] }) {
+export function Problems({ hosts }: { hosts: OnHost[] }) {
   const wrong = hosts.filter((at) => !at.ok);
   if (wrong.length === 0) return <State state={hosts.length > 0 ? "ok" : "unknown"} />;
   return (

@@ -31,18 +31,18 @@ function textTest(value: string): (text: string) => boolean {
   return (text) => pattern.test(text.toLowerCase());
 }
 
-function wordTest(word: string): Test {
-  const number = /^(\w+)([<>=])(\d+(?:\.\d+)?)([KMGT]?)$/i.exec(word);
+function termTest(term: string): Test {
+  const number = /^(\w+)([<>=])(\d+(?:\.\d+)?)([KMGT]?)$/i.exec(term);
   if (number && NUMBERS[number[1]!]) {
     const [, key, sign, digits, unit] = number;
     const value = Number(digits) * (SIZES[unit!.toUpperCase()] ?? 1);
     return (d) => Math.sign(NUMBERS[key!]!(d) - value) === { "<": -1, "=": 0, ">": 1 }[sign!];
   }
-  if (word.startsWith("@")) return labelTest(word.slice(1));
-  const colon = word.indexOf(":");
-  const value = word.slice(colon + 1);
+  if (term.startsWith("@")) return labelTest(term.slice(1));
+  const colon = term.indexOf(":");
+  const value = term.slice(colon + 1);
   const text = textTest(value);
-  switch (colon > 0 ? word.slice(0, colon).toLowerCase() : "") {
+  switch (colon > 0 ? term.slice(0, colon).toLowerCase() : "") {
     case "host":
       return (d) => text(d.host);
     case "state":
@@ -56,7 +56,7 @@ function wordTest(word: string): Test {
     case "name":
       return (d) => text(d.name);
     case "":
-      return (d) => text(d.name) || [d.state, d.host, ...(d.labels ?? [])].includes(word);
+      return (d) => text(d.name) || [d.state, d.host, ...(d.labels ?? [])].includes(term);
     default:
       return () => false;
   }
@@ -78,16 +78,16 @@ export function searchFault(line: string): string | undefined {
 export function search(line: string): Test {
   const tests: Test[] = [];
   let not = false;
-  for (let word of line.trim().split(/\s+/).filter(Boolean)) {
-    if (word === "NOT") {
+  for (let term of line.trim().split(/\s+/).filter(Boolean)) {
+    if (term === "NOT") {
       not = !not;
       continue;
     }
-    if (word.length > 1 && word.startsWith("-")) {
+    if (term.length > 1 && term.startsWith("-")) {
       not = !not;
-      word = word.slice(1);
+      term = term.slice(1);
     }
-    const test = wordTest(word);
+    const test = termTest(term);
     tests.push(not ? (d) => !test(d) : test);
     not = false;
   }

@@ -8,7 +8,7 @@ import { may } from "../api/rights";
 import { tasks } from "../api/store";
 import type { Task } from "../api/types";
 
-const LOOK_MS = 250;
+const POLL_MS = 250;
 
 interface Sample {
   at: number;
@@ -23,7 +23,7 @@ export function useTask(id: number): [Task | undefined, Sample[]] {
   const [samples, setSamples] = useState<Sample[]>([]);
   useEffect(() => {
     let timer = 0;
-    async function look() {
+    async function poll() {
       const now = await get<Task>(`tasks/${id}`).catch(() => undefined);
       if (timer < 0) return;
       const p = now?.progress;
@@ -38,9 +38,9 @@ export function useTask(id: number): [Task | undefined, Sample[]] {
             sent: p.throughput_bytes_per_s,
           },
         ]);
-      if (!now || now.state === "running") timer = window.setTimeout(look, LOOK_MS);
+      if (!now || now.state === "running") timer = window.setTimeout(poll, POLL_MS);
     }
-    look();
+    poll();
     return () => {
       clearTimeout(timer);
       timer = -1;

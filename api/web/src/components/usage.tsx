@@ -81,8 +81,8 @@ export function Graphs({ usage, name, first }: { usage: UsageHistory; name: stri
 /** command: shows the same on the command line. */
 export function Usage({ path, name, command }: { path: string; name: string; command: string }) {
   const [since, setSince] = useState(RANGES.Hour);
-  const answer = useUsage(path, since);
-  const usage = answer instanceof Error ? undefined : answer;
+  const reply = useUsage(path, since);
+  const usage = reply instanceof Error ? undefined : reply;
   return (
     <>
       <div class="actions" role="group" aria-label="Time range">
@@ -97,7 +97,7 @@ export function Usage({ path, name, command }: { path: string; name: string; com
         ))}
         {usage && <span class="muted">Averages of {duration(usage.step_s * 1000)}. A gap was not measured.</span>}
       </div>
-      {answer instanceof Error && <p class="refused">{answer.message}</p>}
+      {reply instanceof Error && <p class="refused">{reply.message}</p>}
       {usage?.note && <p class="state busy">{usage.note}</p>}
       {usage && <Graphs usage={usage} name={name} />}
       <Command text={`${command} --since ${since}`} />

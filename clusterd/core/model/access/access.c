@@ -12,7 +12,7 @@
 #include "lib/cluster/next_spec.h"
 #include "lib/spec/spec.h"
 
-static const char *const words[RIGHTS] = {
+static const char *const right_names[RIGHTS] = {
 	[RIGHT_NONE] = "",	     [RIGHT_METRICS] = "metrics",   [RIGHT_VIEW] = "view",
 	[RIGHT_CONSOLE] = "console", [RIGHT_OPERATE] = "operate",   [RIGHT_MIGRATE] = "migrate",
 	[RIGHT_CHANGE] = "change",   [RIGHT_SNAPSHOT] = "snapshot", [RIGHT_CREATE] = "create",
@@ -33,106 +33,106 @@ static const struct {
 	{"admin", (1u << RIGHTS) - 1 - SET(NONE)},
 };
 
-const char *right_word(enum right right)
+const char *right_to_string(enum right right)
 {
-	return words[right];
+	return right_names[right];
 }
 
-enum right right_of_word(const char *word)
+enum right right_from_string(const char *name)
 {
 	for (unsigned i = 1; i < RIGHTS; i++)
-		if (model_is(words[i], word))
+		if (model_str_equal(right_names[i], name))
 			return (enum right)i;
 	return RIGHT_NONE;
 }
 
-const char *access_built_in(size_t i)
+const char *access_built_in_role(size_t i)
 {
 	return i < ARRAY_SIZE(built_in) ? built_in[i].name : NULL;
 }
 
-unsigned access_role(const struct model *m, const char *name)
+unsigned access_role_rights(const struct model *m, const char *name)
 {
 	const Gantry__Access *access = m->state->access;
 	unsigned rights = 0;
 
 	for (size_t i = 0; i < ARRAY_SIZE(built_in); i++)
-		if (model_is(built_in[i].name, name))
+		if (model_str_equal(built_in[i].name, name))
 			return built_in[i].rights;
 	for (size_t i = 0; access && i < access->n_roles; i++)
-		for (size_t k = 0; model_is(access->roles[i]->name, name) && k < access->roles[i]->n_rights; k++)
-			rights |= 1u << right_of_word(access->roles[i]->rights[k]);
+		for (size_t k = 0; model_str_equal(access->roles[i]->name, name) && k < access->roles[i]->n_rights; k++)
+			rights |= 1u << right_from_string(access->roles[i]->rights[k]);
 	return rights & ~SET(NONE);
 }
 
-const Gantry__User *access_user(const struct model *m, const char *name)
+const Gantry__User *access_find_user(const struct model *m, const char *name)
 {
 	const Gantry__Access *access = m->state->access;
 
 	for (size_t i = 0; access && i < access->n_users; i++)
-		if (model_is(access->users[i]->name, name))
+		if (model_str_equal(access->users[i]->name, name))
 			return access->users[i];
 	return NULL;
 }
 
-const Gantry__Token *access_token(const struct model *m, const char *hash)
+const Gantry__Token *access_find_token(const struct model *m, const char *hash)
 {
 	const Gantry__Access *access = m->state->access;
 
 	for (size_t i = 0; access && i < access->n_tokens; i++)
-		if (model_is(access->tokens[i]->hash, hash))
+		if (model_str_equal(access->tokens[i]->hash, hash))
 			return access->tokens[i];
 	return NULL;
 }
 
-const Gantry__User *access_by_token(const struct model *m, const char *hash, uint64_t now_ms)
+const Gantry__User *access_user_by_token(const struct model *m, const char *hash, uint64_t now_ms)
 {
-	const Gantry__Token *token = access_token(m, hash);
+	const Gantry__Token *token = access_find_token(m, hash);
 
-	return token && token->expires_ms > now_ms ? access_user(m, token->user) : NULL;
+	return token && token->expires_ms > now_ms ? access_find_user(m, token->user) : NULL;
 }
 
 /* ---- the scope of a grant -------------------------------------------------- */
 
-static bool is_everywhere(const Gantry__Grant *g)
+static bool is_cluster_wide(const Gantry__Grant *g)
 {
 	return !*g->domain_uuid && !*g->pool && !*g->label && !*g->network && !*g->device;
 }
 
 /* Returns whether the disk is in the pool. Files and programs of a host belong to the cluster instead. */
-static bool disk_in(const Gantry__Disk *d, const char *pool)
+static bool is_disk_in_pool(const Gantry__Disk *d, const char *pool)
 {
-	return (*d->volume ? model_is(d->pool, pool) : !*d->path) && !*d->script;
+	return (*d->volume ? model_str_equal(d->pool, pool) : !*d->path) && !*d->script;
 }
 
-static bool disks_in(const Gantry__DomainSpec *spec, const char *pool)
+static bool are_disks_in_pool(const Gantry__DomainSpec *spec, const char *pool)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
-		if (!disk_in(spec->disks[i], pool))
+		if (!is_disk_in_pool(spec->disks[i], pool))
 			return false;
 	return spec->n_disks > 0;
 }
 
-static bool covers_domain(const Gantry__Grant *g, const Gantry__Domain *d)
+static bool grant_covers_domain(const Gantry__Grant *g, const Gantry__Domain *d)
 {
-	return (*g->domain_uuid && model_is(g->domain_uuid, d->spec->uuid)) ||
-	       (*g->pool && disks_in(d->spec, g->pool)) ||
-	       (*g->label && pb_string_among(d->labels, d->n_labels, g->label));
+	return (*g->domain_uuid && model_str_equal(g->domain_uuid, d->spec->uuid)) ||
+	       (*g->pool && are_disks_in_pool(d->spec, g->pool)) ||
+	       (*g->label && pb_strings_contain(d->labels, d->n_labels, g->label));
 }
 
-static bool covers(const Gantry__Grant *g, const struct access_part *p)
+static bool grant_covers(const Gantry__Grant *g, const struct access_part *p)
 {
-	if (is_everywhere(g))
+	if (is_cluster_wide(g))
 		return true;
 	if (p->domain)
-		return covers_domain(g, p->domain);
+		return grant_covers_domain(g, p->domain);
 	if (p->pool)
-		return model_is(g->pool, p->pool);
+		return model_str_equal(g->pool, p->pool);
 	if (p->network)
-		return model_is(g->network, p->network);
+		return model_str_equal(g->network, p->network);
 	if (p->device)
-		return model_is(g->device, p->device);
-	return p->made && *g->pool && disks_in(p->made, g->pool);
+		return model_str_equal(g->device, p->device);
+	return p->made && *g->pool && are_disks_in_pool(p->made, g->pool);
 }
 
 unsigned access__rights(const struct model *m, const Gantry__User *user, unsigned wanted, const struct access_part *p)
@@ -140,12 +140,13 @@ unsigned access__rights(const struct model *m, const Gantry__User *user, unsigne
 	unsigned found = 0;
 
 	for (size_t i = 0; found != wanted && i < user->n_grants; i++)
-		if (covers(user->grants[i], p))
-			found |= access_role(m, user->grants[i]->role) & wanted;
+		if (grant_covers(user->grants[i], p))
+			found |= access_role_rights(m, user->grants[i]->role) & wanted;
 	return found;
 }
 
-static bool access_may(const struct model *m, const Gantry__User *user, enum right right, const struct access_part *p)
+static bool access_is_allowed(const struct model *m, const Gantry__User *user, enum right right,
+			      const struct access_part *p)
 {
 	return access__rights(m, user, 1u << right, p) != 0;
 }
@@ -158,45 +159,48 @@ static int access_refuse(const Gantry__User *user, enum right right, const char 
 	return err_set_status(err, EACCES, STATUS(PERMISSION),
 			      "user '%s' may not do that: the right '%s' on %s%s%s%s is missing; 'clusterctl grant' "
 			      "gives it",
-			      user->name, right_word(right), kind, *name ? " '" : "", name, *name ? "'" : "");
+			      user->name, right_to_string(right), kind, *name ? " '" : "", name, *name ? "'" : "");
 }
 
-static int check_cluster(const struct model *m, const Gantry__User *user, enum right right, struct err *err)
+static int check_cluster_access(const struct model *m, const Gantry__User *user, enum right right, struct err *err)
 {
-	return access_may(m, user, right, &(struct access_part){0})
+	return access_is_allowed(m, user, right, &(struct access_part){0})
 		       ? 0
 		       : access_refuse(user, right, "the cluster", "", err);
 }
 
-static int check_domain(const struct model *m, const Gantry__User *user, enum right right, const char *name,
-			struct err *err)
+static int check_domain_access(const struct model *m, const Gantry__User *user, enum right right, const char *name,
+			       struct err *err)
 {
 	struct access_part p = {.domain = model_domain(m, name)};
 
-	if (!p.domain || (!access_may(m, user, RIGHT_VIEW, &p) && !access_may(m, user, right, &p)))
+	if (!p.domain || (!access_is_allowed(m, user, RIGHT_VIEW, &p) && !access_is_allowed(m, user, right, &p)))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", name);
-	return access_may(m, user, right, &p) ? 0 : access_refuse(user, right, "domain", p.domain->spec->name, err);
+	return access_is_allowed(m, user, right, &p) ? 0
+						     : access_refuse(user, right, "domain", p.domain->spec->name, err);
 }
 
 /* Returns 0 or the refusal. */
-static int check_pool(const struct model *m, const Gantry__User *user, enum right right, const char *name,
-		      struct err *err)
+static int check_pool_access(const struct model *m, const Gantry__User *user, enum right right, const char *name,
+			     struct err *err)
 {
 	struct access_part p = {.pool = name};
 
-	if (!model_pool(m, name) || (!access_may(m, user, RIGHT_VIEW, &p) && !access_may(m, user, right, &p)))
+	if (!model_pool(m, name) ||
+	    (!access_is_allowed(m, user, RIGHT_VIEW, &p) && !access_is_allowed(m, user, right, &p)))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'", name);
-	return access_may(m, user, right, &p) ? 0 : access_refuse(user, right, "pool", name, err);
+	return access_is_allowed(m, user, right, &p) ? 0 : access_refuse(user, right, "pool", name, err);
 }
 
 /* Returns the pool of "POOL/NAME". The caller owns it. */
-static char *pool_of(const char *volume)
+static char *parse_pool_name(const char *volume)
 {
 	return str_printf("%.*s", (int)strcspn(volume, "/"), volume);
 }
 
 /* A task without a domain belongs to its volume. */
-static int check_task(const struct model *m, const Gantry__User *user, enum right right, uint64_t id, struct err *err)
+static int check_task_access(const struct model *m, const Gantry__User *user, enum right right, uint64_t id,
+			     struct err *err)
 {
 	const Gantry__Task *task = model_task(m, id);
 	_cleanup_free_ char *pool = NULL;
@@ -205,25 +209,25 @@ static int check_task(const struct model *m, const Gantry__User *user, enum righ
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH),
 				      "no task %llu (any more); see 'clusterctl task list'", (unsigned long long)id);
 	if (model_domain_by_uuid(m, task->domain_uuid))
-		return check_domain(m, user, right, task->domain_uuid, err);
+		return check_domain_access(m, user, right, task->domain_uuid, err);
 	if (*task->domain_uuid || !strchr(task->volume, '/'))
-		return check_cluster(m, user, right, err);
-	pool = pool_of(task->volume);
-	return check_pool(m, user, right, pool, err);
+		return check_cluster_access(m, user, right, err);
+	pool = parse_pool_name(task->volume);
+	return check_pool_access(m, user, right, pool, err);
 }
 
 /* A saved image belongs to its domain; if that no longer exists, to the cluster. */
-static int check_image(const struct model *m, const Gantry__User *user, enum right right, const char *name,
-		       struct err *err)
+static int check_image_access(const struct model *m, const Gantry__User *user, enum right right, const char *name,
+			      struct err *err)
 {
 	const Gantry__SavedImage *image = model_image_named(m, name);
 	const Gantry__Domain *d = image ? model_domain_by_uuid(m, image->domain_uuid) : model_domain(m, name);
 	struct access_part p = {.domain = d};
 
-	if (!access_may(m, user, RIGHT_VIEW, &p) && !access_may(m, user, right, &p))
+	if (!access_is_allowed(m, user, RIGHT_VIEW, &p) && !access_is_allowed(m, user, right, &p))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH),
 				      "no image and no saved domain '%s'; see 'clusterctl image list'", name);
-	if (access_may(m, user, right, &p))
+	if (access_is_allowed(m, user, right, &p))
 		return 0;
 	return access_refuse(user, right, d ? "domain" : "the cluster", d ? d->spec->name : "", err);
 }
@@ -232,30 +236,31 @@ static int check_image(const struct model *m, const Gantry__User *user, enum rig
 static int check_right(const struct model *m, const Gantry__User *user, enum right right,
 		       const struct access_object *on, struct err *err)
 {
-	bool has_domain = !model_empty(on->domain), has_pool = !model_empty(on->pool),
-	     has_image = !model_empty(on->image);
-	int rc = has_domain ? check_domain(m, user, right, on->domain, err) : 0;
+	bool has_domain = !model_str_empty(on->domain), has_pool = !model_str_empty(on->pool),
+	     has_image = !model_str_empty(on->image);
+	int rc = has_domain ? check_domain_access(m, user, right, on->domain, err) : 0;
 
 	if (!rc && has_pool)
-		rc = check_pool(m, user, right, on->pool, err);
+		rc = check_pool_access(m, user, right, on->pool, err);
 	if (!rc && has_image)
-		rc = check_image(m, user, right, on->image, err);
+		rc = check_image_access(m, user, right, on->image, err);
 	if (!rc && on->task_id)
-		rc = check_task(m, user, right, on->task_id, err);
-	if (!rc && on->made && !access_may(m, user, right, &(struct access_part){.made = on->made}))
+		rc = check_task_access(m, user, right, on->task_id, err);
+	if (!rc && on->made && !access_is_allowed(m, user, right, &(struct access_part){.made = on->made}))
 		rc = access_refuse(user, right, "the cluster, or on the one pool that has all of its disks,", "", err);
 	if (!rc && !has_domain && !has_pool && !has_image && !on->task_id && !on->made)
-		rc = check_cluster(m, user, right, err);
+		rc = check_cluster_access(m, user, right, err);
 	return rc;
 }
 
-static int check_volume(const struct model *m, const Gantry__User *user, const Gantry__Volume *v, struct err *err)
+static int check_volume_access(const struct model *m, const Gantry__User *user, const Gantry__Volume *v,
+			       struct err *err)
 {
-	int rc = check_pool(m, user, RIGHT_STORAGE, v->pool, err);
+	int rc = check_pool_access(m, user, RIGHT_STORAGE, v->pool, err);
 
 	if (!rc && v->backup &&
-	    !access_may(m, user, RIGHT_SNAPSHOT,
-			&(struct access_part){.domain = model_domain_by_uuid(m, v->backup->domain_uuid)}))
+	    !access_is_allowed(m, user, RIGHT_SNAPSHOT,
+			       &(struct access_part){.domain = model_domain_by_uuid(m, v->backup->domain_uuid)}))
 		rc = err_set_status(err, ENOENT, STATUS(NO_SUCH), "no backup of a domain of yours has this uuid");
 	return rc;
 }
@@ -265,15 +270,15 @@ int access_check(const struct model *m, const Gantry__User *user, enum right rig
 {
 	int rc = check_right(m, user, right, on, err);
 
-	if (!rc && !model_empty(on->storage))
-		rc = check_pool(m, user, RIGHT_STORAGE, on->storage, err);
+	if (!rc && !model_str_empty(on->storage))
+		rc = check_pool_access(m, user, RIGHT_STORAGE, on->storage, err);
 	for (size_t i = 0; !rc && i < on->n_volumes; i++)
-		rc = check_volume(m, user, on->volumes[i], err);
+		rc = check_volume_access(m, user, on->volumes[i], err);
 	if (!rc && on->against_hosts)
-		rc = check_cluster(m, user, RIGHT_HOSTS, err);
+		rc = check_cluster_access(m, user, RIGHT_HOSTS, err);
 	if (!rc && on->of_cluster)
-		rc = check_cluster(m, user, RIGHT_CLUSTER, err);
-	return rc ? rc : access__check_parts(m, user, right, on, err);
+		rc = check_cluster_access(m, user, RIGHT_CLUSTER, err);
+	return rc ? rc : access__check_new_devices(m, user, right, on, err);
 }
 
 /* Users may revoke their own tokens. */
@@ -284,8 +289,8 @@ static bool is_own_token(const struct model *m, const Gantry__User *user, const 
 	if (command->body_case != GANTRY__COMMAND__BODY_TOKEN_DELETE)
 		return false;
 	for (size_t i = 0; i < access->n_tokens; i++)
-		if (model_is(access->tokens[i]->name, command->token_delete->name))
-			return model_is(access->tokens[i]->user, user->name);
+		if (model_str_equal(access->tokens[i]->name, command->token_delete->name))
+			return model_str_equal(access->tokens[i]->user, user->name);
 	return false;
 }
 
@@ -293,7 +298,7 @@ int access_check_command(const struct model *m, const Gantry__User *user, const 
 			 struct err *err)
 {
 	struct access_object on = {0};
-	enum right right = access_of_command(command, &on);
+	enum right right = access_right_for_command(command, &on);
 
 	if (right == RIGHT_NONE)
 		return err_set_status(err, EACCES, STATUS(PERMISSION), "no user may do that");
@@ -306,12 +311,12 @@ int access_check_command(const struct model *m, const Gantry__User *user, const 
 
 bool access_sees_all(const struct model *m, const Gantry__User *user)
 {
-	return !user || access_may(m, user, RIGHT_VIEW, &(struct access_part){0});
+	return !user || access_is_allowed(m, user, RIGHT_VIEW, &(struct access_part){0});
 }
 
 static bool sees_domain(const struct model *m, const Gantry__User *user, const Gantry__Domain *d)
 {
-	return d && access_may(m, user, RIGHT_VIEW, &(struct access_part){.domain = d});
+	return d && access_is_allowed(m, user, RIGHT_VIEW, &(struct access_part){.domain = d});
 }
 
 static bool sees_uuid(const struct model *m, const Gantry__User *user, const char *uuid)
@@ -321,12 +326,12 @@ static bool sees_uuid(const struct model *m, const Gantry__User *user, const cha
 
 static bool sees_pool(const struct model *m, const Gantry__User *user, const char *name)
 {
-	return *name && access_may(m, user, RIGHT_VIEW, &(struct access_part){.pool = name});
+	return *name && access_is_allowed(m, user, RIGHT_VIEW, &(struct access_part){.pool = name});
 }
 
 static bool sees_volume(const struct model *m, const Gantry__User *user, const char *volume)
 {
-	_cleanup_free_ char *pool = pool_of(volume);
+	_cleanup_free_ char *pool = parse_pool_name(volume);
 
 	return sees_pool(m, user, pool);
 }
@@ -376,7 +381,7 @@ static bool is_hidden(const struct model *m, const Gantry__User *user, const cha
 }
 
 /* Names in texts are in quotes: 'web1'. */
-char *access_text(const struct model *m, const Gantry__User *user, const char *text, const struct buf *command)
+char *access_redact_text(const struct model *m, const Gantry__User *user, const char *text, const struct buf *command)
 {
 	struct buf out = {0};
 	char *shown;
@@ -411,7 +416,7 @@ static int check_host_file(const struct parts *p, const char *what, const char *
 {
 	struct err why = {0};
 
-	if (check_cluster(p->m, p->user, RIGHT_CLUSTER, &why) == 0)
+	if (check_cluster_access(p->m, p->user, RIGHT_CLUSTER, &why) == 0)
 		return 0;
 	return err_set_status(p->err, EACCES, STATUS(PERMISSION),
 			      "%s '%.200s' belongs to the hosts, not to the cluster: %s", what, name, why.text);
@@ -441,31 +446,31 @@ static bool had_disk(const struct parts *p, const Gantry__Disk *disk)
 	return false;
 }
 
-static int check_disk(const struct parts *p, const Gantry__Disk *disk)
+static int check_disk_access(const struct parts *p, const Gantry__Disk *disk)
 {
 	if (had_disk(p, disk))
 		return 0;
 	if (*disk->path || *disk->script)
 		return check_host_file(p, *disk->path ? "the file" : "the program",
 				       *disk->path ? disk->path : disk->script);
-	return *disk->pool ? check_pool(p->m, p->user, p->right, disk->pool, p->err) : 0;
+	return *disk->pool ? check_pool_access(p->m, p->user, p->right, disk->pool, p->err) : 0;
 }
 
-/* ---- shared folders ------------------------------------------------------------- */
+/* ---- shared directories ------------------------------------------------------------- */
 
-static int check_share(const struct parts *p, const Gantry__Share *share)
+static int check_share_access(const struct parts *p, const Gantry__Share *share)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
 		for (size_t k = 0; p->had[i] && k < p->had[i]->n_shares; k++)
 			if (pb_equal(share, p->had[i]->shares[k]))
 				return 0;
-	return check_host_file(p, "the folder", share->path);
+	return check_host_file(p, "the directory", share->path);
 }
 
-/* ---- network cards -------------------------------------------------------------- */
+/* ---- NICs -------------------------------------------------------------- */
 
 /* Returns whether both have the same access to the same network. */
-static bool same_card(const Gantry__Nic *a, const Gantry__Nic *b)
+static bool same_nic(const Gantry__Nic *a, const Gantry__Nic *b)
 {
 	Gantry__Nic one = *a;
 
@@ -476,33 +481,33 @@ static bool same_card(const Gantry__Nic *a, const Gantry__Nic *b)
 	return pb_equal(&one, b);
 }
 
-static bool had_card(const struct parts *p, const Gantry__Nic *nic)
+static bool had_nic(const struct parts *p, const Gantry__Nic *nic)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
 		for (size_t k = 0; p->had[i] && k < p->had[i]->n_nics; k++)
-			if (same_card(nic, p->had[i]->nics[k]))
+			if (same_nic(nic, p->had[i]->nics[k]))
 				return true;
 	return false;
 }
 
 /* Checks a name that may be a network of the cluster or a bridge of the host. Users who may not see networks do not
  * learn which ones exist. */
-static int check_network(const struct parts *p, const char *name)
+static int check_network_access(const struct parts *p, const char *name)
 {
 	const struct access_part network = {.network = name};
 	bool known = model_network(p->m, name);
 
-	if (access_may(p->m, p->user, RIGHT_CLUSTER, &(struct access_part){0}) ||
-	    (known && access_may(p->m, p->user, RIGHT_NETWORK, &network)))
+	if (access_is_allowed(p->m, p->user, RIGHT_CLUSTER, &(struct access_part){0}) ||
+	    (known && access_is_allowed(p->m, p->user, RIGHT_NETWORK, &network)))
 		return 0;
-	if (!access_may(p->m, p->user, RIGHT_VIEW, known ? &network : &(struct access_part){0}))
+	if (!access_is_allowed(p->m, p->user, RIGHT_VIEW, known ? &network : &(struct access_part){0}))
 		return err_set_status(p->err, ENOENT, STATUS(NO_SUCH), "no network '%s'; see 'clusterctl net list'",
 				      name);
 	return known ? access_refuse(p->user, RIGHT_NETWORK, "network", name, p->err)
 		     : check_host_file(p, "the bridge", name);
 }
 
-/* Returns what of a card lets its owner get around the firewall, or NULL. The addresses of a card count as its
+/* Returns what of a NIC lets its owner get around the firewall, or NULL. The addresses of a NIC count as its
  * domain's in all rules that name domains, so he must not choose those of a router or of another guest. In its own
  * subnets the cluster sees to that; other devices do not have MAC addresses of the kind that it generates. */
 static const char *evades_firewall(const struct model *m, const Gantry__Nic *nic)
@@ -515,14 +520,14 @@ static const char *evades_firewall(const struct model *m, const Gantry__Nic *nic
 
 		used = used || set->n_who;
 		for (size_t k = 0; set->n_who && !groups && k < set->n_rules; k++)
-			groups = firewall_is_domains(set->rules[k]->peer);
+			groups = firewall_is_domain_selector(set->rules[k]->peer);
 	}
 	if (used && n && network_is_sriov(n))
-		return "the firewall cannot filter a card in an SR-IOV network";
+		return "the firewall cannot filter a NIC in an SR-IOV network";
 	if (groups && *nic->ip && !(n && *n->subnet))
-		return "the firewall trusts the ip= of a card in a network without a subnet of the cluster";
+		return "the firewall trusts the ip= of a NIC in a network without a subnet of the cluster";
 	if (groups && *nic->mac && strncmp(nic->mac, SPEC_MAC_PREFIX, strlen(SPEC_MAC_PREFIX)) != 0)
-		return "the firewall trusts a card's mac=, and this one does not begin with " SPEC_MAC_PREFIX;
+		return "the firewall trusts a NIC's mac=, and this one does not begin with " SPEC_MAC_PREFIX;
 	return NULL;
 }
 
@@ -531,12 +536,12 @@ static int check_firewall(const struct parts *p, const Gantry__Nic *nic)
 	const char *what = evades_firewall(p->m, nic);
 	struct err why = {0};
 
-	if (!what || check_cluster(p->m, p->user, RIGHT_CLUSTER, &why) == 0)
+	if (!what || check_cluster_access(p->m, p->user, RIGHT_CLUSTER, &why) == 0)
 		return 0;
 	return err_set_status(p->err, EACCES, STATUS(PERMISSION), "%s: %s", what, why.text);
 }
 
-static int check_nic(const struct parts *p, const Gantry__Nic *nic)
+static int check_nic_access(const struct parts *p, const Gantry__Nic *nic)
 {
 	const struct {
 		const char *what, *name;
@@ -546,27 +551,28 @@ static int check_nic(const struct parts *p, const Gantry__Nic *nic)
 		   {"the interface", nic->ifname}};
 	int rc;
 
-	if (had_card(p, nic))
+	if (had_nic(p, nic))
 		return 0;
 	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
 		if (*own[i].name)
 			return check_host_file(p, own[i].what, own[i].name);
 	/* Without a name it is the default bridge, which the hosts' administrators have configured. */
-	rc = *nic->bridge ? check_network(p, nic->bridge) : check_cluster(p->m, p->user, RIGHT_NETWORK, p->err);
+	rc = *nic->bridge ? check_network_access(p, nic->bridge)
+			  : check_cluster_access(p->m, p->user, RIGHT_NETWORK, p->err);
 	return rc ? rc : check_firewall(p, nic);
 }
 
 /* ---- devices of the hosts --------------------------------------------------------- */
 
 /* An address can name anything that a host has, such as a disk with the data of others. */
-static int check_device(const struct parts *p, const char *item)
+static int check_device_access(const struct parts *p, const char *item)
 {
 	const struct access_part device = {.device = item};
 
 	if (!device_is_name(item))
 		return check_host_file(p, "the device", item);
-	if (access_may(p->m, p->user, RIGHT_CLUSTER, &(struct access_part){0}) ||
-	    access_may(p->m, p->user, RIGHT_DEVICES, &device))
+	if (access_is_allowed(p->m, p->user, RIGHT_CLUSTER, &(struct access_part){0}) ||
+	    access_is_allowed(p->m, p->user, RIGHT_DEVICES, &device))
 		return 0;
 	return access_refuse(p->user, RIGHT_DEVICES, "device", item, p->err);
 }
@@ -576,7 +582,7 @@ static size_t count_device(const Gantry__DomainSpec *spec, const char *item)
 	size_t n = 0;
 
 	for (size_t i = 0; i < spec->n_pci + spec->n_usb; i++)
-		n += model_is(i < spec->n_pci ? spec->pci[i] : spec->usb[i - spec->n_pci], item);
+		n += model_str_equal(i < spec->n_pci ? spec->pci[i] : spec->usb[i - spec->n_pci], item);
 	return n;
 }
 
@@ -584,7 +590,8 @@ static size_t count_device(const Gantry__DomainSpec *spec, const char *item)
  * which would get further devices. The same address on another host is another device. */
 static int check_devices(const struct parts *p, const Gantry__DomainSpec *spec, const Gantry__Domain *like)
 {
-	Gantry__DomainSpec *had = like && model_is(like->spec->uuid, spec->uuid) ? next_spec_of(like) : NULL;
+	Gantry__DomainSpec *had =
+		like && model_str_equal(like->spec->uuid, spec->uuid) ? next_spec_of_domain(like) : NULL;
 	int rc = 0;
 
 	if (spec->n_pci + spec->n_usb > LIMIT_DOMAIN_DEVICES)
@@ -594,10 +601,10 @@ static int check_devices(const struct parts *p, const Gantry__DomainSpec *spec, 
 		const char *item = i < spec->n_pci ? spec->pci[i] : spec->usb[i - spec->n_pci];
 
 		if (!had || count_device(had, item) < count_device(spec, item))
-			rc = check_device(p, item);
+			rc = check_device_access(p, item);
 	}
 	/* An edit changes single fields, so this one may reach addresses that `spec` does not show. */
-	if (!rc && had && *spec->device_host && !model_is(had->device_host, spec->device_host))
+	if (!rc && had && *spec->device_host && !model_str_equal(had->device_host, spec->device_host))
 		rc = check_host_file(p, "the choice of devices on", spec->device_host);
 	gantry__domain_spec__free_unpacked(had, NULL);
 	return rc;
@@ -605,10 +612,10 @@ static int check_devices(const struct parts *p, const Gantry__DomainSpec *spec, 
 
 /* ---- specifications --------------------------------------------------------------- */
 
-static bool had_text(const struct parts *p, size_t offset, const char *text)
+static bool had_string_field(const struct parts *p, size_t offset, const char *text)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
-		if (p->had[i] && model_is(*(char *const *)((const char *)p->had[i] + offset), text))
+		if (p->had[i] && model_str_equal(*(char *const *)((const char *)p->had[i] + offset), text))
 			return true;
 	return false;
 }
@@ -618,23 +625,24 @@ static int check_files(const struct parts *p, const Gantry__DomainSpec *spec)
 	static const struct {
 		const char *what;
 		size_t offset;
-		bool may_be_word;
+		bool may_be_name;
 	} files[] = {{"the kernel", offsetof(Gantry__DomainSpec, kernel), false},
 		     {"the ramdisk", offsetof(Gantry__DomainSpec, ramdisk), false},
 		     {"the bootloader", offsetof(Gantry__DomainSpec, bootloader), false},
 		     {"the firmware", offsetof(Gantry__DomainSpec, firmware), true},
 		     {"the file", offsetof(Gantry__DomainSpec, uefi_vars), false}};
-	bool own_store = p->had[0] && model_is(p->had[0]->uuid, spec->uefi_vars_of);
+	bool own_store = p->had[0] && model_str_equal(p->had[0]->uuid, spec->uefi_vars_of);
 	int rc = 0;
 
 	for (size_t i = 0; !rc && i < ARRAY_SIZE(files); i++) {
 		const char *text = *(char *const *)((const char *)spec + files[i].offset);
 
-		if (*text && (!files[i].may_be_word || strchr(text, '/')) && !had_text(p, files[i].offset, text))
+		if (*text && (!files[i].may_be_name || strchr(text, '/')) &&
+		    !had_string_field(p, files[i].offset, text))
 			rc = check_host_file(p, files[i].what, text);
 	}
 	if (!rc && *spec->uefi_vars_of && !own_store &&
-	    !had_text(p, offsetof(Gantry__DomainSpec, uefi_vars_of), spec->uefi_vars_of))
+	    !had_string_field(p, offsetof(Gantry__DomainSpec, uefi_vars_of), spec->uefi_vars_of))
 		rc = check_host_file(p, "the UEFI variable store of", spec->uefi_vars_of);
 	return rc;
 }
@@ -647,9 +655,9 @@ static int check_uuid(const struct parts *p, const char *uuid)
 	bool saved = false;
 
 	for (size_t i = 0; !saved && i < s->n_images; i++)
-		saved = model_is(s->images[i]->domain_uuid, uuid) &&
+		saved = model_str_equal(s->images[i]->domain_uuid, uuid) &&
 			s->images[i]->state != GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING;
-	if (!saved || model_domain_by_uuid(p->m, uuid) || check_cluster(p->m, p->user, RIGHT_CLUSTER, &why) == 0)
+	if (!saved || model_domain_by_uuid(p->m, uuid) || check_cluster_access(p->m, p->user, RIGHT_CLUSTER, &why) == 0)
 		return 0;
 	return err_set_status(p->err, EACCES, STATUS(PERMISSION),
 			      "the memory of a domain that was undefined is saved, and uuid %.36s is its: take another "
@@ -657,19 +665,19 @@ static int check_uuid(const struct parts *p, const char *uuid)
 			      uuid, why.text);
 }
 
-int access__check_parts(const struct model *m, const Gantry__User *user, enum right right,
-			const struct access_object *on, struct err *err)
+int access__check_new_devices(const struct model *m, const Gantry__User *user, enum right right,
+			      const struct access_object *on, struct err *err)
 {
-	const Gantry__Domain *like = model_empty(on->like) ? NULL : model_domain(m, on->like);
+	const Gantry__Domain *like = model_str_empty(on->like) ? NULL : model_domain(m, on->like);
 	const struct parts p = {
 		m, user, right, {like ? like->spec : NULL, like ? like->next_spec : NULL}, err,
 	};
-	int rc = on->disk ? check_disk(&p, on->disk) : 0;
+	int rc = on->disk ? check_disk_access(&p, on->disk) : 0;
 
 	if (!rc && on->nic)
-		rc = check_nic(&p, on->nic);
+		rc = check_nic_access(&p, on->nic);
 	if (!rc && on->device)
-		rc = check_device(&p, on->device);
+		rc = check_device_access(&p, on->device);
 	for (size_t i = 0; !rc && i < on->n_specs; i++) {
 		const Gantry__DomainSpec *spec = on->specs[i];
 
@@ -679,11 +687,11 @@ int access__check_parts(const struct model *m, const Gantry__User *user, enum ri
 		if (!rc)
 			rc = check_devices(&p, spec, like);
 		for (size_t k = 0; !rc && k < spec->n_disks; k++)
-			rc = check_disk(&p, spec->disks[k]);
+			rc = check_disk_access(&p, spec->disks[k]);
 		for (size_t k = 0; !rc && k < spec->n_shares; k++)
-			rc = check_share(&p, spec->shares[k]);
+			rc = check_share_access(&p, spec->shares[k]);
 		for (size_t k = 0; !rc && k < spec->n_nics; k++)
-			rc = check_nic(&p, spec->nics[k]);
+			rc = check_nic_access(&p, spec->nics[k]);
 	}
 	return rc;
 }

@@ -22,7 +22,7 @@ enum right {
 	RIGHT_CHANGE,	/* change devices and settings of domains */
 	RIGHT_CREATE,	/* create and delete domains */
 	RIGHT_STORAGE,	/* volumes */
-	RIGHT_NETWORK,	/* connect network cards to the cluster's networks */
+	RIGHT_NETWORK,	/* connect NICs to the cluster's networks */
 	RIGHT_DEVICES,	/* give devices of the cluster to domains */
 	RIGHT_HOSTS,	/* maintenance, fencing; use of what the hosts' administrators reserve */
 	RIGHT_CLUSTER,	/* pools, networks, rules, settings; files, devices and bridges of the hosts */
@@ -56,18 +56,18 @@ struct access_object {
 	bool of_cluster;    /* refers to a file of a host or similar: needs 'cluster' */
 };
 
-const char *right_word(enum right right);
+const char *right_to_string(enum right right);
 /* Returns RIGHT_NONE if there is no such right. */
-enum right right_of_word(const char *word);
+enum right right_from_string(const char *name);
 /* Returns the i-th built-in role, or NULL. */
-const char *access_built_in(size_t i);
+const char *access_built_in_role(size_t i);
 /* Returns the rights of a role as a set of 1u << RIGHT_*, or 0 if there is no such role. */
-unsigned access_role(const struct model *m, const char *name);
+unsigned access_role_rights(const struct model *m, const char *name);
 
 /* Returns the user of this name (borrowed), or NULL. */
-const Gantry__User *access_user(const struct model *m, const char *name);
+const Gantry__User *access_find_user(const struct model *m, const char *name);
 /* Returns the OpenID provider, or NULL. */
-const Gantry__OidcProvider *access_oidc(const struct model *m);
+const Gantry__OidcProvider *access_oidc_provider(const struct model *m);
 /* Returns the user whom the OpenID provider knows by this subject, or NULL. */
 const Gantry__User *access_oidc_user(const struct model *m, const char *subject);
 /* Returns whether this group of the OpenID provider has any role. */
@@ -75,9 +75,9 @@ bool access_group_has_role(const struct model *m, const char *group);
 /* Returns whether the factor was not used with this counter or a later one yet. */
 bool access_factor_is_fresh(const Gantry__SecondFactor *factor, uint64_t counter);
 /* Returns the token with this hash, even if it has expired, or NULL. */
-const Gantry__Token *access_token(const struct model *m, const char *hash);
+const Gantry__Token *access_find_token(const struct model *m, const char *hash);
 /* Returns the user of the token with this hash, or NULL if it does not exist or has expired at now_ms (wall clock). */
-const Gantry__User *access_by_token(const struct model *m, const char *hash, uint64_t now_ms);
+const Gantry__User *access_user_by_token(const struct model *m, const char *hash, uint64_t now_ms);
 
 /* Checks that the user has a right on an object. Returns 0; -EACCES with the missing right and the object; or -ENOENT
  * if the user may not see the object. Both have a status. */
@@ -87,16 +87,16 @@ int access_check(const struct model *m, const Gantry__User *user, enum right rig
 int access_check_command(const struct model *m, const Gantry__User *user, const Gantry__Command *command,
 			 struct err *err);
 /* Returns the right that a command needs and its object, borrowed from the command. RIGHT_NONE: not for users. */
-enum right access_of_command(const Gantry__Command *command, struct access_object *ret);
-/* The same for all queries to clusterd (access_questions.c), including commands. Fails like access_check(). */
-int access_check_question(const struct model *m, const Gantry__User *user, const Gantry__CtlMessage *question,
-			  struct err *err);
+enum right access_right_for_command(const Gantry__Command *command, struct access_object *ret);
+/* The same for all queries to clusterd (access_queries.c), including commands. Fails like access_check(). */
+int access_check_query(const struct model *m, const Gantry__User *user, const Gantry__CtlMessage *query,
+		       struct err *err);
 /* Returns the right that a query needs and its object. RIGHT_NONE: any token is sufficient. */
-enum right access_of_question(const Gantry__CtlMessage *question, struct access_object *ret);
-enum right access_right_of_act(const Gantry__DomainAct *act);
+enum right access_right_for_query(const Gantry__CtlMessage *query, struct access_object *ret);
+enum right access_right_for_guest_action(const Gantry__DomainAct *act);
 /* Replaces names of domains by uuids, so that the request refers to the same domains even if they are renamed
  * meanwhile. Names of other objects stay. */
-void access_name_by_uuid(const struct model *m, Gantry__CtlMessage *question);
+void access_names_to_uuids(const struct model *m, Gantry__CtlMessage *query);
 /* Returns whether the user may see an item of the model: a Domain, Volume, Pool, Task, Event, Host... user NULL:
  * root. */
 bool access_sees(const struct model *m, const Gantry__User *user, const void *item);
@@ -104,4 +104,4 @@ bool access_sees(const struct model *m, const Gantry__User *user, const void *it
 bool access_sees_all(const struct model *m, const Gantry__User *user);
 /* Returns a text of the model without the names of domains that the user may not see and that the packed `command`
  * does not contain. The caller owns it. */
-char *access_text(const struct model *m, const Gantry__User *user, const char *text, const struct buf *command);
+char *access_redact_text(const struct model *m, const Gantry__User *user, const char *text, const struct buf *command);

@@ -62,7 +62,7 @@
 	ROW(VOLUME_MOVE,      volume_move,      STORAGE,  CLUSTER) \
 	ROW(VOLUME_RESIZE,    volume_resize,    STORAGE,  POOL(c->pool)) \
 	ROW(VOLUME_EXPORT,    volume_export,    CLUSTER,  CLUSTER) \
-	/* a replica takes room on another host, and decides how much a failure may cost */ \
+	/* a replica takes capacity on another host, and decides how much a failure may cost */ \
 	ROW(REPLICATION_SET,  replication_set,  STORAGE,  CLUSTER, NAMES(c->domain)) \
 	ROW(REPLICATION_DELETE,  replication_delete,  STORAGE,  CLUSTER, NAMES(c->domain)) \
 	ROW(REPLICATION_PROMOTE,  replication_promote,  CLUSTER,  CLUSTER, NAMES(c->domain)) \
@@ -80,8 +80,8 @@
 	/* labels decide who may do what */ \
 	ROW(DOMAIN_EDIT,      domain_edit,      CHANGE,   DOMAIN(c->domain), .like = c->domain, SPEC(c->spec), \
 	    .of_cluster = c->n_labels > 0) \
-	ROW(DOMAIN_CHANGE,    domain_change,    CHANGE,   DOMAIN(c->domain), .disk = disk_of(c), .nic = nic_of(c), \
-	    .device = device_of(c)) \
+	ROW(DOMAIN_CHANGE,    domain_change,    CHANGE,   DOMAIN(c->domain), .disk = requested_disk(c), .nic = requested_nic(c), \
+	    .device = requested_device(c)) \
 	ROW(DATA_SET,         data_set,         CHANGE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_PIN,       domain_pin,       CHANGE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_SCHED,     domain_sched,     CHANGE,   DOMAIN(c->domain)) \
@@ -116,19 +116,19 @@
 /* clang-format on */
 
 /* Returns the disk that the domain will have, or NULL. */
-static const Gantry__Disk *disk_of(const Gantry__CmdDomainChange *c)
+static const Gantry__Disk *requested_disk(const Gantry__CmdDomainChange *c)
 {
 	if (c->what_case == GANTRY__CMD_DOMAIN_CHANGE__WHAT_ATTACH_DISK)
 		return c->attach_disk;
 	return c->what_case == GANTRY__CMD_DOMAIN_CHANGE__WHAT_MEDIUM ? c->medium : NULL;
 }
 
-static const Gantry__Nic *nic_of(const Gantry__CmdDomainChange *c)
+static const Gantry__Nic *requested_nic(const Gantry__CmdDomainChange *c)
 {
 	return c->what_case == GANTRY__CMD_DOMAIN_CHANGE__WHAT_ATTACH_NIC ? c->attach_nic : NULL;
 }
 
-static const char *device_of(const Gantry__CmdDomainChange *c)
+static const char *requested_device(const Gantry__CmdDomainChange *c)
 {
 	if (c->what_case == GANTRY__CMD_DOMAIN_CHANGE__WHAT_ATTACH_PCI)
 		return c->attach_pci;
@@ -142,7 +142,7 @@ static const char *device_of(const Gantry__CmdDomainChange *c)
 		return RIGHT_##right_;                                                                                 \
 	}
 
-enum right access_of_command(const Gantry__Command *command, struct access_object *ret)
+enum right access_right_for_command(const Gantry__Command *command, struct access_object *ret)
 {
 	switch (command->body_case) {
 		RIGHTS_NEEDED(CASE)

@@ -15,5 +15,5 @@ struct access_part {
 unsigned access__rights(const struct model *m, const Gantry__User *user, unsigned wanted, const struct access_part *p);
 /* Checks the additional rights for devices that the domains get and `like` does not have. -EACCES: one is missing;
  * -ENOENT: the user may not see a pool or network; -EINVAL: there are too many devices. */
-int access__check_parts(const struct model *m, const Gantry__User *user, enum right right,
-			const struct access_object *on, struct err *err);
+int access__check_new_devices(const struct model *m, const Gantry__User *user, enum right right,
+			      const struct access_object *on, struct err *err);

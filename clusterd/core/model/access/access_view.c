@@ -8,11 +8,11 @@
 
 #define ALL_RIGHTS ((1u << RIGHTS) - 1 - (1u << RIGHT_NONE))
 
-static void add_words(char ***words, size_t *n, unsigned rights)
+static void add_right_names(char ***names, size_t *n, unsigned rights)
 {
 	for (unsigned right = 1; right < RIGHTS; right++)
 		if (rights & 1u << right)
-			pb_string_append(words, n, right_word((enum right)right));
+			pb_string_append(names, n, right_to_string((enum right)right));
 }
 
 static Gantry__GrantInfo *grant_info(const struct model *m, const Gantry__Grant *g)
@@ -35,7 +35,7 @@ static Gantry__UserInfo *user_info(const struct model *m, const Gantry__User *us
 	Gantry__UserInfo *info = PB_NEW(Gantry__UserInfo, gantry__user_info__init);
 
 	pb_set_string(&info->name, user->name);
-	info->pam = model_is(user->password_hash, CREDENTIAL_BY_PAM);
+	info->pam = model_str_equal(user->password_hash, CREDENTIAL_BY_PAM);
 	info->has_password = credential_is_password(user->password_hash);
 	info->oidc = *user->oidc_subject != '\0';
 	info->factors = (uint32_t)user->n_factors;
@@ -49,7 +49,7 @@ static Gantry__RoleInfo *role_info(const struct model *m, const char *name, bool
 	Gantry__RoleInfo *info = PB_NEW(Gantry__RoleInfo, gantry__role_info__init);
 
 	pb_set_string(&info->name, name);
-	add_words(&info->rights, &info->n_rights, access_role(m, name));
+	add_right_names(&info->rights, &info->n_rights, access_role_rights(m, name));
 	info->built_in = built_in;
 	return info;
 }
@@ -71,8 +71,8 @@ Gantry__AccessLists *access_view_lists(const struct model *m, uint64_t now_ms)
 	Gantry__AccessLists *lists = PB_NEW(Gantry__AccessLists, gantry__access_lists__init);
 	const Gantry__Access *access = m->state->access;
 
-	for (size_t i = 0; access_built_in(i); i++)
-		PB_APPEND(lists, roles, role_info(m, access_built_in(i), true));
+	for (size_t i = 0; access_built_in_role(i); i++)
+		PB_APPEND(lists, roles, role_info(m, access_built_in_role(i), true));
 	if (!access)
 		return lists;
 	for (size_t i = 0; i < access->n_roles; i++)
@@ -103,13 +103,13 @@ static void add_object(struct survey *s, const char *kind, const char *name, con
 
 	if (!rights || (p->domain && s->lacking & ~rights & 1u << RIGHT_VIEW))
 		return;
-	while (i < s->me->n_more && (s->sets[i] != rights || !model_is(s->me->more[i]->kind, kind)))
+	while (i < s->me->n_more && (s->sets[i] != rights || !model_str_equal(s->me->more[i]->kind, kind)))
 		i++;
 	if (i == s->me->n_more) {
 		Gantry__RightsOn *on = PB_NEW(Gantry__RightsOn, gantry__rights_on__init);
 
 		pb_set_string(&on->kind, kind);
-		add_words(&on->rights, &on->n_rights, rights);
+		add_right_names(&on->rights, &on->n_rights, rights);
 		PB_APPEND(s->me, more, on);
 		s->sets = mem_realloc(s->sets, s->me->n_more * sizeof(*s->sets));
 		s->sets[i] = rights;
@@ -117,14 +117,14 @@ static void add_object(struct survey *s, const char *kind, const char *name, con
 	pb_string_append(&s->me->more[i]->names, &s->me->more[i]->n_names, name);
 }
 
-Gantry__CtlMe *access_view_me(const struct model *m, const Gantry__User *user, uint64_t now_ms)
+Gantry__CtlMe *access_view_own_rights(const struct model *m, const Gantry__User *user, uint64_t now_ms)
 {
 	const Gantry__ClusterModel *state = m->state;
 	unsigned everywhere = access__rights(m, user, ALL_RIGHTS, &(struct access_part){0});
 	struct survey s = {m, user, ALL_RIGHTS & ~everywhere, PB_NEW(Gantry__CtlMe, gantry__ctl_me__init), NULL};
 
 	s.me->user = user_info(m, user);
-	add_words(&s.me->rights, &s.me->n_rights, everywhere);
+	add_right_names(&s.me->rights, &s.me->n_rights, everywhere);
 	for (size_t i = 0; i < state->n_domains; i++)
 		add_object(&s, "domain", state->domains[i]->spec->name,
 			   &(struct access_part){.domain = state->domains[i]});
@@ -139,7 +139,7 @@ Gantry__CtlMe *access_view_me(const struct model *m, const Gantry__User *user, u
 	for (size_t i = 0; i < state->access->n_tokens; i++) {
 		const Gantry__Token *token = state->access->tokens[i];
 
-		if (model_is(token->user, user->name) && token->expires_ms > now_ms)
+		if (model_str_equal(token->user, user->name) && token->expires_ms > now_ms)
 			PB_APPEND(s.me, tokens, token_info(token));
 	}
 	free(s.sets);

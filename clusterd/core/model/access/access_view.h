@@ -7,4 +7,4 @@
 
 Gantry__AccessLists *access_view_lists(const struct model *m, uint64_t now_ms);
 /* Returns the user's rights as access_check() finds them. It names no domain that the user may not see. */
-Gantry__CtlMe *access_view_me(const struct model *m, const Gantry__User *user, uint64_t now_ms);
+Gantry__CtlMe *access_view_own_rights(const struct model *m, const Gantry__User *user, uint64_t now_ms);

@@ -9,14 +9,14 @@
 #define HASH_CHARS 64 /* SHA-256 */
 
 /* Call it only after all checks, because it changes the state. */
-static Gantry__Access *access_made(struct model_apply *a)
+static Gantry__Access *ensure_access_state(struct model_apply *a)
 {
 	if (!a->s->access)
 		a->s->access = PB_NEW(Gantry__Access, gantry__access__init);
 	return a->s->access;
 }
 
-static const Gantry__Access *access_now(const struct model_apply *a)
+static const Gantry__Access *get_access_state(const struct model_apply *a)
 {
 	static const Gantry__Access none = GANTRY__ACCESS__INIT;
 
@@ -25,27 +25,27 @@ static const Gantry__Access *access_now(const struct model_apply *a)
 
 static Gantry__User *user_named(struct model_apply *a, const char *name)
 {
-	return (Gantry__User *)access_user(a->m, name);
+	return (Gantry__User *)access_find_user(a->m, name);
 }
 
 /* Returns the refusal. */
-static int no_user(struct model_apply *a, const char *name)
+static int refuse_unknown_user(struct model_apply *a, const char *name)
 {
 	return model__refuse(a, STATUS(NO_SUCH), "no user '%s'; see 'clusterctl user list'", name);
 }
 
-static void note(struct model_apply *a, const char *user, const char *kind, const char *text)
+static void log_access_event(struct model_apply *a, const char *user, const char *kind, const char *text)
 {
-	model__event(a, INFO, "user", user, kind, "user %s %s", user, text);
+	model__log_event(a, INFO, "user", user, kind, "user %s %s", user, text);
 }
 
 /* sessions: only tokens of logins. */
-static void end_tokens(struct model_apply *a, const char *user, bool sessions)
+static void revoke_tokens(struct model_apply *a, const char *user, bool sessions)
 {
 	Gantry__Access *access = a->s->access;
 
 	for (size_t i = access->n_tokens; i-- > 0;)
-		if (model_is(access->tokens[i]->user, user) && (access->tokens[i]->session || !sessions))
+		if (model_str_equal(access->tokens[i]->user, user) && (access->tokens[i]->session || !sessions))
 			PB_REMOVE(access, tokens, i);
 }
 
@@ -59,22 +59,22 @@ static int add_user(struct model_apply *a, const Gantry__CmdUserSet *c)
 
 	if (!model__name_ok(c->name))
 		return model__refuse(a, STATUS(BAD_DATA), "'%s' cannot be the name of a user", c->name);
-	if (access_now(a)->n_users >= LIMIT_USERS)
+	if (get_access_state(a)->n_users >= LIMIT_USERS)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "user '%s': the cluster has %d users already, which is the limit", c->name,
 				     LIMIT_USERS);
 	u = PB_NEW(Gantry__User, gantry__user__init);
 	pb_set_string(&u->name, c->name);
 	pb_set_string(&u->password_hash, c->password_hash);
-	access = access_made(a);
+	access = ensure_access_state(a);
 	while (at < access->n_users && strcmp(access->users[at]->name, c->name) < 0)
 		at++;
 	PB_INSERT(access, users, at, u);
-	note(a, c->name, "user-added", "was added");
+	log_access_event(a, c->name, "user-added", "was added");
 	return 0;
 }
 
-static int check_local(struct model_apply *a, const Gantry__User *u, const char *what);
+static int check_local_user(struct model_apply *a, const Gantry__User *u, const char *what);
 
 int model__user_set(struct model_apply *a, const Gantry__CmdUserSet *c)
 {
@@ -85,12 +85,13 @@ int model__user_set(struct model_apply *a, const Gantry__CmdUserSet *c)
 	if (c->is_new)
 		return add_user(a, c);
 	if (!u)
-		return no_user(a, c->name);
-	if (check_local(a, u, "a password"))
+		return refuse_unknown_user(a, c->name);
+	if (check_local_user(a, u, "a password"))
 		return a->result->status;
 	pb_set_string(&u->password_hash, c->password_hash);
-	end_tokens(a, c->name, true);
-	note(a, c->name, "user-password", "has another password; who was logged in as that user is not any more");
+	revoke_tokens(a, c->name, true);
+	log_access_event(a, c->name, "user-password",
+			 "has another password; who was logged in as that user is not any more");
 	return 0;
 }
 
@@ -100,12 +101,12 @@ int model__user_delete(struct model_apply *a, const Gantry__CmdUserDelete *c)
 	const Gantry__User *u = user_named(a, c->name);
 
 	if (!u)
-		return no_user(a, c->name);
-	end_tokens(a, c->name, false);
+		return refuse_unknown_user(a, c->name);
+	revoke_tokens(a, c->name, false);
 	for (size_t i = access->n_users; i-- > 0;)
 		if (access->users[i] == u)
 			PB_REMOVE(access, users, i);
-	note(a, c->name, "user-deleted", "was deleted, with all tokens");
+	log_access_event(a, c->name, "user-deleted", "was deleted, with all tokens");
 	return 0;
 }
 
@@ -118,25 +119,25 @@ int model__role_add(struct model_apply *a, const Gantry__CmdRoleAdd *c)
 	if (!r || !model__name_ok(r->name) || !r->n_rights)
 		return model__refuse(a, STATUS(BAD_DATA), "a role needs a name and at least one right");
 	for (size_t i = 0; i < r->n_rights; i++)
-		if (right_of_word(r->rights[i]) == RIGHT_NONE)
+		if (right_from_string(r->rights[i]) == RIGHT_NONE)
 			return model__refuse(a, STATUS(BAD_DATA), "role '%s': there is no right '%s'", r->name,
 					     r->rights[i]);
-	if (access_role(a->m, r->name))
+	if (access_role_rights(a->m, r->name))
 		return model__refuse(a, STATUS(EXISTS), "role '%s' is there already", r->name);
-	if (access_now(a)->n_roles >= LIMIT_USERS)
+	if (get_access_state(a)->n_roles >= LIMIT_USERS)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "role '%s': the cluster has %d roles already, which is the limit", r->name,
 				     LIMIT_USERS);
-	PB_APPEND(access_made(a), roles, pb_clone(r));
-	model__event(a, INFO, "role", r->name, "role-added", "role %s was added", r->name);
+	PB_APPEND(ensure_access_state(a), roles, pb_clone(r));
+	model__log_event(a, INFO, "role", r->name, "role-added", "role %s was added", r->name);
 	return 0;
 }
 
-static const Gantry__User *user_with(const Gantry__Access *access, const char *role)
+static const Gantry__User *find_user_with_role(const Gantry__Access *access, const char *role)
 {
 	for (size_t i = 0; i < access->n_users; i++)
 		for (size_t k = 0; k < access->users[i]->n_grants; k++)
-			if (model_is(access->users[i]->grants[k]->role, role))
+			if (model_str_equal(access->users[i]->grants[k]->role, role))
 				return access->users[i];
 	return NULL;
 }
@@ -144,13 +145,13 @@ static const Gantry__User *user_with(const Gantry__Access *access, const char *r
 int model__role_delete(struct model_apply *a, const Gantry__CmdRoleDelete *c)
 {
 	Gantry__Access *access = a->s->access;
-	const Gantry__User *u = user_with(access_now(a), c->name);
+	const Gantry__User *u = find_user_with_role(get_access_state(a), c->name);
 
 	for (size_t i = 0; access && i < access->n_roles; i++) {
-		if (!model_is(access->roles[i]->name, c->name))
+		if (!model_str_equal(access->roles[i]->name, c->name))
 			continue;
 		for (size_t k = 0; k < access->n_group_grants; k++)
-			if (model_is(access->group_grants[k]->role, c->name))
+			if (model_str_equal(access->group_grants[k]->role, c->name))
 				return model__refuse(
 					a, STATUS(CONSTRAINT),
 					"role '%s': group '%s' has it: 'clusterctl revoke --group' takes it away",
@@ -160,11 +161,11 @@ int model__role_delete(struct model_apply *a, const Gantry__CmdRoleDelete *c)
 					     "role '%s': user '%s' has it: 'clusterctl revoke' takes it away", c->name,
 					     u->name);
 		PB_REMOVE(access, roles, i);
-		model__event(a, INFO, "role", c->name, "role-deleted", "role %s was deleted", c->name);
+		model__log_event(a, INFO, "role", c->name, "role-deleted", "role %s was deleted", c->name);
 		return 0;
 	}
 	return model__refuse(a, STATUS(NO_SUCH),
-			     access_role(a->m, c->name) ? "role '%s' is there always" : "no role '%s'", c->name);
+			     access_role_rights(a->m, c->name) ? "role '%s' is there always" : "no role '%s'", c->name);
 }
 
 static int check_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
@@ -174,8 +175,8 @@ static int check_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 	if ((*c->group && *c->user) || (g && *g->group))
 		return model__refuse(a, STATUS(BAD_DATA), "a role is granted either to a 'user' or to a 'group'");
 	if (!*c->group && !user_named(a, c->user))
-		return no_user(a, c->user);
-	if (!g || !access_role(a->m, g->role))
+		return refuse_unknown_user(a, c->user);
+	if (!g || !access_role_rights(a->m, g->role))
 		return model__refuse(a, STATUS(NO_SUCH), "no role '%s'; see 'clusterctl role list'", g ? g->role : "");
 	if (!!*c->domain + !!*g->pool + !!*g->label + !!*g->network + !!*g->device > 1 || *g->domain_uuid)
 		return model__refuse(a, STATUS(BAD_DATA), "a role is granted on one thing at a time");
@@ -185,7 +186,7 @@ static int check_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 		return model__refuse(a, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'", g->pool);
 	if (*g->network && !c->take && !model_network(a->m, g->network))
 		return model__refuse(a, STATUS(NO_SUCH), "no network '%s'; see 'clusterctl net list'", g->network);
-	if (*g->device && !c->take && !device_named(a->s, g->device))
+	if (*g->device && !c->take && !device_find_by_name(a->s, g->device))
 		return model__refuse(a, STATUS(NO_SUCH), "no device '%s'; see 'clusterctl device list'", g->device);
 	return 0;
 }
@@ -212,7 +213,7 @@ int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 		i++;
 	if (!c->take && i == u->n_grants && i < LIMIT_GRANTS) {
 		PB_APPEND(u, grants, g);
-		model__event(a, INFO, "user", u->name, "role-granted", "user %s has the role %s", u->name, g->role);
+		model__log_event(a, INFO, "user", u->name, "role-granted", "user %s has the role %s", u->name, g->role);
 		return 0;
 	}
 	gantry__grant__free_unpacked(g, NULL);
@@ -224,25 +225,25 @@ int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 					     : "user '%s' has too many roles for '%s'",
 				     u->name, c->grant->role);
 	PB_REMOVE(u, grants, i);
-	model__event(a, INFO, "user", u->name, "role-revoked", "user %s no longer has the role %s", u->name,
-		     c->grant->role);
+	model__log_event(a, INFO, "user", u->name, "role-revoked", "user %s no longer has the role %s", u->name,
+			 c->grant->role);
 	return 0;
 }
 
 /* ---- tokens ------------------------------------------------------------------ */
 
 /* Removes expired tokens, and the oldest sessions of a user who has too many. */
-static void make_room(struct model_apply *a, const char *user)
+static void prune_tokens(struct model_apply *a, const char *user)
 {
-	Gantry__Access *access = access_made(a);
+	Gantry__Access *access = ensure_access_state(a);
 	size_t sessions = 1;
 
 	for (size_t i = access->n_tokens; i-- > 0;) {
 		const Gantry__Token *t = access->tokens[i];
 
-		sessions += t->session && model_is(t->user, user);
+		sessions += t->session && model_str_equal(t->user, user);
 		if (t->expires_ms <= a->cmd->time_ms ||
-		    (t->session && model_is(t->user, user) && sessions > LIMIT_SESSIONS))
+		    (t->session && model_str_equal(t->user, user) && sessions > LIMIT_SESSIONS))
 			PB_REMOVE(access, tokens, i);
 	}
 }
@@ -251,21 +252,21 @@ static int access_check_factor(struct model_apply *a, const Gantry__CmdTokenAdd 
 
 static int check_token(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 {
-	const Gantry__Access *access = access_now(a);
+	const Gantry__Access *access = get_access_state(a);
 	const Gantry__Token *t = c->token;
 	size_t valid = 0;
 
 	if (!t || !model__name_ok(t->name) || strlen(t->hash) != HASH_CHARS || !c->valid_ms)
 		return model__refuse(a, STATUS(BAD_DATA), "a token needs a name, a hash and a time");
 	if (!user_named(a, t->user))
-		return no_user(a, t->user);
-	if (t->session ? access_check_factor(a, c) : check_local(a, user_named(a, t->user), "API tokens"))
+		return refuse_unknown_user(a, t->user);
+	if (t->session ? access_check_factor(a, c) : check_local_user(a, user_named(a, t->user), "API tokens"))
 		return a->result->status;
 	for (size_t i = 0; i < access->n_tokens; i++) {
 		if (access->tokens[i]->expires_ms <= a->cmd->time_ms)
 			continue;
 		valid++;
-		if (model_is(access->tokens[i]->name, t->name))
+		if (model_str_equal(access->tokens[i]->name, t->name))
 			return model__refuse(a, STATUS(EXISTS), "token '%s' is there already", t->name);
 	}
 	if (valid >= LIMIT_TOKENS)
@@ -285,13 +286,13 @@ int model__token_add(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 	if (rc)
 		return rc;
 	use_factor(a, c);
-	make_room(a, c->token->user);
+	prune_tokens(a, c->token->user);
 	t = pb_clone(c->token);
 	t->created_ms = a->cmd->time_ms;
 	t->expires_ms = a->cmd->time_ms + c->valid_ms;
 	PB_APPEND(a->s->access, tokens, t);
 	if (!t->session)
-		model__event(a, INFO, "user", t->user, "token-added", "user %s has the token %s", t->user, t->name);
+		model__log_event(a, INFO, "user", t->user, "token-added", "user %s has the token %s", t->user, t->name);
 	return 0;
 }
 
@@ -302,10 +303,10 @@ int model__token_delete(struct model_apply *a, const Gantry__CmdTokenDelete *c)
 	for (size_t i = 0; access && i < access->n_tokens; i++) {
 		const Gantry__Token *t = access->tokens[i];
 
-		if (!model_is(t->name, c->name))
+		if (!model_str_equal(t->name, c->name))
 			continue;
-		model__event(a, INFO, "user", t->user, "token-deleted", "the token %s of user %s is void", t->name,
-			     t->user);
+		model__log_event(a, INFO, "user", t->user, "token-deleted", "the token %s of user %s is void", t->name,
+				 t->user);
 		PB_REMOVE(access, tokens, i);
 		return 0;
 	}
@@ -320,7 +321,7 @@ int model__token_delete(struct model_apply *a, const Gantry__CmdTokenDelete *c)
 static Gantry__SecondFactor *factor_named(const Gantry__User *u, const char *name)
 {
 	for (size_t i = 0; i < u->n_factors; i++)
-		if (model_is(u->factors[i]->name, name))
+		if (model_str_equal(u->factors[i]->name, name))
 			return u->factors[i];
 	return NULL;
 }
@@ -334,7 +335,7 @@ bool access_factor_is_fresh(const Gantry__SecondFactor *factor, uint64_t counter
 /* Refuses the session of a user with second factors, unless one of them is used for the first time. */
 static int access_check_factor(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 {
-	const Gantry__User *u = access_user(a->m, c->token->user);
+	const Gantry__User *u = access_find_user(a->m, c->token->user);
 	const Gantry__SecondFactor *f = c->factor ? factor_named(u, c->factor->name) : NULL;
 
 	if (!f && (u->n_factors > 0 || c->factor))
@@ -350,7 +351,7 @@ static int access_check_factor(struct model_apply *a, const Gantry__CmdTokenAdd 
 static void use_factor(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 {
 	if (c->token->session && c->factor)
-		factor_named(access_user(a->m, c->token->user), c->factor->name)->counter = c->factor->counter;
+		factor_named(access_find_user(a->m, c->token->user), c->factor->name)->counter = c->factor->counter;
 }
 
 static void end_sessions(struct model_apply *a, const char *user, const char *except)
@@ -360,12 +361,12 @@ static void end_sessions(struct model_apply *a, const char *user, const char *ex
 	for (size_t i = access->n_tokens; i-- > 0;) {
 		const Gantry__Token *t = access->tokens[i];
 
-		if (t->session && model_is(t->user, user) && strcmp(t->name, except) != 0)
+		if (t->session && model_str_equal(t->user, user) && strcmp(t->name, except) != 0)
 			PB_REMOVE(access, tokens, i);
 	}
 }
 
-static bool is_whole(const Gantry__SecondFactor *f)
+static bool is_factor_complete(const Gantry__SecondFactor *f)
 {
 	if (*f->totp_secret)
 		return strlen(f->totp_secret) <= LIMIT_TOTP_SECRET_CHARS && !f->key_id.len && !f->public_key.len &&
@@ -375,15 +376,15 @@ static bool is_whole(const Gantry__SecondFactor *f)
 }
 
 /* With the same secret under two names, each code would work twice. */
-static bool is_same(const Gantry__SecondFactor *f, const Gantry__SecondFactor *other)
+static bool is_same_factor(const Gantry__SecondFactor *f, const Gantry__SecondFactor *other)
 {
-	return *f->totp_secret ? model_is(f->totp_secret, other->totp_secret)
+	return *f->totp_secret ? model_str_equal(f->totp_secret, other->totp_secret)
 			       : pb_same_bytes(&f->key_id, &other->key_id);
 }
 
 static int check_factor(struct model_apply *a, const Gantry__User *u, const Gantry__SecondFactor *f)
 {
-	if (!f || !is_whole(f))
+	if (!f || !is_factor_complete(f))
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "a second factor needs a secret for one-time codes, or a key");
 	if (!model__name_ok(f->name) || strlen(f->name) > LIMIT_FACTOR_NAME_CHARS)
@@ -391,20 +392,20 @@ static int check_factor(struct model_apply *a, const Gantry__User *u, const Gant
 				     "the name of a second factor has 1 to %d letters, digits, '.', '_' or '-'",
 				     LIMIT_FACTOR_NAME_CHARS);
 	for (size_t i = 0; i < u->n_factors; i++)
-		if (model_is(u->factors[i]->name, f->name) || is_same(f, u->factors[i]))
+		if (model_str_equal(u->factors[i]->name, f->name) || is_same_factor(f, u->factors[i]))
 			return model__refuse(a, STATUS(EXISTS), "user '%s' has the second factor '%s' already", u->name,
 					     u->factors[i]->name);
 	if (u->n_factors >= LIMIT_FACTORS)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "user '%s' has %d second factors already, which is the limit: delete one", u->name,
 				     LIMIT_FACTORS);
-	return check_local(a, u, "second factors");
+	return check_local_user(a, u, "second factors");
 }
 
 int model__factor_add(struct model_apply *a, const Gantry__CmdFactorAdd *c)
 {
-	Gantry__User *u = (Gantry__User *)access_user(a->m, c->user);
-	int rc = u ? check_factor(a, u, c->factor) : no_user(a, c->user);
+	Gantry__User *u = (Gantry__User *)access_find_user(a->m, c->user);
+	int rc = u ? check_factor(a, u, c->factor) : refuse_unknown_user(a, c->user);
 	Gantry__SecondFactor *f;
 
 	if (rc)
@@ -413,25 +414,26 @@ int model__factor_add(struct model_apply *a, const Gantry__CmdFactorAdd *c)
 	f->created_ms = a->cmd->time_ms;
 	PB_APPEND(u, factors, f);
 	end_sessions(a, u->name, c->session);
-	model__event(a, INFO, "user", u->name, "factor-added", "user %s has the second factor %s", u->name, f->name);
+	model__log_event(a, INFO, "user", u->name, "factor-added", "user %s has the second factor %s", u->name,
+			 f->name);
 	return 0;
 }
 
 int model__factor_delete(struct model_apply *a, const Gantry__CmdFactorDelete *c)
 {
-	Gantry__User *u = (Gantry__User *)access_user(a->m, c->user);
+	Gantry__User *u = (Gantry__User *)access_find_user(a->m, c->user);
 
 	if (!u)
-		return no_user(a, c->user);
+		return refuse_unknown_user(a, c->user);
 	if (*c->name && !factor_named(u, c->name))
 		return model__refuse(a, STATUS(NO_SUCH),
 				     "user '%s' has no second factor '%.64s'; see 'clusterctl mfa list'", u->name,
 				     c->name);
 	for (size_t i = u->n_factors; i-- > 0;) {
-		if (*c->name && !model_is(u->factors[i]->name, c->name))
+		if (*c->name && !model_str_equal(u->factors[i]->name, c->name))
 			continue;
-		model__event(a, INFO, "user", u->name, "factor-deleted", "user %s no longer has the second factor %s",
-			     u->name, u->factors[i]->name);
+		model__log_event(a, INFO, "user", u->name, "factor-deleted",
+				 "user %s no longer has the second factor %s", u->name, u->factors[i]->name);
 		PB_REMOVE(u, factors, i);
 	}
 	if (!*c->name)
@@ -444,7 +446,7 @@ int model__factor_delete(struct model_apply *a, const Gantry__CmdFactorDelete *c
 
 #define HTTPS "https://"
 
-const Gantry__OidcProvider *access_oidc(const struct model *m)
+const Gantry__OidcProvider *access_oidc_provider(const struct model *m)
 {
 	return m->state->access ? m->state->access->oidc : NULL;
 }
@@ -454,7 +456,7 @@ const Gantry__User *access_oidc_user(const struct model *m, const char *subject)
 	const Gantry__Access *access = m->state->access;
 
 	for (size_t i = 0; access && *subject && i < access->n_users; i++)
-		if (model_is(access->users[i]->oidc_subject, subject))
+		if (model_str_equal(access->users[i]->oidc_subject, subject))
 			return access->users[i];
 	return NULL;
 }
@@ -464,13 +466,13 @@ bool access_group_has_role(const struct model *m, const char *group)
 	const Gantry__Access *access = m->state->access;
 
 	for (size_t i = 0; access && i < access->n_group_grants; i++)
-		if (model_is(access->group_grants[i]->group, group))
+		if (model_str_equal(access->group_grants[i]->group, group))
 			return true;
 	return false;
 }
 
 /* Refuses what would let a user of the OpenID provider in without the provider. what: "a password". */
-static int check_local(struct model_apply *a, const Gantry__User *u, const char *what)
+static int check_local_user(struct model_apply *a, const Gantry__User *u, const char *what)
 {
 	if (!*u->oidc_subject)
 		return 0;
@@ -481,12 +483,12 @@ static int check_local(struct model_apply *a, const Gantry__User *u, const char 
 }
 
 /* Returns whether the text is short enough and has no control characters. */
-static bool is_word(const char *text)
+static bool is_valid_oidc_string(const char *text)
 {
 	for (const char *p = text; *p; p++)
 		if ((unsigned char)*p < ' ' || *p == 0x7f)
 			return false;
-	return strlen(text) <= LIMIT_OIDC_WORD_CHARS;
+	return strlen(text) <= LIMIT_OIDC_NAME_CHARS;
 }
 
 static void delete_user(struct model_apply *a, const Gantry__User *u)
@@ -501,7 +503,7 @@ static void delete_user(struct model_apply *a, const Gantry__User *u)
 /* ---- the provider */
 
 /* A subject only means something at its own provider. */
-static void delete_its_users(struct model_apply *a)
+static void delete_oidc_users(struct model_apply *a)
 {
 	for (size_t i = a->s->access->n_users; i-- > 0;)
 		if (*a->s->access->users[i]->oidc_subject)
@@ -511,18 +513,19 @@ static void delete_its_users(struct model_apply *a)
 static int check_provider(struct model_apply *a, const Gantry__OidcProvider *p)
 {
 	if (!p || strncmp(p->issuer, HTTPS, strlen(HTTPS)) != 0 || strchr("/", p->issuer[strlen(HTTPS)]) ||
-	    strpbrk(p->issuer, " ?#@") || !is_word(p->issuer))
+	    strpbrk(p->issuer, " ?#@") || !is_valid_oidc_string(p->issuer))
 		return model__refuse(
 			a, STATUS(BAD_DATA),
 			"the issuer must be a URL like https://login.example.com/realms/main, without a query");
 	if (!*p->client_id)
 		return model__refuse(a, STATUS(BAD_DATA), "the client ID is missing: the provider shows it");
-	if (!is_word(p->client_id) || !is_word(p->client_secret) || !is_word(p->label) || !is_word(p->scopes) ||
-	    !is_word(p->user_claim) || !is_word(p->groups_claim))
+	if (!is_valid_oidc_string(p->client_id) || !is_valid_oidc_string(p->client_secret) ||
+	    !is_valid_oidc_string(p->label) || !is_valid_oidc_string(p->scopes) ||
+	    !is_valid_oidc_string(p->user_claim) || !is_valid_oidc_string(p->groups_claim))
 		return model__refuse(
 			a, STATUS(BAD_DATA),
 			"client ID, secret, label, scopes and claims have at most %d characters each, on one line",
-			LIMIT_OIDC_WORD_CHARS);
+			LIMIT_OIDC_NAME_CHARS);
 	if (p->ca.len > LIMIT_OIDC_CA_BYTES ||
 	    (p->ca.len > 0 && (!memmem(p->ca.data, p->ca.len, "BEGIN CERTIFICATE", 17) ||
 			       memmem(p->ca.data, p->ca.len, "PRIVATE KEY", 11))))
@@ -546,34 +549,34 @@ int model__oidc_set(struct model_apply *a, const Gantry__CmdOidcSet *c)
 
 	if (rc)
 		return rc;
-	access = access_made(a);
-	if (access->oidc && !model_is(access->oidc->issuer, c->provider->issuer))
-		delete_its_users(a);
+	access = ensure_access_state(a);
+	if (access->oidc && !model_str_equal(access->oidc->issuer, c->provider->issuer))
+		delete_oidc_users(a);
 	gantry__oidc_provider__free_unpacked(access->oidc, NULL);
 	access->oidc = pb_clone(c->provider);
 	set_default(&access->oidc->label, "single sign-on");
 	set_default(&access->oidc->scopes, "profile");
 	set_default(&access->oidc->user_claim, "preferred_username");
 	set_default(&access->oidc->groups_claim, "groups");
-	model__event(a, INFO, "cluster", a->s->cluster_name, "oidc-set", "the OpenID provider is %s",
-		     access->oidc->issuer);
+	model__log_event(a, INFO, "cluster", a->s->cluster_name, "oidc-set", "the OpenID provider is %s",
+			 access->oidc->issuer);
 	return 0;
 }
 
 int model__oidc_remove(struct model_apply *a, const Gantry__CmdOidcRemove *c)
 {
-	if (!access_oidc(a->m))
+	if (!access_oidc_provider(a->m))
 		return model__refuse(a, STATUS(NO_SUCH), "the cluster has no OpenID provider");
-	delete_its_users(a);
+	delete_oidc_users(a);
 	gantry__oidc_provider__free_unpacked(a->s->access->oidc, NULL);
 	a->s->access->oidc = NULL;
-	model__event(a, INFO, "cluster", a->s->cluster_name, "oidc-removed", "the OpenID provider was removed");
+	model__log_event(a, INFO, "cluster", a->s->cluster_name, "oidc-removed", "the OpenID provider was removed");
 	return 0;
 }
 
 /* ---- groups */
 
-static void take_away(struct model_apply *a, size_t at)
+static void revoke_group_grant(struct model_apply *a, size_t at)
 {
 	Gantry__Access *access = a->s->access;
 	const Gantry__Grant *g = access->group_grants[at];
@@ -582,8 +585,8 @@ static void take_away(struct model_apply *a, size_t at)
 		for (size_t k = access->users[i]->n_grants; k-- > 0;)
 			if (pb_equal(access->users[i]->grants[k], g))
 				PB_REMOVE(access->users[i], grants, k);
-	model__event(a, INFO, "group", g->group, "role-revoked", "group %s no longer has the role %s", g->group,
-		     g->role);
+	model__log_event(a, INFO, "group", g->group, "role-revoked", "group %s no longer has the role %s", g->group,
+			 g->role);
 	PB_REMOVE(access, group_grants, at);
 }
 
@@ -596,12 +599,12 @@ static int group_grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c, 
 	pb_set_string(&g->group, c->group);
 	while (at < n && !pb_equal(a->s->access->group_grants[at], g))
 		at++;
-	if (!is_word(c->group)) {
+	if (!is_valid_oidc_string(c->group)) {
 		rc = model__refuse(a, STATUS(BAD_DATA), "the name of a group has at most %d characters, on one line",
-				   LIMIT_OIDC_WORD_CHARS);
+				   LIMIT_OIDC_NAME_CHARS);
 	} else if (at < n) {
 		if (c->take)
-			take_away(a, at);
+			revoke_group_grant(a, at);
 	} else if (c->take) {
 		rc = model__refuse(a, STATUS(NO_SUCH),
 				   "group '%s' does not have the role '%s' there; see 'clusterctl oidc show'", c->group,
@@ -610,8 +613,9 @@ static int group_grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c, 
 		rc = model__refuse(a, STATUS(CONSTRAINT), "the groups have %d roles already, which is the limit",
 				   LIMIT_GRANTS);
 	} else {
-		PB_APPEND(access_made(a), group_grants, pb_clone(g));
-		model__event(a, INFO, "group", g->group, "role-granted", "group %s has the role %s", g->group, g->role);
+		PB_APPEND(ensure_access_state(a), group_grants, pb_clone(g));
+		model__log_event(a, INFO, "group", g->group, "role-granted", "group %s has the role %s", g->group,
+				 g->role);
 	}
 	gantry__grant__free_unpacked(g, NULL);
 	return rc;
@@ -625,7 +629,7 @@ static int add_oidc_user(struct model_apply *a, const Gantry__CmdOidcUser *c)
 	Gantry__CmdUserSet add = GANTRY__CMD_USER_SET__INIT;
 	int rc;
 
-	if (access_user(a->m, c->name))
+	if (access_find_user(a->m, c->name))
 		return model__refuse(a, STATUS(PERMISSION),
 				     "user '%s' is somebody else: an administrator has to delete that user first",
 				     c->name);
@@ -633,7 +637,7 @@ static int add_oidc_user(struct model_apply *a, const Gantry__CmdOidcUser *c)
 	add.is_new = true;
 	rc = model__user_set(a, &add);
 	if (!rc)
-		pb_set_string(&((Gantry__User *)access_user(a->m, c->name))->oidc_subject, c->subject);
+		pb_set_string(&((Gantry__User *)access_find_user(a->m, c->name))->oidc_subject, c->subject);
 	return rc;
 }
 
@@ -643,9 +647,9 @@ int model__oidc_user(struct model_apply *a, const Gantry__CmdOidcUser *c)
 	bool has_role = false;
 	Gantry__User *u;
 
-	if (!access_oidc(a->m) || !model_is(access->oidc->issuer, c->issuer))
+	if (!access_oidc_provider(a->m) || !model_str_equal(access->oidc->issuer, c->issuer))
 		return model__refuse(a, STATUS(PERMISSION), "the OpenID provider has changed: log in again");
-	if (!*c->subject || !is_word(c->subject))
+	if (!*c->subject || !is_valid_oidc_string(c->subject))
 		return model__refuse(a, STATUS(PERMISSION), "the OpenID provider has sent an invalid subject");
 	for (size_t i = 0; i < c->n_groups; i++)
 		has_role |= access_group_has_role(a->m, c->groups[i]);
@@ -658,7 +662,7 @@ int model__oidc_user(struct model_apply *a, const Gantry__CmdOidcUser *c)
 		if (*u->grants[i]->group)
 			PB_REMOVE(u, grants, i);
 	for (size_t i = 0; i < access->n_group_grants; i++)
-		if (pb_string_among(c->groups, c->n_groups, access->group_grants[i]->group))
+		if (pb_strings_contain(c->groups, c->n_groups, access->group_grants[i]->group))
 			PB_APPEND(u, grants, pb_clone(access->group_grants[i]));
 	if (u->n_grants == 0)
 		delete_user(a, u);

@@ -47,10 +47,10 @@ int model_restore_test_plan(const struct model *m, const Gantry__Backup *b, cons
 /* Returns the domain's record of the backups that this plan ("": users) has made in this repository, or NULL. */
 Gantry__BackupRecord *model_backup_record(const Gantry__Domain *d, const char *repository, const char *plan);
 /* Returns the backup that the domain's host should make now, or NULL. */
-Gantry__Task *model__backup_to_make(const struct model *m, const Gantry__Domain *d);
+Gantry__Task *model__pending_backup(const struct model *m, const Gantry__Domain *d);
 /* Returns whether a volume is being restored from this backup, which must not be deleted until then. uuid NULL: from
  * any in the repository. */
-bool model_backup_is_read(const struct model *m, const char *repository, const char *uuid, uint64_t time_ms);
+bool model_backup_is_in_use(const struct model *m, const char *repository, const char *uuid, uint64_t time_ms);
 /* Cancels a backup. Cannot fail. */
 int model__backup_cancel(struct model_apply *a, Gantry__Task *task);
 void model__backup_placed(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);

@@ -5,7 +5,7 @@
 Gantry__BackupPlan *model_backup_plan(const struct model *m, const char *name)
 {
 	for (size_t i = 0; i < m->state->n_plans; i++)
-		if (model_is(m->state->plans[i]->name, name))
+		if (model_str_equal(m->state->plans[i]->name, name))
 			return m->state->plans[i];
 	return NULL;
 }
@@ -44,8 +44,8 @@ int model__backup_plan_set(struct model_apply *a, const Gantry__CmdBackupPlanSet
 	if (old)
 		PB_REMOVE(a->s, plans, at);
 	PB_INSERT(a->s, plans, at, plan);
-	model__event(a, INFO, "plan", plan->name, "backup-plan-set", "plan %s of backups was %s", plan->name,
-		     old ? "changed" : "added");
+	model__log_event(a, INFO, "plan", plan->name, "backup-plan-set", "plan %s of backups was %s", plan->name,
+			 old ? "changed" : "added");
 	return 0;
 }
 
@@ -58,8 +58,8 @@ int model__backup_plan_delete(struct model_apply *a, const Gantry__CmdBackupPlan
 		return model__refuse(a, STATUS(NO_SUCH), "no plan '%s'; see 'clusterctl backup-plan list'", c->name);
 	while (a->s->plans[at] != plan)
 		at++;
-	model__event(a, INFO, "plan", plan->name, "backup-plan-deleted",
-		     "plan %s of backups was deleted; its backups stay", plan->name);
+	model__log_event(a, INFO, "plan", plan->name, "backup-plan-deleted",
+			 "plan %s of backups was deleted; its backups stay", plan->name);
 	PB_REMOVE(a->s, plans, at);
 	return 0;
 }

@@ -22,21 +22,21 @@ static Gantry__Volume *new_volume(const struct model *m, const Gantry__Volume *l
 	v->format = like->format;
 	v->size_bytes = like->size_bytes;
 	v->backup = like->backup ? pb_clone(like->backup) : NULL;
-	model__volume_take_format(m, v);
+	model__volume_default_format(m, v);
 	return v;
 }
 
 static bool same_backup(const Gantry__BackupPart *a, const Gantry__BackupPart *b)
 {
-	return a && b && model_is(a->repository, b->repository) && model_is(a->domain_uuid, b->domain_uuid) &&
-	       a->time_ms == b->time_ms;
+	return a && b && model_str_equal(a->repository, b->repository) &&
+	       model_str_equal(a->domain_uuid, b->domain_uuid) && a->time_ms == b->time_ms;
 }
 
 static bool has_disk(const Gantry__DomainSpec *spec, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
-		if (derived_is_written(spec->disks[i]) && model_is(spec->disks[i]->pool, v->pool) &&
-		    model_is(spec->disks[i]->volume, v->name))
+		if (derived_is_disk_writable(spec->disks[i]) && model_str_equal(spec->disks[i]->pool, v->pool) &&
+		    model_str_equal(spec->disks[i]->volume, v->name))
 			return true;
 	return false;
 }
@@ -48,7 +48,7 @@ static int check_volumes(struct model_apply *a, const Gantry__CmdBackupRestore *
 	int rc = 0;
 
 	for (size_t i = 0; i < c->spec->n_disks; i++)
-		written += derived_is_written(c->spec->disks[i]);
+		written += derived_is_disk_writable(c->spec->disks[i]);
 	if (!written || written != c->n_volumes)
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "domain '%s': it writes to %zu disks, and %zu volumes are to be restored",
@@ -62,7 +62,8 @@ static int check_volumes(struct model_apply *a, const Gantry__CmdBackupRestore *
 		bool twice = false;
 
 		for (size_t k = 0; k < i; k++)
-			twice |= model_is(c->volumes[k]->pool, v->pool) && model_is(c->volumes[k]->name, v->name);
+			twice |= model_str_equal(c->volumes[k]->pool, v->pool) &&
+				 model_str_equal(c->volumes[k]->name, v->name);
 		if (twice || !has_disk(c->spec, v) || !same_backup(v->backup, c->volumes[0]->backup))
 			rc = model__refuse(a, STATUS(BAD_DATA),
 					   "domain '%s': volume '%s/%s' is not a disk of its own from the same backup",
@@ -76,13 +77,13 @@ static int check_volumes(struct model_apply *a, const Gantry__CmdBackupRestore *
 
 /* QEMU fills the volumes while the guest writes to them: they have to know what they have, and to grow by themselves.
  */
-static int check_live(struct model_apply *a, const Gantry__CmdBackupRestore *c)
+static int check_live_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c)
 {
 	for (size_t i = 0; c->live && i < c->n_volumes; i++) {
 		const Gantry__Volume *v = c->volumes[i];
 		const Gantry__Pool *p = model_pool(a->m, v->pool);
 
-		if (pool_kind_has_devices(p) || pool_is_replicated(p) || pool_kind_format(p, v->format) != QCOW2)
+		if (pool_kind_is_block(p) || pool_is_replicated(p) || pool_kind_volume_format(p, v->format) != QCOW2)
 			return model__refuse(
 				a, STATUS(CONSTRAINT),
 				"domain '%s' cannot run while it is restored, because volume '%s/%s' would "
@@ -95,7 +96,7 @@ static int check_live(struct model_apply *a, const Gantry__CmdBackupRestore *c)
 
 /* A policy that does not suit the new disks must not prevent the restore: the domain keeps the default one, and the
  * user gets the reason. */
-static void set_policy(struct model_apply *a, const Gantry__CmdBackupRestore *c)
+static void restore_ha_policy(struct model_apply *a, const Gantry__CmdBackupRestore *c)
 {
 	Gantry__CmdHaSet ha = GANTRY__CMD_HA_SET__INIT;
 
@@ -122,7 +123,7 @@ static void restore_firmware(struct model_apply *a, const Gantry__DomainSpec *sp
 	Gantry__Volume *v = NULL;
 
 	for (size_t i = 0; !v && i < spec->n_disks; i++)
-		if (derived_is_written(spec->disks[i]) && model_is(spec->disks[i]->pool, pool))
+		if (derived_is_disk_writable(spec->disks[i]) && model_str_equal(spec->disks[i]->pool, pool))
 			v = model_volume(a->m, pool, spec->disks[i]->volume);
 	if (!v)
 		return;
@@ -149,7 +150,7 @@ int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore 
 	if (!rc)
 		rc = model__labels_check(a, c->labels, c->n_labels);
 	if (!rc)
-		rc = check_live(a, c);
+		rc = check_live_restore(a, c);
 	if (!rc && starts)
 		rc = model__start_check(a, c->spec, "", false);
 	if (rc)
@@ -169,10 +170,10 @@ int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore 
 	model__clone_add_domain(a, task, c->spec, c->policy && !*c->restore_test_of);
 	pb_set_string(&model_domain_by_uuid(a->m, c->spec->uuid)->restore_test_of, c->restore_test_of);
 	restore_firmware(a, c->spec);
-	set_policy(a, c);
+	restore_ha_policy(a, c);
 	set_labels(a, c);
-	model__event(a, INFO, "domain", c->spec->name, "backup-restore-started", "task %llu restores %s from %s",
-		     (unsigned long long)task->id, c->spec->name, task->repository);
+	model__log_event(a, INFO, "domain", c->spec->name, "backup-restore-started", "task %llu restores %s from %s",
+			 (unsigned long long)task->id, c->spec->name, task->repository);
 	pb_set_string(&a->result->uuid, c->spec->uuid);
 	a->result->task_id = task->id;
 	return 0;

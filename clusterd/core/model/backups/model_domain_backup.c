@@ -12,13 +12,14 @@
 Gantry__BackupRecord *model_backup_record(const Gantry__Domain *d, const char *repository, const char *plan)
 {
 	for (size_t i = 0; i < d->n_backups; i++)
-		if (model_is(d->backups[i]->repository, repository) && model_is(d->backups[i]->plan, plan))
+		if (model_str_equal(d->backups[i]->repository, repository) &&
+		    model_str_equal(d->backups[i]->plan, plan))
 			return d->backups[i];
 	return NULL;
 }
 
 /* Returns the record of the task, which is new if it is the first one. */
-static Gantry__BackupRecord *record_of(Gantry__Domain *d, const Gantry__Task *task)
+static Gantry__BackupRecord *ensure_backup_record(Gantry__Domain *d, const Gantry__Task *task)
 {
 	Gantry__BackupRecord *r = model_backup_record(d, task->repository, task->plan);
 
@@ -39,11 +40,11 @@ static int check_plan(struct model_apply *a, const Gantry__CmdBackupCreate *c, c
 	const Gantry__BackupPlan *plan = model_backup_plan(a->m, c->plan);
 	const Gantry__BackupRecord *r = plan ? model_backup_record(d, plan->repository, plan->name) : NULL;
 
-	if (model_empty(c->plan))
+	if (model_str_empty(c->plan))
 		return 0;
 	if (!a->cmd->epoch)
 		return model__refuse(a, STATUS(PERMISSION), "only the cluster starts the runs of plans");
-	if (!plan || !model_is(plan->repository, c->repository) || (r && r->planned_ms >= c->planned_ms))
+	if (!plan || !model_str_equal(plan->repository, c->repository) || (r && r->planned_ms >= c->planned_ms))
 		return model__refuse(a, STATUS(RETRY), "domain '%s': this run of plan '%s' is out of date",
 				     d->spec->name, c->plan);
 	return 0;
@@ -54,36 +55,36 @@ int model__backup_create(struct model_apply *a, const Gantry__CmdBackupCreate *c
 	const Gantry__Repository *r = NULL;
 	Gantry__Domain *d = NULL;
 	Gantry__Task *task;
-	int rc = model__disk_work_find(a, c->domain, &d);
+	int rc = model__find_idle_domain(a, c->domain, &d);
 
 	if (!rc)
 		rc = model__repository_find(a, c->repository, &r);
 	if (!rc)
 		rc = check_plan(a, c, d);
 	if (!rc)
-		rc = model__half_reverted(a, d);
-	if (!rc && !derived_written_disk(d->spec))
+		rc = model__refuse_partial_revert(a, d);
+	if (!rc && !derived_first_writable_disk(d->spec))
 		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s' writes to no disk: there is nothing to back up",
 				   d->spec->name);
 	/* The run of a plan fails on the host, so that the failure is on record. */
 	if (!rc && !*c->plan)
-		rc = model__threads_keep_disks(a, d);
+		rc = model__refuse_iothread_copy(a, d);
 	if (!rc)
-		rc = model__disk_work_check(a, d);
+		rc = model__disk_task_check(a, d);
 	if (rc)
 		return rc;
-	task = model__disk_work_begin(a, d, KIND(BACKUP));
+	task = model__disk_task_begin(a, d, KIND(BACKUP));
 	pb_set_string(&task->repository, r->name);
 	pb_set_string(&task->plan, c->plan);
 	task->bandwidth_bytes_per_s = SETTING(a->s, BACKUP_BANDWIDTH) / SETTING(a->s, BACKUP_PER_HOST);
 	if (*c->plan)
-		record_of(d, task)->planned_ms = c->planned_ms;
-	model__event(a, INFO, "domain", d->spec->name, "backup-started", "task %llu backs up %s to %s",
-		     (unsigned long long)task->id, d->spec->name, r->name);
+		ensure_backup_record(d, task)->planned_ms = c->planned_ms;
+	model__log_event(a, INFO, "domain", d->spec->name, "backup-started", "task %llu backs up %s to %s",
+			 (unsigned long long)task->id, d->spec->name, r->name);
 	return 0;
 }
 
-Gantry__Task *model__backup_to_make(const struct model *m, const Gantry__Domain *d)
+Gantry__Task *model__pending_backup(const struct model *m, const Gantry__Domain *d)
 {
 	Gantry__Task *task = model_domain_task(m, d);
 
@@ -98,33 +99,33 @@ int model__backup_report(struct model_apply *a, const Gantry__CmdBackupReport *c
 	Gantry__Domain *d = task ? model_domain_by_uuid(a->m, task->domain_uuid) : NULL;
 	Gantry__BackupRecord *r;
 
-	if (!d || model__backup_to_make(a->m, d) != task || !model_is(d->host, c->host) ||
+	if (!d || model__pending_backup(a->m, d) != task || !model_str_equal(d->host, c->host) ||
 	    d->generation != c->generation)
 		return model__refuse(a, STATUS(RETRY), "task %llu: %s makes no backup by it (any more)",
 				     (unsigned long long)c->task_id, c->host);
 	if (!c->ok) {
 		bool on_disks = task->on_disks;
 
-		model__task_end(a, task, TASK(FAILED), SAID(a, c->reason));
+		model__task_end(a, task, TASK(FAILED), WHY_TEXT(a, c->reason));
 		if (on_disks)
-			model__disk_work_release(a, d);
+			model__disk_task_release(a, d);
 		return 0;
 	}
-	r = record_of(d, task);
+	r = ensure_backup_record(d, task);
 	r->good_ms = c->time_ms;
 	r->tried_ms = a->cmd->time_ms;
 	r->kept++;
 	r->counted = false;
 	r->at_rest = task->on_disks;
 	KEEP_WHY(r, NULL);
-	model__event(a, INFO, "domain", d->spec->name, "backup-done",
-		     "task %llu: %s is backed up to %s: %llu MiB read, %llu MiB stored", (unsigned long long)task->id,
-		     d->spec->name, task->repository, (unsigned long long)c->read_bytes >> 20,
-		     (unsigned long long)c->stored_bytes >> 20);
+	model__log_event(a, INFO, "domain", d->spec->name, "backup-done",
+			 "task %llu: %s is backed up to %s: %llu MiB read, %llu MiB stored",
+			 (unsigned long long)task->id, d->spec->name, task->repository,
+			 (unsigned long long)c->read_bytes >> 20, (unsigned long long)c->stored_bytes >> 20);
 	task->disks_done = true;
 	/* The task of a stopped domain ends when the host has released it. */
 	if (task->on_disks)
-		model__disk_work_release(a, d);
+		model__disk_task_release(a, d);
 	else
 		model__task_end(a, task, TASK(DONE), NULL);
 	return 0;
@@ -144,10 +145,10 @@ int model__backup_cancel(struct model_apply *a, Gantry__Task *task)
 	/* The host sees in its goals that the backup is no longer wanted. */
 	model__task_end(a, task, TASK(CANCELLED), WHY(a, CANCELLED));
 	if (on_disks && *d->host) {
-		model__disk_work_release(a, d);
+		model__disk_task_release(a, d);
 	} else if (on_disks) {
 		d->goal = GOAL(STOPPED);
-		model__domain_move(a, d, DOM(STOPPED), "", d->generation, NULL);
+		model__domain_transition(a, d, DOM(STOPPED), "", d->generation, NULL);
 	}
 	return 0;
 }
@@ -159,13 +160,13 @@ void model__backup_ended(struct model_apply *a, Gantry__Task *task, Gantry__Doma
 
 	if (task->state == TASK(DONE))
 		return;
-	model__event(a, task->state == TASK(CANCELLED) ? INFO : ERROR, "domain", task->domain_name,
-		     task->state == TASK(CANCELLED) ? "backup-cancelled" : "backup-failed",
-		     "task %llu, backup of %s to %s: %s", (unsigned long long)task->id, task->domain_name,
-		     task->repository, why->words);
+	model__log_event(a, task->state == TASK(CANCELLED) ? INFO : ERROR, "domain", task->domain_name,
+			 task->state == TASK(CANCELLED) ? "backup-cancelled" : "backup-failed",
+			 "task %llu, backup of %s to %s: %s", (unsigned long long)task->id, task->domain_name,
+			 task->repository, why->text);
 	if (!d)
 		return;
-	r = record_of(d, task);
+	r = ensure_backup_record(d, task);
 	r->tried_ms = a->cmd->time_ms;
 	KEEP_WHY(r, why);
 	/* The leader starts the plan's run again when the domain is free. */
@@ -180,7 +181,7 @@ int model__backup_deleted(struct model_apply *a, const Gantry__CmdBackupDeleted 
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
 
 	for (size_t i = 0; d && i < d->n_backups; i++)
-		if (model_is(d->backups[i]->repository, c->repository))
+		if (model_str_equal(d->backups[i]->repository, c->repository))
 			d->backups[i]->counted = false;
 	return 0;
 }

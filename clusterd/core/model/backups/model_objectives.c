@@ -4,7 +4,7 @@
 #include "lib/cluster/objective.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 
-static size_t position(const Gantry__ClusterModel *s, const char *who)
+static size_t objective_position(const Gantry__ClusterModel *s, const char *who)
 {
 	size_t at = 0;
 
@@ -13,9 +13,9 @@ static size_t position(const Gantry__ClusterModel *s, const char *who)
 	return at;
 }
 
-static bool is_at(const Gantry__ClusterModel *s, size_t at, const char *who)
+static bool is_objective_at(const Gantry__ClusterModel *s, size_t at, const char *who)
 {
-	return at < s->n_objectives && model_is(s->objectives[at]->who, who);
+	return at < s->n_objectives && model_str_equal(s->objectives[at]->who, who);
 }
 
 int model__objective_set(struct model_apply *a, const Gantry__CmdObjectiveSet *c)
@@ -29,8 +29,8 @@ int model__objective_set(struct model_apply *a, const Gantry__CmdObjectiveSet *c
 		return model__refuse(a, STATUS(BAD_DATA), "a recovery objective is missing");
 	if (objective_check(c->objective, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "objective '%.60s': %s", c->objective->who, err.text);
-	at = position(a->s, c->objective->who);
-	old = is_at(a->s, at, c->objective->who);
+	at = objective_position(a->s, c->objective->who);
+	old = is_objective_at(a->s, at, c->objective->who);
 	if (!old && a->s->n_objectives >= LIMIT_OBJECTIVES)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "objective '%s': there are %d objectives already, the most there can be",
@@ -40,37 +40,37 @@ int model__objective_set(struct model_apply *a, const Gantry__CmdObjectiveSet *c
 	if (old)
 		PB_REMOVE(a->s, objectives, at);
 	PB_INSERT(a->s, objectives, at, p);
-	model__event(a, INFO, "objective", p->who, "objective-set", "the recovery objective for %s was %s", p->who,
-		     old ? "changed" : "added");
+	model__log_event(a, INFO, "objective", p->who, "objective-set", "the recovery objective for %s was %s", p->who,
+			 old ? "changed" : "added");
 	return 0;
 }
 
 int model__objective_delete(struct model_apply *a, const Gantry__CmdObjectiveDelete *c)
 {
-	size_t at = position(a->s, c->who);
+	size_t at = objective_position(a->s, c->who);
 
-	if (!is_at(a->s, at, c->who))
+	if (!is_objective_at(a->s, at, c->who))
 		return model__refuse(a, STATUS(NO_SUCH), "no recovery objective '%s'; see 'clusterctl objective list'",
 				     c->who);
 	PB_REMOVE(a->s, objectives, at);
-	model__event(a, INFO, "objective", c->who, "objective-deleted", "the recovery objective for %s was deleted",
-		     c->who);
+	model__log_event(a, INFO, "objective", c->who, "objective-deleted", "the recovery objective for %s was deleted",
+			 c->who);
 	return 0;
 }
 
 void model__objectives_rename(struct model_apply *a, const char *old, const char *name)
 {
-	size_t at = position(a->s, old), to;
+	size_t at = objective_position(a->s, old), to;
 	Gantry__Objective *p;
 
-	if (!is_at(a->s, at, old))
+	if (!is_objective_at(a->s, at, old))
 		return;
 	p = pb_clone(a->s->objectives[at]);
 	PB_REMOVE(a->s, objectives, at);
 	pb_set_string(&p->who, name);
-	to = position(a->s, name);
+	to = objective_position(a->s, name);
 	/* One that was made for a lost domain of this name. */
-	if (is_at(a->s, to, name))
+	if (is_objective_at(a->s, to, name))
 		PB_REMOVE(a->s, objectives, to);
 	PB_INSERT(a->s, objectives, to, p);
 }
@@ -83,10 +83,11 @@ int model__objective_note(struct model_apply *a, const Gantry__CmdObjectiveNote 
 	if (!d || d->objective == c->state)
 		return model__refuse(a, STATUS(RETRY), "this is known, or the domain is gone");
 	if (violated || d->objective == GANTRY__OBJECTIVE_STATE__OBJECTIVE_STATE_VIOLATED)
-		model__event(a, violated ? ERROR : INFO, "domain", d->spec->name,
-			     violated ? "objective-violated" : "objective-met", "the recovery objective for %s %s%s",
-			     d->spec->name, violated ? "would be violated by a loss now: " : "is met again",
-			     violated ? c->text : "");
+		model__log_event(a, violated ? ERROR : INFO, "domain", d->spec->name,
+				 violated ? "objective-violated" : "objective-met",
+				 "the recovery objective for %s %s%s", d->spec->name,
+				 violated ? "would be violated by a loss now: " : "is met again",
+				 violated ? c->text : "");
 	d->objective = c->state;
 	return 0;
 }

@@ -7,7 +7,7 @@
 Gantry__Repository *model_repository(const struct model *m, const char *name)
 {
 	for (size_t i = 0; i < m->state->n_repositories; i++)
-		if (model_is(m->state->repositories[i]->name, name))
+		if (model_str_equal(m->state->repositories[i]->name, name))
 			return m->state->repositories[i];
 	return NULL;
 }
@@ -26,16 +26,16 @@ int model__repository_find(struct model_apply *a, const char *name, const Gantry
 }
 
 /* Two names for one place would hide that both lose their backups together. */
-static int check_others(struct model_apply *a, const Gantry__Repository *r, const Gantry__Repository *old)
+static int check_location_unique(struct model_apply *a, const Gantry__Repository *r, const Gantry__Repository *old)
 {
 	for (size_t i = 0; i < a->s->n_repositories; i++) {
 		const Gantry__Repository *one = a->s->repositories[i];
 
 		if (one == old)
 			continue;
-		if (model_is(one->name, r->name))
+		if (model_str_equal(one->name, r->name))
 			return model__refuse(a, STATUS(EXISTS), "repository '%s' exists already", r->name);
-		if (model_is(one->url, r->url) || (*r->id && model_is(one->id, r->id)))
+		if (model_str_equal(one->url, r->url) || (*r->id && model_str_equal(one->id, r->id)))
 			return model__refuse(a, STATUS(EXISTS), "repository '%s': it is '%s' already", r->name,
 					     one->name);
 	}
@@ -50,11 +50,11 @@ static void end_sync(Gantry__Repository *r)
 }
 
 /* Its backups can be read with its key only. */
-static int change(struct model_apply *a, const Gantry__Repository *r, Gantry__Repository **old)
+static int update_repository(struct model_apply *a, const Gantry__Repository *r, Gantry__Repository **old)
 {
 	Gantry__Repository *changed;
 
-	if (!pb_same_bytes(&r->key, &(*old)->key) || (*r->id && *(*old)->id && !model_is(r->id, (*old)->id)))
+	if (!pb_same_bytes(&r->key, &(*old)->key) || (*r->id && *(*old)->id && !model_str_equal(r->id, (*old)->id)))
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
 			"repository '%s': the key cannot be changed, because its backups are encrypted with "
@@ -68,8 +68,8 @@ static int change(struct model_apply *a, const Gantry__Repository *r, Gantry__Re
 		pb_set_string(&changed->id, (*old)->id);
 	gantry__repository__free_unpacked(*old, NULL);
 	*old = changed;
-	model__event(a, INFO, "repository", r->name, "repository-changed", "repository %s (%s) was changed", r->name,
-		     r->url);
+	model__log_event(a, INFO, "repository", r->name, "repository-changed", "repository %s (%s) was changed",
+			 r->name, r->url);
 	return 0;
 }
 
@@ -90,13 +90,13 @@ int model__repository_add(struct model_apply *a, const Gantry__CmdRepositoryAdd 
 	old = c->change ? model_repository(a->m, r->name) : NULL;
 	if (c->change && !old)
 		return model__refuse(a, STATUS(NO_SUCH), "no repository '%s'; see 'clusterctl repo list'", r->name);
-	rc = check_others(a, r, old);
+	rc = check_location_unique(a, r, old);
 	if (rc)
 		return rc;
 	while (at < a->s->n_repositories && strcmp(a->s->repositories[at]->name, r->name) < 0)
 		at++;
 	if (old)
-		return change(a, r, &a->s->repositories[at]);
+		return update_repository(a, r, &a->s->repositories[at]);
 	if (a->s->n_repositories >= LIMIT_REPOSITORIES)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "repository '%s': there are %d repositories already, the most there can be",
@@ -104,22 +104,23 @@ int model__repository_add(struct model_apply *a, const Gantry__CmdRepositoryAdd 
 	PB_INSERT(a->s, repositories, at, pb_clone(r));
 	a->s->repositories[at]->last_gc_ms = a->cmd->time_ms;
 	end_sync(a->s->repositories[at]);
-	model__event(a, INFO, "repository", r->name, "repository-added", "repository %s (%s) was added", r->name,
-		     r->url);
+	model__log_event(a, INFO, "repository", r->name, "repository-added", "repository %s (%s) was added", r->name,
+			 r->url);
 	return 0;
 }
 
 /* Returns the task that uses the repository, or NULL. */
-static const Gantry__Task *user_of(const struct model *m, const char *name)
+static const Gantry__Task *find_repository_task(const struct model *m, const char *name)
 {
 	for (size_t i = 0; i < m->state->n_tasks; i++)
 		if (m->state->tasks[i]->state == TASK(RUNNING) &&
-		    (model_is(m->state->tasks[i]->repository, name) || model_is(m->state->tasks[i]->into, name)))
+		    (model_str_equal(m->state->tasks[i]->repository, name) ||
+		     model_str_equal(m->state->tasks[i]->into, name)))
 			return m->state->tasks[i];
 	for (size_t i = 0; i < m->state->n_volumes; i++) {
 		const Gantry__Volume *v = m->state->volumes[i];
 
-		if (v->backup && v->state == VOL(CREATING) && model_is(v->backup->repository, name))
+		if (v->backup && v->state == VOL(CREATING) && model_str_equal(v->backup->repository, name))
 			return model_task(m, v->task_id);
 	}
 	return NULL;
@@ -128,19 +129,19 @@ static const Gantry__Task *user_of(const struct model *m, const char *name)
 int model__repository_remove(struct model_apply *a, const Gantry__CmdRepositoryRemove *c)
 {
 	const Gantry__Repository *r = model_repository(a->m, c->name);
-	const Gantry__Task *task = r ? user_of(a->m, c->name) : NULL;
+	const Gantry__Task *task = r ? find_repository_task(a->m, c->name) : NULL;
 	size_t at = 0;
 
 	if (!r)
 		return model__refuse(a, STATUS(NO_SUCH), "no repository '%s'; see 'clusterctl repo list'", c->name);
 	for (size_t i = 0; i < a->s->n_plans; i++)
-		if (model_is(a->s->plans[i]->repository, c->name))
+		if (model_str_equal(a->s->plans[i]->repository, c->name))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "repository '%s' is used by plan '%s': delete the plan first ('clusterctl "
 					     "backup-plan delete %s')",
 					     c->name, a->s->plans[i]->name, a->s->plans[i]->name);
 	for (size_t i = 0; i < a->s->n_repositories; i++)
-		if (a->s->repositories[i]->sync && model_is(a->s->repositories[i]->sync->into, c->name))
+		if (a->s->repositories[i]->sync && model_str_equal(a->s->repositories[i]->sync->into, c->name))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "repository '%s' is the sync target of '%s': end that first ('clusterctl "
 					     "repo sync %s %s --stop')",
@@ -152,16 +153,16 @@ int model__repository_remove(struct model_apply *a, const Gantry__CmdRepositoryR
 				     "%llu')",
 				     c->name, (unsigned long long)task->id, (unsigned long long)task->id);
 	for (size_t i = 0; i < a->s->n_volumes; i++)
-		if (a->s->volumes[i]->backup && model_is(a->s->volumes[i]->backup->repository, c->name) &&
-		    model__volume_is_filled(a, a->s->volumes[i]))
+		if (a->s->volumes[i]->backup && model_str_equal(a->s->volumes[i]->backup->repository, c->name) &&
+		    model__volume_check_restored(a, a->s->volumes[i]))
 			return (int)a->result->status;
-	model__event(a, INFO, "repository", c->name, "repository-removed",
-		     "repository %s was removed; the backups in it stay", c->name);
+	model__log_event(a, INFO, "repository", c->name, "repository-removed",
+			 "repository %s was removed; the backups in it stay", c->name);
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
 
 		for (size_t k = d->n_backups; k-- > 0;)
-			if (model_is(d->backups[k]->repository, c->name))
+			if (model_str_equal(d->backups[k]->repository, c->name))
 				PB_REMOVE(d, backups, k);
 	}
 	while (a->s->repositories[at] != r)
@@ -182,13 +183,13 @@ int model__repository_gc_started(struct model_apply *a, const Gantry__CmdReposit
 
 /* ---- syncs --------------------------------------------------------------------- */
 
-static int check_pair(struct model_apply *a, const char *name, const char *into)
+static int check_sync_pair(struct model_apply *a, const char *name, const char *into)
 {
 	const char *missing = !model_repository(a->m, name) ? name : !model_repository(a->m, into) ? into : NULL;
 
 	if (missing)
 		return model__refuse(a, STATUS(NO_SUCH), "no repository '%s'; see 'clusterctl repo list'", missing);
-	if (model_is(name, into))
+	if (model_str_equal(name, into))
 		return model__refuse(a, STATUS(BAD_DATA), "repository '%s' cannot be synced to itself", name);
 	return 0;
 }
@@ -196,8 +197,8 @@ static int check_pair(struct model_apply *a, const char *name, const char *into)
 int model__repository_sync_set(struct model_apply *a, const Gantry__CmdRepositorySyncSet *c)
 {
 	Gantry__Repository *r = model_repository(a->m, c->name);
-	bool is_synced = r && r->sync, same = is_synced && model_is(r->sync->into, c->into);
-	int rc = check_pair(a, c->name, c->into);
+	bool is_synced = r && r->sync, same = is_synced && model_str_equal(r->sync->into, c->into);
+	int rc = check_sync_pair(a, c->name, c->into);
 
 	if (rc)
 		return rc;
@@ -213,16 +214,16 @@ int model__repository_sync_set(struct model_apply *a, const Gantry__CmdRepositor
 				     REPOSITORY_SYNC_MIN_S / 60, REPOSITORY_SYNC_MAX_S / 86400);
 	if (!c->every_s) {
 		end_sync(r);
-		model__event(a, INFO, "repository", r->name, "repository-sync-ended",
-			     "repository %s is no longer synced to %s; the backups there stay", r->name, c->into);
+		model__log_event(a, INFO, "repository", r->name, "repository-sync-ended",
+				 "repository %s is no longer synced to %s; the backups there stay", r->name, c->into);
 		return 0;
 	}
 	if (!r->sync) {
 		r->sync = PB_NEW(Gantry__RepositorySync, gantry__repository_sync__init);
 		pb_set_string(&r->sync->into, c->into);
 		r->sync->since_ms = a->cmd->time_ms;
-		model__event(a, INFO, "repository", r->name, "repository-sync-set", "repository %s is synced to %s",
-			     r->name, c->into);
+		model__log_event(a, INFO, "repository", r->name, "repository-sync-set", "repository %s is synced to %s",
+				 r->name, c->into);
 	}
 	r->sync->every_s = c->every_s;
 	return 0;
@@ -234,7 +235,7 @@ Gantry__Task *model_repository_sync_task(const struct model *m, const char *name
 		Gantry__Task *task = m->state->tasks[i];
 
 		if (task->kind == KIND(REPOSITORY_SYNC) && task->state == TASK(RUNNING) &&
-		    model_is(task->repository, name) && model_is(task->into, into))
+		    model_str_equal(task->repository, name) && model_str_equal(task->into, into))
 			return task;
 	}
 	return NULL;
@@ -244,7 +245,7 @@ int model__repository_sync(struct model_apply *a, const Gantry__CmdRepositorySyn
 {
 	const Gantry__Task *same = model_repository_sync_task(a->m, c->name, c->into);
 	Gantry__Task *task;
-	int rc = check_pair(a, c->name, c->into);
+	int rc = check_sync_pair(a, c->name, c->into);
 
 	if (rc)
 		return rc;
@@ -254,7 +255,7 @@ int model__repository_sync(struct model_apply *a, const Gantry__CmdRepositorySyn
 				     "task watch %llu')",
 				     c->name, c->into, (unsigned long long)same->id, (unsigned long long)same->id);
 	/* A sync deletes what no plan keeps. */
-	if (model_backup_is_read(a->m, c->into, NULL, 0))
+	if (model_backup_is_in_use(a->m, c->into, NULL, 0))
 		return model__refuse(a, STATUS(RETRY),
 				     "a domain is still being restored from repository '%s', to which '%s' would be "
 				     "synced: wait for that ('clusterctl task list')",
@@ -263,8 +264,8 @@ int model__repository_sync(struct model_apply *a, const Gantry__CmdRepositorySyn
 	pb_set_string(&task->repository, c->name);
 	pb_set_string(&task->into, c->into);
 	a->result->task_id = task->id;
-	model__event(a, INFO, "repository", c->name, "repository-sync-started", "task %llu syncs repository %s to %s",
-		     (unsigned long long)task->id, c->name, c->into);
+	model__log_event(a, INFO, "repository", c->name, "repository-sync-started",
+			 "task %llu syncs repository %s to %s", (unsigned long long)task->id, c->name, c->into);
 	return 0;
 }
 
@@ -282,9 +283,9 @@ void model__repository_sync_ended(struct model_apply *a, Gantry__Task *task, Gan
 					    [TASK(CANCELLED)] = "repository-sync-cancelled"};
 
 	(void)d;
-	model__event(a, task->state == TASK(FAILED) ? ERROR : INFO, "repository", task->repository, kinds[task->state],
-		     "task %llu, sync of repository %s to %s: %s", (unsigned long long)task->id, task->repository,
-		     task->into, WHY_OF(a, task)->words);
+	model__log_event(a, task->state == TASK(FAILED) ? ERROR : INFO, "repository", task->repository,
+			 kinds[task->state], "task %llu, sync of repository %s to %s: %s", (unsigned long long)task->id,
+			 task->repository, task->into, WHY_OF(a, task)->text);
 }
 
 /* A sync that a user has started counts too if it went to the same place. */
@@ -295,12 +296,12 @@ int model__repository_synced(struct model_apply *a, const Gantry__CmdRepositoryS
 
 	if (task && task->id == c->task_id)
 		model__task_end(a, task, *c->reason ? TASK(FAILED) : TASK(DONE),
-				SAID(a, *c->reason ? c->reason : c->result));
-	if (!r || !r->sync || !model_is(r->sync->into, c->into))
+				WHY_TEXT(a, *c->reason ? c->reason : c->result));
+	if (!r || !r->sync || !model_str_equal(r->sync->into, c->into))
 		return 0;
 	if (*c->reason && !*r->sync->reason && !c->task_id)
-		model__event(a, WARNING, "repository", r->name, "repository-sync-failed",
-			     "repository %s could not be synced to %s: %s", r->name, c->into, c->reason);
+		model__log_event(a, WARNING, "repository", r->name, "repository-sync-failed",
+				 "repository %s could not be synced to %s: %s", r->name, c->into, c->reason);
 	r->sync->tried_ms = a->cmd->time_ms;
 	pb_set_string(&r->sync->reason, c->reason);
 	if (!*c->reason && c->begun_ms > r->sync->good_ms)
@@ -308,7 +309,7 @@ int model__repository_synced(struct model_apply *a, const Gantry__CmdRepositoryS
 	return 0;
 }
 
-static void need(const struct model *m, Gantry__AgentGoals *goals, const char *name)
+static void add_repository_goal(const struct model *m, Gantry__AgentGoals *goals, const char *name)
 {
 	Gantry__Repository *r = model_repository(m, name);
 
@@ -323,16 +324,16 @@ void model__goals_of_repositories(const struct model *m, Gantry__AgentGoals *goa
 {
 	for (size_t i = 0; i < goals->n_domains; i++)
 		if (goals->domains[i]->backup)
-			need(m, goals, goals->domains[i]->backup->repository);
+			add_repository_goal(m, goals, goals->domains[i]->backup->repository);
 	for (size_t i = 0; i < goals->n_volumes; i++)
 		if (goals->volumes[i]->volume->backup)
-			need(m, goals, goals->volumes[i]->volume->backup->repository);
+			add_repository_goal(m, goals, goals->volumes[i]->volume->backup->repository);
 	for (size_t i = 0; i < goals->n_fills; i++) {
 		const Gantry__Repository *r = model_repository(m, goals->fills[i]->backup->repository);
 
-		need(m, goals, goals->fills[i]->backup->repository);
+		add_repository_goal(m, goals, goals->fills[i]->backup->repository);
 		/* Its sync target may have what is damaged there. */
 		if (r && r->sync)
-			need(m, goals, r->sync->into);
+			add_repository_goal(m, goals, r->sync->into);
 	}
 }

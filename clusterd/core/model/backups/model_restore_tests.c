@@ -35,9 +35,9 @@ int model__restore_test_begin(struct model_apply *a, const Gantry__CmdRestoreTes
 		d->restore_test = PB_NEW(Gantry__RestoreTest, gantry__restore_test__init);
 	d->restore_test->planned_ms = c->planned_ms;
 	d->restore_test->begun_ms = a->cmd->time_ms;
-	model__event(a, INFO, "domain", d->spec->name, "restore-test-begun",
-		     "the last backup of %s is being tested: it is restored without a network, and deleted again",
-		     d->spec->name);
+	model__log_event(a, INFO, "domain", d->spec->name, "restore-test-begun",
+			 "the last backup of %s is being tested: it is restored without a network, and deleted again",
+			 d->spec->name);
 	return 0;
 }
 
@@ -51,9 +51,9 @@ const Gantry__Host *model_restore_test_host(const struct model *m, const Gantry_
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (placement_cordon(h, why, sizeof(why)) || placement_obstacle(m, h, spec, why, sizeof(why)))
+		if (placement_cordon_reason(h, why, sizeof(why)) || placement_obstacle(m, h, spec, why, sizeof(why)))
 			continue;
-		placement_room(m, h, spec->huge_pages, &memory, &vcpus);
+		placement_free_capacity(m, h, spec->huge_pages, &memory, &vcpus);
 		if (!idle || memory > most) {
 			idle = h;
 			most = memory;
@@ -68,7 +68,7 @@ int model__restore_test_check(struct model_apply *a, const Gantry__CmdBackupRest
 
 	if (!a->cmd->epoch)
 		return model__refuse(a, STATUS(PERMISSION), "only the cluster tests backups");
-	if (!d || !model_is(d->spec->uuid, c->restore_test_of) || model_restore_test_domain(a->m))
+	if (!d || !model_str_equal(d->spec->uuid, c->restore_test_of) || model_restore_test_domain(a->m))
 		return model__refuse(a, STATUS(RETRY), "this restore test is out of date");
 	if (!c->spec->isolated)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s' tests a backup, and may reach no network",
@@ -83,25 +83,25 @@ int model__restore_test_end(struct model_apply *a, const Gantry__CmdRestoreTestE
 	Gantry__RestoreTest *p = d ? d->restore_test : NULL;
 
 	if (!p || !p->begun_ms || p->begun_ms != c->begun_ms ||
-	    (!*c->reason && (!restored || !model_is(restored->restore_test_of, c->uuid) || !restored->ready)))
+	    (!*c->reason && (!restored || !model_str_equal(restored->restore_test_of, c->uuid) || !restored->ready)))
 		return model__refuse(a, STATUS(RETRY), "this restore test is out of date");
 	if (c->again) {
 		p->planned_ms = 0;
-		model__event(a, INFO, "domain", d->spec->name, "restore-test-stopped",
-			     "the restore test of %s was stopped: %s", d->spec->name, c->reason);
+		model__log_event(a, INFO, "domain", d->spec->name, "restore-test-stopped",
+				 "the restore test of %s was stopped: %s", d->spec->name, c->reason);
 	} else {
 		p->tried_ms = a->cmd->time_ms;
 		pb_set_string(&p->reason, c->reason);
 		if (*c->reason) {
-			model__event(a, ERROR, "domain", d->spec->name, "restore-test-failed",
-				     "the last backup of %s was tested, and could not be restored: %s", d->spec->name,
-				     c->reason);
+			model__log_event(a, ERROR, "domain", d->spec->name, "restore-test-failed",
+					 "the last backup of %s was tested, and could not be restored: %s",
+					 d->spec->name, c->reason);
 		} else {
 			p->good_ms = a->cmd->time_ms;
 			p->took_ms = restored->ready_ms > p->begun_ms ? restored->ready_ms - p->begun_ms : 0;
-			model__event(a, INFO, "domain", d->spec->name, "restore-test-done",
-				     "the last backup of %s was tested: it was ready after %llu s", d->spec->name,
-				     (unsigned long long)p->took_ms / 1000);
+			model__log_event(a, INFO, "domain", d->spec->name, "restore-test-done",
+					 "the last backup of %s was tested: it was ready after %llu s", d->spec->name,
+					 (unsigned long long)p->took_ms / 1000);
 		}
 	}
 	p->begun_ms = 0;
@@ -109,13 +109,13 @@ int model__restore_test_end(struct model_apply *a, const Gantry__CmdRestoreTestE
 }
 
 /* Returns the restore that still creates the domain's volumes, or NULL. */
-static Gantry__Task *restore_of(const struct model *m, const Gantry__Domain *d)
+static Gantry__Task *find_restore_task(const struct model *m, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < m->state->n_tasks; i++) {
 		Gantry__Task *task = m->state->tasks[i];
 
 		if (task->kind == KIND(BACKUP_RESTORE) && task->state == TASK(RUNNING) &&
-		    model_is(task->clones[0]->uuid, d->spec->uuid) &&
+		    model_str_equal(task->clones[0]->uuid, d->spec->uuid) &&
 		    task->clones[0]->state == GANTRY__CLONE_STATE__CLONE_STATE_MAKING)
 			return task;
 	}
@@ -127,19 +127,19 @@ int model__restore_test_drop(struct model_apply *a, const Gantry__CmdRestoreTest
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
 	const Gantry__Task *task = d ? model_domain_task(a->m, d) : NULL;
 
-	if (!d || model_empty(d->restore_test_of))
+	if (!d || model_str_empty(d->restore_test_of))
 		return model__refuse(a, STATUS(RETRY), "no domain '%s' that only tests a backup", c->uuid);
-	if (*d->host || model_domain_wants_place(d))
+	if (*d->host || model_domain_needs_placement(d))
 		return model__domain_goal(a, &(const Gantry__CmdDomainGoal){.domain = d->spec->uuid,
 									    .goal = GOAL(STOPPED),
 									    .how = (char *)"destroy"});
 	if (task)
-		return model__in_hand(a, d, task);
+		return model__refuse_busy(a, d, task);
 	/* Then it removes the domain itself. */
-	if (restore_of(a->m, d))
-		return model__clone_cancel(a, restore_of(a->m, d));
-	model__snapshots_forget(a, d);
-	model__leases_void(a, d);
+	if (find_restore_task(a->m, d))
+		return model__clone_cancel(a, find_restore_task(a->m, d));
+	model__snapshots_unregister(a, d);
+	model__invalidate_leases(a, d);
 	model__domain_delete(a, d);
 	return 0;
 }

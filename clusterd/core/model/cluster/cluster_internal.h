@@ -8,9 +8,9 @@
  * used twice; STATUS_EXISTS: another domain has one of the addresses; STATUS_CONSTRAINT: the network does not allow the
  * address or the VLAN. */
 int model__nic_check(struct model_apply *a, const Gantry__DomainSpec *spec, size_t nic);
-/* Gives addresses to all cards without one in networks with a subnet, and sets the MTU of the network. Call it when the
+/* Gives addresses to all NICs without one in networks with a subnet, and sets the MTU of the network. Call it when the
  * domain gets the specification. was: the previous one, whose addresses are kept, or NULL. */
-void model__addresses_give(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__DomainSpec *was);
+void model__assign_addresses(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__DomainSpec *was);
 void model__goals_of_networks(const struct model *m, Gantry__AgentGoals *goals, const char *host);
 
 /* ---- model_firewall.c */
@@ -19,12 +19,12 @@ void model__goals_of_networks(const struct model *m, Gantry__AgentGoals *goals, 
 int model__firewall_name_check(struct model_apply *a, const Gantry__Domain *d, const char *name);
 void model__firewall_rename(struct model_apply *a, const char *old, const char *name);
 /* Removes a deleted domain from the rule sets, so that the next one with its name inherits nothing. */
-void model__firewall_forget(struct model_apply *a, const char *name);
-/* A domain's labels or cards have changed, or it is new or gone: all hosts may get other groups. */
-static inline void model__firewall_touch(struct model_apply *a)
+void model__firewall_remove_domain(struct model_apply *a, const char *name);
+/* A domain's labels or NICs have changed, or it is new or gone: all hosts may get other groups. */
+static inline void model__firewall_mark_dirty(struct model_apply *a)
 {
 	if (a->s->n_firewall_sets)
-		model__touch(a);
+		model__mark_host_dirty(a);
 }
 
 /* ---- model_firewall_goals.c */
@@ -45,13 +45,13 @@ void model__device_host_set(struct model_apply *a, Gantry__DomainSpec *spec, con
  * the host cannot provide them. */
 int model__devices_change(struct model_apply *a, const Gantry__Domain *d, Gantry__DomainSpec *spec);
 /* Refuses, with STATUS_CONSTRAINT, to save the memory of a domain that has devices. */
-int model__devices_keep_memory(struct model_apply *a, const Gantry__Domain *d);
+int model__devices_check_save(struct model_apply *a, const Gantry__Domain *d);
 
 /* ---- model_cluster_apply.c */
 /* Advances the revision of the cluster's configuration if the command changes it. Called after each successful
  * command. */
-void model__note_revision(struct model_apply *a);
+void model__update_revision(struct model_apply *a);
 
 /* ---- model_recovery.c */
 /* Applies an epoch that an administrator started without most of the hosts. */
-void model__recovered(struct model_apply *a, const Gantry__CmdEpochStart *c);
+void model__apply_recovery(struct model_apply *a, const Gantry__CmdEpochStart *c);

@@ -6,7 +6,7 @@
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 
-static int carry_out(struct model_apply *a, const Gantry__ClusterChange *c)
+static int apply_change(struct model_apply *a, const Gantry__ClusterChange *c)
 {
 	switch (c->body_case) {
 	case CHANGE(CLUSTER_SET):
@@ -64,12 +64,12 @@ static int carry_out(struct model_apply *a, const Gantry__ClusterChange *c)
 	}
 }
 
-static int carry_out_all(struct model_apply *a, const Gantry__CmdClusterApply *c)
+static int apply_changes(struct model_apply *a, const Gantry__CmdClusterApply *c)
 {
 	int rc = 0;
 
 	for (size_t i = 0; !rc && i < c->n_changes; i++) {
-		rc = carry_out(a, c->changes[i]);
+		rc = apply_change(a, c->changes[i]);
 		if (rc)
 			a->result->change = (uint32_t)i + 1;
 	}
@@ -90,28 +90,28 @@ int model__cluster_apply(struct model_apply *a, const Gantry__CmdClusterApply *c
 			"look at what is different now, and try again",
 			(unsigned long long)c->revision, (unsigned long long)a->s->revision);
 	}
-	copy = (struct model){.state = pb_clone(a->s), .speaks = a->m->speaks};
+	copy = (struct model){.state = pb_clone(a->s), .max_level = a->m->max_level};
 	trial.m = &copy;
 	trial.s = copy.state;
-	rc = carry_out_all(&trial, c);
+	rc = apply_changes(&trial, c);
 	model_free(&copy);
 	if (rc)
 		return rc;
 	if (!c->check) {
-		rc = carry_out_all(a, c);
+		rc = apply_changes(a, c);
 		assert(!rc); /* as on the copy */
 	}
 	/* Each of them has set its own text. */
 	pb_set_string(&a->result->text, NULL);
 	pb_set_string(&a->result->uuid, NULL);
 	if (!c->check)
-		model__event(a, INFO, "cluster", a->s->cluster_name, "cluster-applied",
-			     "%zu change%s of the cluster's settings at once", c->n_changes,
-			     c->n_changes == 1 ? "" : "s");
+		model__log_event(a, INFO, "cluster", a->s->cluster_name, "cluster-applied",
+				 "%zu change%s of the cluster's settings at once", c->n_changes,
+				 c->n_changes == 1 ? "" : "s");
 	return 0;
 }
 
-void model__note_revision(struct model_apply *a)
+void model__update_revision(struct model_apply *a)
 {
 	switch (a->cmd->body_case) {
 	case GANTRY__COMMAND__BODY_CLUSTER_APPLY:

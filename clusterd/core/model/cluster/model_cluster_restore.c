@@ -12,17 +12,17 @@ static int abort_roll(struct model *m, uint64_t time_ms, struct err *err)
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdRollControl control = GANTRY__CMD_ROLL_CONTROL__INIT;
 
-	if (!model_roll_goes_on(m))
+	if (!model_roll_is_active(m))
 		return 0;
 	control.verb = GANTRY__ROLL_VERB__ROLL_VERB_ABORT;
 	control.reason = (char *)BEGINS_AGAIN;
 	command.time_ms = time_ms;
 	command.body_case = GANTRY__COMMAND__BODY_ROLL_CONTROL;
 	command.roll_control = &control;
-	return model__do(m, &command, err);
+	return model__apply_unlogged(m, &command, err);
 }
 
-static int give_all_up(struct model *m, uint32_t first, uint64_t time_ms, struct err *err)
+static int abandon_old_hosts(struct model *m, uint32_t first, uint64_t time_ms, struct err *err)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdEpochStart start = GANTRY__CMD_EPOCH_START__INIT;
@@ -37,13 +37,13 @@ static int give_all_up(struct model *m, uint32_t first, uint64_t time_ms, struct
 	command.time_ms = time_ms;
 	command.body_case = GANTRY__COMMAND__BODY_EPOCH_START;
 	command.epoch_start = &start;
-	return model__do(m, &command, err);
+	return model__apply_unlogged(m, &command, err);
 }
 
 /* A host with the name of an old one keeps its fence devices, labels and volumes, whose disks may still exist. It gets
  * a new node id, because the old one is marked as out of the cluster. */
-static int add_first(struct model *m, uint32_t node_id, const char *name, const char *address, uint64_t time_ms,
-		     struct err *err)
+static int add_first_host(struct model *m, uint32_t node_id, const char *name, const char *address, uint64_t time_ms,
+			  struct err *err)
 {
 	Gantry__Host *old = model_host(m, name);
 	Gantry__Host *host = old ? pb_clone(old) : PB_NEW(Gantry__Host, gantry__host__init);
@@ -56,8 +56,8 @@ static int add_first(struct model *m, uint32_t node_id, const char *name, const 
 			PB_REMOVE(m->state, hosts, i);
 			break;
 		}
-	model__use_forget(m);
-	model__index_forget(m);
+	model__allocation_invalidate(m);
+	model__index_invalidate(m);
 	host->node_id = node_id;
 	host->given_up = false;
 	pb_set_string(&host->name, name);
@@ -66,18 +66,18 @@ static int add_first(struct model *m, uint32_t node_id, const char *name, const 
 	command.time_ms = time_ms;
 	command.body_case = GANTRY__COMMAND__BODY_HOST_ADMIT;
 	command.host_admit = &admit;
-	rc = model__do(m, &command, err);
+	rc = model__apply_unlogged(m, &command, err);
 	gantry__host__free_unpacked(host, NULL);
 	return rc;
 }
 
 /* The old hosts may still run domains, so none starts until an administrator requests it. */
-static int stop(struct model *m, const Gantry__Domain *d, uint64_t time_ms, struct err *err)
+static int stop_domains(struct model *m, const Gantry__Domain *d, uint64_t time_ms, struct err *err)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdDomainGoal goal = GANTRY__CMD_DOMAIN_GOAL__INIT;
 
-	if ((!model_domain_wants_place(d) && !d->ended_by_host && !d->task_id) ||
+	if ((!model_domain_needs_placement(d) && !d->ended_by_host && !d->task_id) ||
 	    peer_in_doubt(model_domain_task(m, d)))
 		return 0;
 	goal.domain = d->spec->uuid;
@@ -86,22 +86,22 @@ static int stop(struct model *m, const Gantry__Domain *d, uint64_t time_ms, stru
 	command.time_ms = time_ms;
 	command.body_case = GANTRY__COMMAND__BODY_DOMAIN_GOAL;
 	command.domain_goal = &goal;
-	return model__do(m, &command, err);
+	return model__apply_unlogged(m, &command, err);
 }
 
-int model_begin_again(struct model *m, const char *name, const char *address, uint64_t time_ms, uint32_t *ret_node_id,
-		      struct err *err)
+int model_restore_cluster(struct model *m, const char *name, const char *address, uint64_t time_ms,
+			  uint32_t *ret_node_id, struct err *err)
 {
-	uint32_t node_id = model_free_node_id(m);
+	uint32_t node_id = model_next_node_id(m);
 	int rc = abort_roll(m, time_ms, err);
 
 	m->state->applied_epoch += EPOCHS_SKIPPED;
 	if (rc == 0)
-		rc = give_all_up(m, node_id, time_ms, err);
+		rc = abandon_old_hosts(m, node_id, time_ms, err);
 	if (rc == 0)
-		rc = add_first(m, node_id, name, address, time_ms, err);
+		rc = add_first_host(m, node_id, name, address, time_ms, err);
 	for (size_t i = 0; rc == 0 && i < m->state->n_domains; i++)
-		rc = stop(m, m->state->domains[i], time_ms, err);
+		rc = stop_domains(m, m->state->domains[i], time_ms, err);
 	*ret_node_id = node_id;
 	return rc;
 }

@@ -6,9 +6,10 @@
 
 #define WHY_MAX 256
 
-static bool names(const Gantry__DomainSpec *spec, const char *name)
+static bool spec_uses_device(const Gantry__DomainSpec *spec, const char *name)
 {
-	return spec && (pb_string_among(spec->pci, spec->n_pci, name) || pb_string_among(spec->usb, spec->n_usb, name));
+	return spec &&
+	       (pb_strings_contain(spec->pci, spec->n_pci, name) || pb_strings_contain(spec->usb, spec->n_usb, name));
 }
 
 static int check_unused(struct model_apply *a, const char *name)
@@ -16,7 +17,8 @@ static int check_unused(struct model_apply *a, const char *name)
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		const Gantry__Domain *d = a->s->domains[i];
 
-		if (names(d->spec, name) || names(d->change, name) || names(d->next_spec, name))
+		if (spec_uses_device(d->spec, name) || spec_uses_device(d->change, name) ||
+		    spec_uses_device(d->next_spec, name))
 			return model__refuse(
 				a, STATUS(CONSTRAINT),
 				"device '%s': domain '%s' has it: detach it first ('clusterctl pci-detach', "
@@ -26,7 +28,7 @@ static int check_unused(struct model_apply *a, const char *name)
 	return 0;
 }
 
-static size_t place_of(const struct model_apply *a, const char *name)
+static size_t device_position(const struct model_apply *a, const char *name)
 {
 	size_t at = 0;
 
@@ -37,7 +39,7 @@ static size_t place_of(const struct model_apply *a, const char *name)
 
 int model__device_add(struct model_apply *a, const Gantry__CmdDeviceAdd *c)
 {
-	const Gantry__Device *was = c->device ? device_named(a->s, c->device->name) : NULL;
+	const Gantry__Device *was = c->device ? device_find_by_name(a->s, c->device->name) : NULL;
 	struct device_match match, before;
 	struct err err;
 
@@ -45,7 +47,7 @@ int model__device_add(struct model_apply *a, const Gantry__CmdDeviceAdd *c)
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "a device needs a name of a letter, then letters, digits and . _ -, at most %d "
 				     "characters",
-				     LIMIT_WORD_CHARS);
+				     LIMIT_KEYWORD_CHARS);
 	if (device_match_parse(c->device->match, &match, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "device '%s': %s", c->device->name, err.text);
 	if (*match.host && !model_host(a->m, match.host))
@@ -62,9 +64,9 @@ int model__device_add(struct model_apply *a, const Gantry__CmdDeviceAdd *c)
 	if (was && device_match_parse(was->match, &before, NULL) == 0 &&
 	    (before.kind == DEVICE(USB)) != (match.kind == DEVICE(USB)) && check_unused(a, was->name))
 		return (int)a->result->status;
-	model__event(a, INFO, "device", c->device->name, "device-added", "device %s stands for %s", c->device->name,
-		     c->device->match);
-	size_t at = place_of(a, c->device->name);
+	model__log_event(a, INFO, "device", c->device->name, "device-added", "device %s stands for %s", c->device->name,
+			 c->device->match);
+	size_t at = device_position(a, c->device->name);
 
 	if (was)
 		PB_REMOVE(a->s, devices, at);
@@ -74,13 +76,13 @@ int model__device_add(struct model_apply *a, const Gantry__CmdDeviceAdd *c)
 
 int model__device_remove(struct model_apply *a, const Gantry__CmdDeviceRemove *c)
 {
-	size_t at = place_of(a, c->name);
+	size_t at = device_position(a, c->name);
 
-	if (!device_named(a->s, c->name))
+	if (!device_find_by_name(a->s, c->name))
 		return model__refuse(a, STATUS(NO_SUCH), "no device '%s'; see 'clusterctl device list'", c->name);
 	if (check_unused(a, c->name))
 		return (int)a->result->status;
-	model__event(a, INFO, "device", c->name, "device-removed", "device %s was removed", c->name);
+	model__log_event(a, INFO, "device", c->name, "device-removed", "device %s was removed", c->name);
 	PB_REMOVE(a->s, devices, at);
 	return 0;
 }
@@ -92,7 +94,7 @@ int model__devices_check(struct model_apply *a, const Gantry__DomainSpec *spec, 
 
 	if (self && self->next_max_memory_bytes > next.max_memory_bytes)
 		next.max_memory_bytes = self->next_max_memory_bytes;
-	if (devices_fault(a->m, &next, text, sizeof(text)))
+	if (devices_spec_error(a->m, &next, text, sizeof(text)))
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s': %s", spec->name, text);
 	return 0;
 }
@@ -136,7 +138,7 @@ int model__devices_change(struct model_apply *a, const Gantry__Domain *d, Gantry
 	return why ? model__refuse(a, STATUS(CONSTRAINT), "domain '%s' runs on %s: %s", spec->name, h->name, why) : 0;
 }
 
-int model__devices_keep_memory(struct model_apply *a, const Gantry__Domain *d)
+int model__devices_check_save(struct model_apply *a, const Gantry__Domain *d)
 {
 	if (!d->spec->n_held)
 		return 0;

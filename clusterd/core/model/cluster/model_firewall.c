@@ -1,33 +1,33 @@
 /* The rule sets of the guests' firewall (docs/internals/firewall.md). Each command makes a changed copy of one set,
- * which put_set() checks and stores. Every name in a set is that of an existing domain: whoever creates or renames a
- * domain cannot step into a rule. */
+ * which store_rule_set() checks and stores. Every name in a set is that of an existing domain: whoever creates or
+ * renames a domain cannot step into a rule. */
 #include <stdlib.h>
 
 #include "lib/cluster/firewall.h"
-#include "lib/cluster/object_words.h"
+#include "lib/cluster/object_strings.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "lib/base/cleanup.h"
 
 #define OUT GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_OUT
 
-static bool closes_out(const Gantry__FirewallSet *set)
+static bool restricts_egress(const Gantry__FirewallSet *set)
 {
-	return firewall_closes(&set, 1, OUT);
+	return firewall_is_default_deny(&set, 1, OUT);
 }
 
 /* ---- checks -------------------------------------------------------------------- */
 
-static int no_set(struct model_apply *a, const char *name)
+static int refuse_unknown_rule_set(struct model_apply *a, const char *name)
 {
 	return model__refuse(a, STATUS(NO_SUCH), "no rule set '%.200s'; see 'clusterctl fw list'", name);
 }
 
-static int check_exists(struct model_apply *a, const Gantry__FirewallSet *set, const char *word)
+static int check_exists(struct model_apply *a, const Gantry__FirewallSet *set, const char *name)
 {
-	if (!firewall_is_name(word) || model__domain_by_name(a->m, word))
+	if (!firewall_is_domain_name(name) || model__domain_by_name(a->m, name))
 		return 0;
 	return model__refuse(a, STATUS(NO_SUCH), "rule set '%s': no domain '%s'; see 'clusterctl list'%s", set->name,
-			     word, strchr(word, ':') || strchr(word, '.') ? ", or check the address" : "");
+			     name, strchr(name, ':') || strchr(name, '.') ? ", or check the address" : "");
 }
 
 static int check_rules(struct model_apply *a, const Gantry__FirewallSet *set)
@@ -43,9 +43,9 @@ static int check_rules(struct model_apply *a, const Gantry__FirewallSet *set)
 		if (check_exists(a, set, set->rules[i]->peer))
 			return (int)a->result->status;
 		for (size_t k = 0; k < i; k++) {
-			if (!firewall_rule_same(set->rules[k], set->rules[i]))
+			if (!firewall_rule_equal(set->rules[k], set->rules[i]))
 				continue;
-			_cleanup_free_ char *text = firewall_rule_text(set->rules[i]);
+			_cleanup_free_ char *text = firewall_rule_to_string(set->rules[i]);
 			return model__refuse(a, STATUS(EXISTS), "rule set '%s' has the rule '%s' already", set->name,
 					     text);
 		}
@@ -53,7 +53,7 @@ static int check_rules(struct model_apply *a, const Gantry__FirewallSet *set)
 	return 0;
 }
 
-static int check_who(struct model_apply *a, const Gantry__FirewallSet *set)
+static int check_selectors(struct model_apply *a, const Gantry__FirewallSet *set)
 {
 	if (set->n_who > LIMIT_FIREWALL_WHO)
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -61,7 +61,7 @@ static int check_who(struct model_apply *a, const Gantry__FirewallSet *set)
 				     "common label",
 				     set->name, LIMIT_FIREWALL_WHO);
 	for (size_t i = 0; i < set->n_who; i++) {
-		if (!firewall_is_domains(set->who[i]))
+		if (!firewall_is_domain_selector(set->who[i]))
 			return model__refuse(
 				a, STATUS(BAD_DATA),
 				"rule set '%s' cannot be used for '%.60s': name a domain, @KEY=VALUE, @KEY "
@@ -79,7 +79,7 @@ struct totals {
 	char *groups[LIMIT_FIREWALL_GROUPS + 1];
 };
 
-static void count_set(struct totals *t, const Gantry__FirewallSet *set)
+static void count_rule_set_usage(struct totals *t, const Gantry__FirewallSet *set)
 {
 	t->sets++;
 	t->rules += set->n_rules;
@@ -87,12 +87,12 @@ static void count_set(struct totals *t, const Gantry__FirewallSet *set)
 	for (size_t i = 0; i < set->n_rules && t->n_groups < ARRAY_SIZE(t->groups); i++) {
 		char *peer = set->rules[i]->peer;
 
-		if (firewall_is_domains(peer) && !pb_string_among(t->groups, t->n_groups, peer))
+		if (firewall_is_domain_selector(peer) && !pb_strings_contain(t->groups, t->n_groups, peer))
 			t->groups[t->n_groups++] = peer;
 	}
 }
 
-static int too_many(struct model_apply *a, const Gantry__FirewallSet *set, unsigned limit, const char *what)
+static int refuse_over_limit(struct model_apply *a, const Gantry__FirewallSet *set, unsigned limit, const char *what)
 {
 	return model__refuse(a, STATUS(CONSTRAINT), "rule set '%s': the firewall can have at most %u %s", set->name,
 			     limit, what);
@@ -102,37 +102,37 @@ static int check_totals(struct model_apply *a, const Gantry__FirewallSet *set, c
 {
 	struct totals t = {0};
 
-	count_set(&t, set);
+	count_rule_set_usage(&t, set);
 	for (size_t i = 0; i < a->s->n_firewall_sets; i++)
 		if (a->s->firewall_sets[i] != old)
-			count_set(&t, a->s->firewall_sets[i]);
+			count_rule_set_usage(&t, a->s->firewall_sets[i]);
 	if (t.sets > LIMIT_FIREWALL_SETS)
-		return too_many(a, set, LIMIT_FIREWALL_SETS, "rule sets");
+		return refuse_over_limit(a, set, LIMIT_FIREWALL_SETS, "rule sets");
 	if (t.rules > LIMIT_FIREWALL_RULES)
-		return too_many(a, set, LIMIT_FIREWALL_RULES, "rules");
+		return refuse_over_limit(a, set, LIMIT_FIREWALL_RULES, "rules");
 	if (t.n_groups > LIMIT_FIREWALL_GROUPS)
-		return too_many(a, set, LIMIT_FIREWALL_GROUPS, "different domains and labels as peers");
+		return refuse_over_limit(a, set, LIMIT_FIREWALL_GROUPS, "different domains and labels as peers");
 	/* Renamed domains can exceed this limit, and then a set must still be able to shrink. */
 	if (t.bytes > LIMIT_FIREWALL_BYTES &&
 	    (!old || protobuf_c_message_get_packed_size(&set->base) > protobuf_c_message_get_packed_size(&old->base)))
-		return too_many(a, set, LIMIT_FIREWALL_BYTES >> 10, "KiB of names and comments");
+		return refuse_over_limit(a, set, LIMIT_FIREWALL_BYTES >> 10, "KiB of names and comments");
 	return 0;
 }
 
-static int check_set(struct model_apply *a, const Gantry__FirewallSet *set, const Gantry__FirewallSet *old)
+static int check_rule_set(struct model_apply *a, const Gantry__FirewallSet *set, const Gantry__FirewallSet *old)
 {
 	if (!model__name_ok(set->name))
 		return model__refuse(
 			a, STATUS(BAD_DATA),
 			"a rule set needs a name of letters, digits and . _ - + : @, at most %d characters",
 			LIMIT_NAME_CHARS);
-	return check_rules(a, set) ?: check_who(a, set) ?: check_totals(a, set, old);
+	return check_rules(a, set) ?: check_selectors(a, set) ?: check_totals(a, set, old);
 }
 
 /* ---- changing a set ------------------------------------------------------------ */
 
 /* Returns where the set is, or belongs. */
-static size_t position_of(const Gantry__ClusterModel *s, const char *name)
+static size_t rule_set_position(const Gantry__ClusterModel *s, const char *name)
 {
 	size_t at = 0;
 
@@ -141,7 +141,7 @@ static size_t position_of(const Gantry__ClusterModel *s, const char *name)
 	return at;
 }
 
-static Gantry__FirewallSet *new_set(const char *name)
+static Gantry__FirewallSet *new_rule_set(const char *name)
 {
 	Gantry__FirewallSet *set = PB_NEW(Gantry__FirewallSet, gantry__firewall_set__init);
 
@@ -150,22 +150,22 @@ static Gantry__FirewallSet *new_set(const char *name)
 }
 
 /* Rules that the old set has keep their ids, and so their counters. */
-static void number_rules(struct model_apply *a, Gantry__FirewallSet *set, const Gantry__FirewallSet *old)
+static void assign_rule_ids(struct model_apply *a, Gantry__FirewallSet *set, const Gantry__FirewallSet *old)
 {
 	for (size_t i = 0; i < set->n_rules; i++) {
 		size_t k = 0;
 
-		while (old && k < old->n_rules && !firewall_rule_same(old->rules[k], set->rules[i]))
+		while (old && k < old->n_rules && !firewall_rule_equal(old->rules[k], set->rules[i]))
 			k++;
 		set->rules[i]->id = old && k < old->n_rules ? old->rules[k]->id : ++a->s->last_firewall_rule_id;
 	}
 }
 
 /* Tells the user and the history what was done, and what follows from it that he may not expect. */
-static void say_change(struct model_apply *a, const Gantry__FirewallSet *set, const Gantry__FirewallSet *old,
-		       const char *done)
+static void report_change(struct model_apply *a, const Gantry__FirewallSet *set, const Gantry__FirewallSet *old,
+			  const char *done)
 {
-	bool was_closed = old && closes_out(old);
+	bool was_closed = old && restricts_egress(old);
 	struct buf text = {0};
 	size_t n = 0;
 
@@ -176,45 +176,45 @@ static void say_change(struct model_apply *a, const Gantry__FirewallSet *set, co
 		buf_printf(&text, "it protects %zu domain%s", n, n == 1 ? "" : "s");
 	else
 		buf_printf(&text, "it is not in use");
-	if (closes_out(set) != was_closed)
+	if (restricts_egress(set) != was_closed)
 		buf_printf(&text, was_closed ? ", and no longer limits outgoing connections"
 					     : ", and now limits outgoing connections, also those for DNS");
 	pb_set_string(&a->result->text, buf_str(&text));
-	model__event(a, INFO, "firewall", set->name, "firewall-changed", "%s", buf_str(&text));
+	model__log_event(a, INFO, "firewall", set->name, "firewall-changed", "%s", buf_str(&text));
 	buf_free(&text);
 }
 
 /* Creates or replaces the set with this name, or refuses. Takes ownership of it. done: "has the new rule ...". */
-static int put_set(struct model_apply *a, Gantry__FirewallSet *set, const char *done)
+static int store_rule_set(struct model_apply *a, Gantry__FirewallSet *set, const char *done)
 {
-	const Gantry__FirewallSet *old = firewall_set_named(a->s, set->name);
-	size_t at = position_of(a->s, set->name);
-	int rc = check_set(a, set, old);
+	const Gantry__FirewallSet *old = firewall_find_set(a->s, set->name);
+	size_t at = rule_set_position(a->s, set->name);
+	int rc = check_rule_set(a, set, old);
 
 	if (rc) {
 		gantry__firewall_set__free_unpacked(set, NULL);
 		return rc;
 	}
-	number_rules(a, set, old);
-	say_change(a, set, old, done);
+	assign_rule_ids(a, set, old);
+	report_change(a, set, old, done);
 	if (old)
 		PB_REMOVE(a->s, firewall_sets, at);
 	PB_INSERT(a->s, firewall_sets, at, set);
 	return 0;
 }
 
-static void add_who(Gantry__FirewallSet *set, char *const *who, size_t n)
+static void add_selectors(Gantry__FirewallSet *set, char *const *who, size_t n)
 {
 	/* One more than the limit is enough to be refused. */
 	for (size_t i = 0; i < n && set->n_who <= LIMIT_FIREWALL_WHO; i++)
-		if (!pb_string_among(set->who, set->n_who, who[i]))
+		if (!pb_strings_contain(set->who, set->n_who, who[i]))
 			pb_string_append(&set->who, &set->n_who, who[i]);
 }
 
-static void drop_who(Gantry__FirewallSet *set, const char *word)
+static void remove_selectors(Gantry__FirewallSet *set, const char *name)
 {
 	for (size_t i = 0; i < set->n_who; i++) {
-		if (!model_is(set->who[i], word))
+		if (!model_str_equal(set->who[i], name))
 			continue;
 		free(set->who[i]);
 		pb_array_remove(&set->who, &set->n_who, i);
@@ -226,86 +226,86 @@ static void drop_who(Gantry__FirewallSet *set, const char *word)
 
 int model__firewall_add(struct model_apply *a, const Gantry__CmdFirewallAdd *c)
 {
-	const Gantry__FirewallSet *old = firewall_set_named(a->s, c->set);
+	const Gantry__FirewallSet *old = firewall_find_set(a->s, c->set);
 	Gantry__FirewallSet *set;
 
 	if (!c->rule)
 		return model__refuse(a, STATUS(BAD_DATA), "rule set '%.200s': the rule is missing", c->set);
-	_cleanup_free_ char *text = firewall_rule_text(c->rule), *done = str_printf("has the new rule '%s'", text);
-	set = old ? pb_clone(old) : new_set(c->set);
+	_cleanup_free_ char *text = firewall_rule_to_string(c->rule), *done = str_printf("has the new rule '%s'", text);
+	set = old ? pb_clone(old) : new_rule_set(c->set);
 	PB_APPEND(set, rules, pb_clone(c->rule));
-	return put_set(a, set, done);
+	return store_rule_set(a, set, done);
 }
 
 int model__firewall_remove(struct model_apply *a, const Gantry__CmdFirewallRemove *c)
 {
-	const Gantry__FirewallSet *old = firewall_set_named(a->s, c->set);
+	const Gantry__FirewallSet *old = firewall_find_set(a->s, c->set);
 	Gantry__FirewallSet *set;
 	size_t at = 0;
 
 	if (!old)
-		return no_set(a, c->set);
+		return refuse_unknown_rule_set(a, c->set);
 	while (at < old->n_rules && old->rules[at]->id != c->rule_id)
 		at++;
 	if (at == old->n_rules)
 		return model__refuse(a, STATUS(NO_SUCH), "rule set '%s' has no rule %u; see 'clusterctl fw show %s'",
 				     old->name, c->rule_id, old->name);
-	_cleanup_free_ char *text = firewall_rule_text(old->rules[at]),
+	_cleanup_free_ char *text = firewall_rule_to_string(old->rules[at]),
 			    *done = str_printf("no longer has the rule '%s'", text);
 	set = pb_clone(old);
 	PB_REMOVE(set, rules, at);
-	return put_set(a, set, done);
+	return store_rule_set(a, set, done);
 }
 
 int model__firewall_use(struct model_apply *a, const Gantry__CmdFirewallUse *c)
 {
-	const Gantry__FirewallSet *old = firewall_set_named(a->s, c->set);
+	const Gantry__FirewallSet *old = firewall_find_set(a->s, c->set);
 	Gantry__FirewallSet *set;
 
 	if (!old)
-		return no_set(a, c->set);
+		return refuse_unknown_rule_set(a, c->set);
 	if (!c->n_who)
 		return model__refuse(a, STATUS(BAD_DATA), "rule set '%s': name a domain, @KEY=VALUE, @KEY or @all",
 				     old->name);
 	for (size_t i = 0; c->stop && i < c->n_who; i++)
-		if (!pb_string_among(old->who, old->n_who, c->who[i]))
+		if (!pb_strings_contain(old->who, old->n_who, c->who[i]))
 			return model__refuse(a, STATUS(NO_SUCH),
 					     "rule set '%s' is not used for '%.200s'; 'clusterctl fw list' shows its "
 					     "names and labels",
 					     old->name, c->who[i]);
-	_cleanup_free_ char *who = words_joined(c->who, c->n_who),
+	_cleanup_free_ char *who = strings_join(c->who, c->n_who),
 			    *done = str_printf("is %sused for %.300s", c->stop ? "no longer " : "", who);
 	set = pb_clone(old);
-	add_who(set, c->who, c->n_who);
+	add_selectors(set, c->who, c->n_who);
 	for (size_t i = 0; c->stop && i < c->n_who; i++)
-		drop_who(set, c->who[i]);
-	return put_set(a, set, done);
+		remove_selectors(set, c->who[i]);
+	return store_rule_set(a, set, done);
 }
 
 int model__firewall_set(struct model_apply *a, const Gantry__CmdFirewallSet *c)
 {
 	_cleanup_free_ char *done = str_printf("has %zu rule%s", c->n_rules, c->n_rules == 1 ? "" : "s");
-	Gantry__FirewallSet *set = new_set(c->set);
+	Gantry__FirewallSet *set = new_rule_set(c->set);
 
 	for (size_t i = 0; i < c->n_rules && i <= LIMIT_FIREWALL_SET_RULES; i++)
 		PB_APPEND(set, rules, pb_clone(c->rules[i]));
-	add_who(set, c->who, c->n_who);
-	return put_set(a, set, done);
+	add_selectors(set, c->who, c->n_who);
+	return store_rule_set(a, set, done);
 }
 
 int model__firewall_delete(struct model_apply *a, const Gantry__CmdFirewallDelete *c)
 {
-	const Gantry__FirewallSet *set = firewall_set_named(a->s, c->set);
-	size_t at = position_of(a->s, c->set);
+	const Gantry__FirewallSet *set = firewall_find_set(a->s, c->set);
+	size_t at = rule_set_position(a->s, c->set);
 
 	if (!set)
-		return no_set(a, c->set);
+		return refuse_unknown_rule_set(a, c->set);
 	if (set->n_who && !c->force)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "rule set '%s' is in use, and a domain without a set accepts all connections: end "
 				     "that first ('clusterctl fw unuse'), or add --force",
 				     set->name);
-	model__event(a, INFO, "firewall", set->name, "firewall-deleted", "rule set %s was deleted", set->name);
+	model__log_event(a, INFO, "firewall", set->name, "firewall-deleted", "rule set %s was deleted", set->name);
 	PB_REMOVE(a->s, firewall_sets, at);
 	return 0;
 }
@@ -315,14 +315,14 @@ int model__firewall_delete(struct model_apply *a, const Gantry__CmdFirewallDelet
 static bool has_name(const Gantry__FirewallSet *set, const char *name)
 {
 	for (size_t i = 0; i < set->n_rules; i++)
-		if (model_is(set->rules[i]->peer, name))
+		if (model_str_equal(set->rules[i]->peer, name))
 			return true;
-	return pb_string_among(set->who, set->n_who, name);
+	return pb_strings_contain(set->who, set->n_who, name);
 }
 
 int model__firewall_name_check(struct model_apply *a, const Gantry__Domain *d, const char *name)
 {
-	if (firewall_is_name(name) || !firewall_is_name(d->spec->name))
+	if (firewall_is_domain_name(name) || !firewall_is_domain_name(d->spec->name))
 		return 0;
 	for (size_t i = 0; i < a->s->n_firewall_sets; i++)
 		if (has_name(a->s->firewall_sets[i], d->spec->name))
@@ -335,27 +335,27 @@ int model__firewall_name_check(struct model_apply *a, const Gantry__Domain *d, c
 
 void model__firewall_rename(struct model_apply *a, const char *old, const char *name)
 {
-	for (size_t i = 0; firewall_is_name(old) && i < a->s->n_firewall_sets; i++) {
+	for (size_t i = 0; firewall_is_domain_name(old) && i < a->s->n_firewall_sets; i++) {
 		Gantry__FirewallSet *set = a->s->firewall_sets[i];
 
 		for (size_t k = 0; k < set->n_rules; k++)
-			if (model_is(set->rules[k]->peer, old))
+			if (model_str_equal(set->rules[k]->peer, old))
 				pb_set_string(&set->rules[k]->peer, name);
 		for (size_t k = 0; k < set->n_who; k++)
-			if (model_is(set->who[k], old))
+			if (model_str_equal(set->who[k], old))
 				pb_set_string(&set->who[k], name);
 	}
 }
 
 /* Deleting a domain must not open anything: the last `out` rule of a set becomes `out none`. */
-static void drop_rules_of(struct model_apply *a, Gantry__FirewallSet *set, const char *name)
+static void drop_domain_rules(struct model_apply *a, Gantry__FirewallSet *set, const char *name)
 {
-	bool was_closed = closes_out(set);
+	bool was_closed = restricts_egress(set);
 
 	for (size_t i = set->n_rules; i-- > 0;)
-		if (model_is(set->rules[i]->peer, name))
+		if (model_str_equal(set->rules[i]->peer, name))
 			PB_REMOVE(set, rules, i);
-	if (was_closed && !closes_out(set)) {
+	if (was_closed && !restricts_egress(set)) {
 		Gantry__FirewallRule *none = PB_NEW(Gantry__FirewallRule, gantry__firewall_rule__init);
 
 		none->id = ++a->s->last_firewall_rule_id;
@@ -364,17 +364,17 @@ static void drop_rules_of(struct model_apply *a, Gantry__FirewallSet *set, const
 	}
 }
 
-void model__firewall_forget(struct model_apply *a, const char *name)
+void model__firewall_remove_domain(struct model_apply *a, const char *name)
 {
-	model__firewall_touch(a);
-	for (size_t i = 0; firewall_is_name(name) && i < a->s->n_firewall_sets; i++) {
+	model__firewall_mark_dirty(a);
+	for (size_t i = 0; firewall_is_domain_name(name) && i < a->s->n_firewall_sets; i++) {
 		Gantry__FirewallSet *set = a->s->firewall_sets[i];
 
 		if (!has_name(set, name))
 			continue;
-		drop_who(set, name);
-		drop_rules_of(a, set, name);
-		model__event(a, WARNING, "firewall", set->name, "firewall-changed",
-			     "rule set %s no longer names %s, which was deleted", set->name, name);
+		remove_selectors(set, name);
+		drop_domain_rules(a, set, name);
+		model__log_event(a, WARNING, "firewall", set->name, "firewall-changed",
+				 "rule set %s no longer names %s, which was deleted", set->name, name);
 	}
 }

@@ -6,35 +6,35 @@
 #include "clusterd/core/model/cluster/cluster_internal.h"
 
 /* Names and labels of the rule sets, each with the position of a set or a group; sorted by the word. */
-struct words {
-	struct word {
+struct selectors {
+	struct selector {
 		char *text;
 		size_t at;
 	} * list;
 	size_t n;
 };
 
-static void add_word(struct words *w, char *text, size_t at)
+static void add_selector(struct selectors *w, char *text, size_t at)
 {
-	w->list = mem_realloc(w->list, mem_room(w->n + 1) * sizeof(*w->list));
-	w->list[w->n++] = (struct word){text, at};
+	w->list = mem_realloc(w->list, mem_grow_array(w->n + 1) * sizeof(*w->list));
+	w->list[w->n++] = (struct selector){text, at};
 }
 
-static int by_text(const void *a, const void *b)
+static int compare_by_text(const void *a, const void *b)
 {
-	return strcmp(((const struct word *)a)->text, ((const struct word *)b)->text);
+	return strcmp(((const struct selector *)a)->text, ((const struct selector *)b)->text);
 }
 
-static void sort_words(struct words *w)
+static void sort_selectors(struct selectors *w)
 {
 	if (w->n)
-		qsort(w->list, w->n, sizeof(*w->list), by_text);
+		qsort(w->list, w->n, sizeof(*w->list), compare_by_text);
 }
 
 /* Both sets and groups have their positions below this. */
 #define POSITIONS (LIMIT_FIREWALL_SETS > LIMIT_FIREWALL_GROUPS ? LIMIT_FIREWALL_SETS : LIMIT_FIREWALL_GROUPS)
 
-static void mark_word(const struct words *w, const char *text, bool marks[POSITIONS])
+static void mark_selector(const struct selectors *w, const char *text, bool marks[POSITIONS])
 {
 	size_t low = 0, high = w->n;
 
@@ -46,26 +46,26 @@ static void mark_word(const struct words *w, const char *text, bool marks[POSITI
 		else
 			high = mid;
 	}
-	for (; low < w->n && model_is(w->list[low].text, text); low++)
+	for (; low < w->n && model_str_equal(w->list[low].text, text); low++)
 		marks[w->list[low].at] = true;
 }
 
-/* Marks the positions of all words for which firewall_names() is true. */
-static void mark_domain(const struct words *w, const Gantry__Domain *d, bool marks[POSITIONS])
+/* Marks the positions of all words for which firewall_selects_domain() is true. */
+static void mark_domain_selectors(const struct selectors *w, const Gantry__Domain *d, bool marks[POSITIONS])
 {
-	char word[LIMIT_NAME_CHARS + 2] = "@";
+	char selector[LIMIT_NAME_CHARS + 2] = "@";
 
-	mark_word(w, "@all", marks);
+	mark_selector(w, "@all", marks);
 	if (*d->spec->name != '@')
-		mark_word(w, d->spec->name, marks);
+		mark_selector(w, d->spec->name, marks);
 	for (size_t i = 0; i < d->n_labels; i++) {
 		size_t len = strnlen(d->labels[i], LIMIT_NAME_CHARS);
 
-		*(char *)mempcpy(word + 1, d->labels[i], len) = '\0';
-		mark_word(w, word, marks);
-		for (char *sign; (sign = strrchr(word, '='));) {
+		*(char *)mempcpy(selector + 1, d->labels[i], len) = '\0';
+		mark_selector(w, selector, marks);
+		for (char *sign; (sign = strrchr(selector, '='));) {
 			*sign = '\0';
-			mark_word(w, word, marks);
+			mark_selector(w, selector, marks);
 		}
 	}
 }
@@ -73,13 +73,13 @@ static void mark_domain(const struct words *w, const Gantry__Domain *d, bool mar
 /* ---- the host's domains and their sets ------------------------------------------ */
 
 /* FirewallDomain.sets gets positions in the model for now. */
-static void add_domain(Gantry__FirewallGoals *g, const struct words *who, const Gantry__Domain *d, size_t n_sets)
+static void add_domain(Gantry__FirewallGoals *g, const struct selectors *who, const Gantry__Domain *d, size_t n_sets)
 {
 	Gantry__FirewallDomain *domain = PB_NEW(Gantry__FirewallDomain, gantry__firewall_domain__init);
 	bool uses[POSITIONS] = {0};
 
 	domain->uuid = d->spec->uuid;
-	mark_domain(who, d, uses);
+	mark_domain_selectors(who, d, uses);
 	for (uint32_t i = 0; i < n_sets; i++)
 		if (uses[i])
 			pb_u32_append(&domain->sets, &domain->n_sets, i);
@@ -89,25 +89,25 @@ static void add_domain(Gantry__FirewallGoals *g, const struct words *who, const 
 static void add_domains(const struct model *m, const Gantry__AgentGoals *goals, Gantry__FirewallGoals *g)
 {
 	size_t n_sets = m->state->n_firewall_sets;
-	struct words who = {0};
+	struct selectors who = {0};
 
 	for (size_t i = 0; i < n_sets; i++)
 		for (size_t k = 0; k < m->state->firewall_sets[i]->n_who; k++)
-			add_word(&who, m->state->firewall_sets[i]->who[k], i);
-	sort_words(&who);
+			add_selector(&who, m->state->firewall_sets[i]->who[k], i);
+	sort_selectors(&who);
 	for (size_t i = 0; i < goals->n_domains; i++)
 		add_domain(g, &who, model_domain_by_uuid(m, goals->domains[i]->spec->uuid), n_sets);
 	/* The source of a migration keeps the tap of its QEMU for a while after COMMIT. */
 	for (size_t i = 0; i < goals->n_migrations; i++) {
 		const Gantry__Domain *d = model_domain_by_uuid(m, goals->migrations[i]->spec->uuid);
 
-		if (!model_is(d->host, goals->host))
+		if (!model_str_equal(d->host, goals->host))
 			add_domain(g, &who, d, n_sets);
 	}
 	free(who.list);
 }
 
-static void add_sets(const Gantry__ClusterModel *s, Gantry__FirewallGoals *g)
+static void add_rule_sets(const Gantry__ClusterModel *s, Gantry__FirewallGoals *g)
 {
 	uint32_t position[LIMIT_FIREWALL_SETS];
 	bool used[LIMIT_FIREWALL_SETS] = {0};
@@ -139,7 +139,7 @@ static void add_address(struct buf *list, const uint8_t *address, size_t size)
 	buf_append(list, address, size);
 }
 
-static void add_cards(struct addresses *own, const Gantry__DomainSpec *spec)
+static void add_nics(struct addresses *own, const Gantry__DomainSpec *spec)
 {
 	uint8_t address[FIREWALL_IP_BYTES];
 
@@ -152,20 +152,20 @@ static void add_cards(struct addresses *own, const Gantry__DomainSpec *spec)
 }
 
 /* Returns each peer that names domains once. */
-static struct words peers_in_use(const Gantry__ClusterModel *s)
+static struct selectors peers_in_use(const Gantry__ClusterModel *s)
 {
-	struct words peers = {0};
+	struct selectors peers = {0};
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->n_firewall_sets; i++)
 		for (size_t k = 0; s->firewall_sets[i]->n_who && k < s->firewall_sets[i]->n_rules; k++)
-			if (firewall_is_domains(s->firewall_sets[i]->rules[k]->peer))
-				add_word(&peers, s->firewall_sets[i]->rules[k]->peer, 0);
-	sort_words(&peers);
+			if (firewall_is_domain_selector(s->firewall_sets[i]->rules[k]->peer))
+				add_selector(&peers, s->firewall_sets[i]->rules[k]->peer, 0);
+	sort_selectors(&peers);
 	for (size_t i = 0; i < peers.n; i++) {
-		if (n && model_is(peers.list[n - 1].text, peers.list[i].text))
+		if (n && model_str_equal(peers.list[n - 1].text, peers.list[i].text))
 			continue;
-		peers.list[n] = (struct word){peers.list[i].text, n};
+		peers.list[n] = (struct selector){peers.list[i].text, n};
 		n++;
 	}
 	peers.n = n;
@@ -173,17 +173,17 @@ static struct words peers_in_use(const Gantry__ClusterModel *s)
 }
 
 /* Returns the number of addresses that it has added. */
-static size_t join_groups(const struct words *peers, const Gantry__Domain *d, struct addresses *groups)
+static size_t add_to_address_groups(const struct selectors *peers, const Gantry__Domain *d, struct addresses *groups)
 {
 	struct addresses own = {0};
 	bool is_in[POSITIONS] = {0};
 	size_t n = 0;
 
-	mark_domain(peers, d, is_in);
+	mark_domain_selectors(peers, d, is_in);
 	if (!memchr(is_in, true, peers->n))
 		return 0;
-	add_cards(&own, d->spec);
-	add_cards(&own, d->change);
+	add_nics(&own, d->spec);
+	add_nics(&own, d->change);
 	for (size_t i = 0; i < peers->n; i++) {
 		if (!is_in[i])
 			continue;
@@ -196,16 +196,16 @@ static size_t join_groups(const struct words *peers, const Gantry__Domain *d, st
 	return n;
 }
 
-static void add_groups(const Gantry__ClusterModel *s, Gantry__FirewallGoals *g)
+static void add_address_groups(const Gantry__ClusterModel *s, Gantry__FirewallGoals *g)
 {
 	struct addresses groups[LIMIT_FIREWALL_GROUPS] = {0};
-	struct words peers = peers_in_use(s);
+	struct selectors peers = peers_in_use(s);
 	size_t members = 0;
 
 	/* The agent rejects groups beyond the limit, and reports it. More of them would only make the goals too large.
 	 */
 	for (size_t i = 0; peers.n && i < s->n_domains && members <= LIMIT_FIREWALL_MEMBERS; i++)
-		members += join_groups(&peers, s->domains[i], groups);
+		members += add_to_address_groups(&peers, s->domains[i], groups);
 	for (size_t i = 0; i < peers.n; i++) {
 		Gantry__FirewallGroup *group = PB_NEW(Gantry__FirewallGroup, gantry__firewall_group__init);
 
@@ -223,8 +223,8 @@ void model__goals_of_firewall(const struct model *m, Gantry__AgentGoals *goals)
 		return;
 	goals->firewall = PB_NEW(Gantry__FirewallGoals, gantry__firewall_goals__init);
 	add_domains(m, goals, goals->firewall);
-	add_sets(m->state, goals->firewall);
-	add_groups(m->state, goals->firewall);
+	add_rule_sets(m->state, goals->firewall);
+	add_address_groups(m->state, goals->firewall);
 }
 
 void model__goals_of_firewall_free(Gantry__FirewallGoals *view)

@@ -3,12 +3,12 @@
 #include "clusterd/core/model/cluster/cluster_internal.h"
 
 /* The planner also works on a state from a client, which has targets but no NotifyState. */
-static bool is_wanted(const struct model_apply *a)
+static bool is_tracking_enabled(const struct model_apply *a)
 {
 	return a->s->n_notify_targets && a->s->notify;
 }
 
-static Gantry__Incident *incident_of(const struct model_apply *a)
+static Gantry__Incident *current_incident(const struct model_apply *a)
 {
 	return a->s->notify ? a->s->notify->incident : NULL;
 }
@@ -16,7 +16,7 @@ static Gantry__Incident *incident_of(const struct model_apply *a)
 static Gantry__IncidentHost *find_host(const Gantry__Incident *incident, const char *name)
 {
 	for (size_t i = 0; incident && i < incident->n_hosts; i++)
-		if (model_is(incident->hosts[i]->name, name))
+		if (model_str_equal(incident->hosts[i]->name, name))
 			return incident->hosts[i];
 	return NULL;
 }
@@ -24,26 +24,26 @@ static Gantry__IncidentHost *find_host(const Gantry__Incident *incident, const c
 static Gantry__IncidentDomain *find_domain(const Gantry__Incident *incident, const char *uuid)
 {
 	for (size_t i = 0; incident && i < incident->n_domains; i++)
-		if (model_is(incident->domains[i]->uuid, uuid))
+		if (model_str_equal(incident->domains[i]->uuid, uuid))
 			return incident->domains[i];
 	return NULL;
 }
 
 /* The log's first command of an epoch has no time; it gets that of the last event. Never returns 0. */
-static uint64_t time_of(const struct model_apply *a)
+static uint64_t command_time(const struct model_apply *a)
 {
 	return a->cmd->time_ms ?: (a->s->n_events ? a->s->events[a->s->n_events - 1]->time_ms : 0) ?: 1;
 }
 
 /* Begins an incident if there is none, and adds the host unless it is lost in it already. */
-static Gantry__IncidentHost *host_lost(struct model_apply *a, const char *name)
+static Gantry__IncidentHost *record_host_lost(struct model_apply *a, const char *name)
 {
-	Gantry__IncidentHost *h = find_host(incident_of(a), name);
+	Gantry__IncidentHost *h = find_host(current_incident(a), name);
 	Gantry__Incident *incident;
 
-	if (!incident_of(a))
+	if (!current_incident(a))
 		a->s->notify->incident = PB_NEW(Gantry__Incident, gantry__incident__init);
-	incident = incident_of(a);
+	incident = current_incident(a);
 	incident->untold = true;
 	incident->index = a->index;
 	if (h && !h->back_ms)
@@ -56,49 +56,49 @@ static Gantry__IncidentHost *host_lost(struct model_apply *a, const char *name)
 		pb_set_string(&h->name, name);
 		PB_APPEND(incident, hosts, h);
 	}
-	h->lost_ms = time_of(a);
+	h->lost_ms = command_time(a);
 	h->dead_ms = h->back_ms = 0;
 	return h;
 }
 
 /* Returns whether the host is expected to go off. */
-static bool is_planned(const Gantry__Host *h)
+static bool is_planned_outage(const Gantry__Host *h)
 {
 	return h->mode == MODE(MAINTENANCE) || h->mode == MODE(ASLEEP) || h->mode_until_boot;
 }
 
-void model__incident_host(struct model_apply *a, const Gantry__Host *h, Gantry__HostState to)
+void model__incident_host_changed(struct model_apply *a, const Gantry__Host *h, Gantry__HostState to)
 {
-	Gantry__IncidentHost *known = find_host(incident_of(a), h->name);
+	Gantry__IncidentHost *known = find_host(current_incident(a), h->name);
 
-	if (!is_wanted(a))
+	if (!is_tracking_enabled(a))
 		return;
-	if (h->state == HOST(ONLINE) && to != HOST(ONLINE) && !is_planned(h))
-		known = host_lost(a, h->name);
+	if (h->state == HOST(ONLINE) && to != HOST(ONLINE) && !is_planned_outage(h))
+		known = record_host_lost(a, h->name);
 	if (!known || known->back_ms)
 		return;
 	if (to == HOST(DEAD))
-		known->dead_ms = time_of(a);
+		known->dead_ms = command_time(a);
 	else if (to == HOST(ONLINE))
-		known->back_ms = time_of(a);
-	incident_of(a)->index = a->index;
+		known->back_ms = command_time(a);
+	current_incident(a)->index = a->index;
 }
 
 void model__incident_domain_lost(struct model_apply *a, const Gantry__Domain *d)
 {
-	Gantry__IncidentDomain *lost = find_domain(incident_of(a), d->spec->uuid);
+	Gantry__IncidentDomain *lost = find_domain(current_incident(a), d->spec->uuid);
 	Gantry__IncidentHost *h;
 
-	if (!is_wanted(a) || *d->restore_test_of)
+	if (!is_tracking_enabled(a) || *d->restore_test_of)
 		return;
-	h = host_lost(a, d->host);
-	h->dead_ms = time_of(a);
+	h = record_host_lost(a, d->host);
+	h->dead_ms = command_time(a);
 	if (!lost) {
-		if (incident_of(a)->n_domains == LIMIT_DOMAINS)
-			PB_REMOVE(incident_of(a), domains, 0);
+		if (current_incident(a)->n_domains == LIMIT_DOMAINS)
+			PB_REMOVE(current_incident(a), domains, 0);
 		lost = PB_NEW(Gantry__IncidentDomain, gantry__incident_domain__init);
 		pb_set_string(&lost->uuid, d->spec->uuid);
-		PB_APPEND(incident_of(a), domains, lost);
+		PB_APPEND(current_incident(a), domains, lost);
 	}
 	pb_set_string(&lost->name, d->spec->name);
 	/* One that has not run since its last loss has been down since then. */
@@ -109,11 +109,11 @@ void model__incident_domain_lost(struct model_apply *a, const Gantry__Domain *d)
 
 void model__incident_domain_runs(struct model_apply *a, const Gantry__Domain *d)
 {
-	Gantry__IncidentDomain *lost = find_domain(incident_of(a), d->spec->uuid);
+	Gantry__IncidentDomain *lost = find_domain(current_incident(a), d->spec->uuid);
 
 	if (!lost || lost->runs_ms)
 		return;
-	lost->runs_ms = time_of(a);
+	lost->runs_ms = command_time(a);
 	pb_set_string(&lost->runs_on, d->host);
-	incident_of(a)->index = a->index;
+	current_incident(a)->index = a->index;
 }

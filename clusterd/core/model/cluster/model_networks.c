@@ -10,25 +10,26 @@
 Gantry__Network *model_network(const struct model *m, const char *name)
 {
 	for (size_t i = 0; i < m->state->n_networks; i++)
-		if (model_is(m->state->networks[i]->name, name))
+		if (model_str_equal(m->state->networks[i]->name, name))
 			return m->state->networks[i];
 	return NULL;
 }
 
-static bool is_in(const Gantry__DomainSpec *spec, const char *network)
+static bool uses_network(const Gantry__DomainSpec *spec, const char *network)
 {
 	for (size_t i = 0; spec && i < spec->n_nics; i++)
-		if (model_is(spec->nics[i]->bridge, network))
+		if (model_str_equal(spec->nics[i]->bridge, network))
 			return true;
 	return false;
 }
 
-static const Gantry__Domain *domain_in(const struct model *m, const char *network)
+static const Gantry__Domain *find_domain_in_network(const struct model *m, const char *network)
 {
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (is_in(d->spec, network) || is_in(d->change, network) || is_in(d->next_spec, network))
+		if (uses_network(d->spec, network) || uses_network(d->change, network) ||
+		    uses_network(d->next_spec, network))
 			return d;
 	}
 	return NULL;
@@ -36,7 +37,7 @@ static const Gantry__Domain *domain_in(const struct model *m, const char *networ
 
 /* ---- networks ------------------------------------------------------------------ */
 
-static int check_others(struct model_apply *a, const Gantry__Network *n)
+static int check_network_conflicts(struct model_apply *a, const Gantry__Network *n)
 {
 	struct subnet own, other;
 	bool has_subnet = subnet_parse(n->subnet, &own);
@@ -50,7 +51,7 @@ static int check_others(struct model_apply *a, const Gantry__Network *n)
 					     n->name, n->subnet, one->subnet, one->name);
 	}
 	for (size_t i = 0; has_subnet && i < a->s->n_hosts; i++) {
-		if (ip_prefix_has(n->subnet, a->s->hosts[i]->address))
+		if (ip_prefix_contains(n->subnet, a->s->hosts[i]->address))
 			return model__refuse(
 				a, STATUS(CONSTRAINT),
 				"network '%s': the hosts' own addresses, such as %s of %s, are in %s: take "
@@ -63,7 +64,7 @@ static int check_others(struct model_apply *a, const Gantry__Network *n)
 /* Domains that name a bridge of the hosts would get a virtual function in its place. */
 static int check_sriov(struct model_apply *a, const Gantry__Network *n)
 {
-	const Gantry__Domain *d = domain_in(a->m, n->name);
+	const Gantry__Domain *d = find_domain_in_network(a->m, n->name);
 	size_t others = 0;
 
 	for (size_t i = 0; i < a->s->n_networks; i++)
@@ -79,7 +80,7 @@ static int check_sriov(struct model_apply *a, const Gantry__Network *n)
 }
 
 /* Returns the lowest free number. Hosts remove the devices of a deleted network first. */
-static uint32_t free_number(const struct model *m)
+static uint32_t lowest_unused_number(const struct model *m)
 {
 	uint32_t number = 1;
 
@@ -101,7 +102,7 @@ int model__network_add(struct model_apply *a, const Gantry__CmdNetworkAdd *c)
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "a network needs a name of letters, digits and . _ - + : @, at most %d characters",
 				     LIMIT_NAME_CHARS);
-	if (!network_kind_ok(c->network))
+	if (!network_kind_is_valid(c->network))
 		return model__refuse(a, STATUS(BAD_DATA), "network '%s': unknown kind of network", c->network->name);
 	if (model_network(a->m, c->network->name))
 		return model__refuse(a, STATUS(EXISTS), "network '%s' exists already", c->network->name);
@@ -109,32 +110,32 @@ int model__network_add(struct model_apply *a, const Gantry__CmdNetworkAdd *c)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "network '%s': the cluster has %d networks already, which is the limit",
 				     c->network->name, LIMIT_NETWORKS);
-	rc = network_is_sriov(c->network) ? check_sriov(a, c->network) : check_others(a, c->network);
+	rc = network_is_sriov(c->network) ? check_sriov(a, c->network) : check_network_conflicts(a, c->network);
 	if (rc)
 		return rc;
 	n = pb_clone(c->network);
-	n->number = free_number(a->m);
+	n->number = lowest_unused_number(a->m);
 	pb_set_string(&n->gateway, NULL);
 	while (at < a->s->n_networks && strcmp(a->s->networks[at]->name, n->name) < 0)
 		at++;
 	PB_INSERT(a->s, networks, at, n);
-	model__event(a, INFO, "network", n->name, "network-added", "network %s was added", n->name);
+	model__log_event(a, INFO, "network", n->name, "network-added", "network %s was added", n->name);
 	return 0;
 }
 
 int model__network_remove(struct model_apply *a, const Gantry__CmdNetworkRemove *c)
 {
 	const Gantry__Network *n = model_network(a->m, c->name);
-	const Gantry__Domain *d = n ? domain_in(a->m, c->name) : NULL;
+	const Gantry__Domain *d = n ? find_domain_in_network(a->m, c->name) : NULL;
 
 	if (!n)
 		return model__refuse(a, STATUS(NO_SUCH), "no network '%s'; see 'clusterctl net list'", c->name);
 	if (d)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "network '%s': domain '%s' is in it: take its network card out first ('clusterctl "
+				     "network '%s': domain '%s' is in it: take its NIC out first ('clusterctl "
 				     "network-detach', 'clusterctl edit')",
 				     c->name, d->spec->name);
-	model__event(a, INFO, "network", c->name, "network-removed", "network %s was removed", c->name);
+	model__log_event(a, INFO, "network", c->name, "network-removed", "network %s was removed", c->name);
 	for (size_t i = 0; i < a->s->n_networks; i++) {
 		if (a->s->networks[i] == n) {
 			PB_REMOVE(a->s, networks, i);
@@ -151,8 +152,8 @@ int model__network_gateway(struct model_apply *a, const Gantry__CmdNetworkGatewa
 	if (!n || !*n->subnet || !model_host(a->m, c->host))
 		return model__refuse(a, STATUS(NO_SUCH), "no network '%s', or no host '%s'", c->name, c->host);
 	pb_set_string(&n->gateway, c->host);
-	model__event(a, INFO, "network", n->name, "network-gateway", "%s is the gateway of network %s", c->host,
-		     n->name);
+	model__log_event(a, INFO, "network", n->name, "network-gateway", "%s is the gateway of network %s", c->host,
+			 n->name);
 	return 0;
 }
 
@@ -161,43 +162,44 @@ int model__network_gateway(struct model_apply *a, const Gantry__CmdNetworkGatewa
 static bool has_address(const Gantry__DomainSpec *spec, const char *network, uint32_t address, const Gantry__Nic *but)
 {
 	for (size_t i = 0; spec && i < spec->n_nics; i++)
-		if (spec->nics[i] != but && model_is(spec->nics[i]->bridge, network) &&
+		if (spec->nics[i] != but && model_str_equal(spec->nics[i]->bridge, network) &&
 		    ipv4_parse(spec->nics[i]->ip) == address)
 			return true;
 	return false;
 }
 
-/* Returns the domain that has the address, other than this card of `spec`, or NULL. */
-static const char *owner_of(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
-			    uint32_t address)
+/* Returns the domain that has the address, other than this NIC of `spec`, or NULL. */
+static const char *find_address_owner(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
+				      uint32_t address)
 {
 	if (has_address(spec, nic->bridge, address, nic))
 		return spec->name;
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (!model_is(d->spec->uuid, spec->uuid) && (has_address(d->spec, nic->bridge, address, NULL) ||
-							     has_address(d->change, nic->bridge, address, NULL) ||
-							     has_address(d->next_spec, nic->bridge, address, NULL)))
+		if (!model_str_equal(d->spec->uuid, spec->uuid) &&
+		    (has_address(d->spec, nic->bridge, address, NULL) ||
+		     has_address(d->change, nic->bridge, address, NULL) ||
+		     has_address(d->next_spec, nic->bridge, address, NULL)))
 			return d->spec->name;
 	}
 	return NULL;
 }
 
 /* Protection against foreign VLANs and addresses needs a port with at most one VLAN. */
-static int check_ovs(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Nic *card,
+static int check_ovs(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
 		     const Gantry__Network *n)
 {
-	if (*card->ip && *n->trunk)
+	if (*nic->ip && *n->trunk)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': ip= cannot be held for frames with tags, which network '%s' has "
 				     "(trunk=%s): leave it out",
 				     spec->name, n->name, n->trunk);
-	if (*card->vlan && (n->vlan || *n->trunk))
+	if (*nic->vlan && (n->vlan || *n->trunk))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': network '%s' says itself which VLANs its domains are in: leave out "
 				     "vlan=%s",
-				     spec->name, n->name, card->vlan);
+				     spec->name, n->name, nic->vlan);
 	return 0;
 }
 
@@ -205,7 +207,7 @@ static int mac_check(struct model_apply *a, const Gantry__DomainSpec *spec, size
 {
 	const char *mac = spec->nics[nic]->mac;
 
-	if (model_empty(mac))
+	if (model_str_empty(mac))
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': its network interface %zu has no MAC address",
 				     spec->name, nic);
 	for (size_t i = 0; i < nic; i++)
@@ -216,7 +218,7 @@ static int mac_check(struct model_apply *a, const Gantry__DomainSpec *spec, size
 		const Gantry__DomainSpec *other =
 			a->s->domains[i]->change ? a->s->domains[i]->change : a->s->domains[i]->spec;
 
-		if (model_is(other->uuid, spec->uuid))
+		if (model_str_equal(other->uuid, spec->uuid))
 			continue;
 		for (size_t k = 0; k < other->n_nics; k++)
 			if (strcasecmp(other->nics[k]->mac, mac) == 0)
@@ -229,39 +231,39 @@ static int mac_check(struct model_apply *a, const Gantry__DomainSpec *spec, size
 
 int model__nic_check(struct model_apply *a, const Gantry__DomainSpec *spec, size_t nic)
 {
-	const Gantry__Nic *card = spec->nics[nic];
-	const Gantry__Network *n = model_network(a->m, card->bridge);
+	const Gantry__Nic *interface = spec->nics[nic];
+	const Gantry__Network *n = model_network(a->m, interface->bridge);
 	int rc = mac_check(a, spec, nic);
 	struct subnet subnet;
 	const char *owner;
 	uint32_t address;
 
 	if (!rc && n && network_is_ovs(n))
-		return check_ovs(a, spec, card, n);
-	if (rc || !n || !*card->ip || !subnet_parse(n->subnet, &subnet))
+		return check_ovs(a, spec, interface, n);
+	if (rc || !n || !*interface->ip || !subnet_parse(n->subnet, &subnet))
 		return rc;
-	address = ipv4_parse(card->ip);
+	address = ipv4_parse(interface->ip);
 	if (address < subnet.first || address > subnet.last)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': ip=%s is not an address for guests in network '%s' (%s); without "
 				     "ip= the cluster assigns one",
-				     spec->name, card->ip, n->name, n->subnet);
-	owner = owner_of(a->m, spec, card, address);
+				     spec->name, interface->ip, n->name, n->subnet);
+	owner = find_address_owner(a->m, spec, interface, address);
 	return owner ? model__refuse(a, STATUS(EXISTS), "domain '%s': the address %s is that of domain '%s'",
-				     spec->name, card->ip, owner)
+				     spec->name, interface->ip, owner)
 		     : 0;
 }
 
-/* Returns the card's previous address in this network, or "". */
-static const char *address_before(const Gantry__DomainSpec *was, const Gantry__Nic *nic)
+/* Returns the NIC's previous address in this network, or "". */
+static const char *previous_address(const Gantry__DomainSpec *was, const Gantry__Nic *nic)
 {
 	for (size_t i = 0; was && i < was->n_nics; i++)
-		if (strcasecmp(was->nics[i]->mac, nic->mac) == 0 && model_is(was->nics[i]->bridge, nic->bridge))
+		if (strcasecmp(was->nics[i]->mac, nic->mac) == 0 && model_str_equal(was->nics[i]->bridge, nic->bridge))
 			return was->nics[i]->ip;
 	return "";
 }
 
-void model__addresses_give(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
+void model__assign_addresses(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
 {
 	for (size_t i = 0; i < spec->n_nics; i++) {
 		Gantry__Nic *nic = spec->nics[i];
@@ -277,13 +279,13 @@ void model__addresses_give(struct model_apply *a, Gantry__DomainSpec *spec, cons
 		/* The gateway's DHCP leases may have changed. */
 		a->m->touched_more = true;
 		if (!*nic->ip)
-			pb_set_string(&nic->ip, address_before(was, nic));
+			pb_set_string(&nic->ip, previous_address(was, nic));
 		places = subnet.last - subnet.first + 1;
 		at = str_hash(nic->mac) % places;
 		for (uint32_t tries = 0; !*nic->ip && tries < places; tries++, at = (at + 1) % places) {
-			if (owner_of(a->m, spec, nic, subnet.first + at))
+			if (find_address_owner(a->m, spec, nic, subnet.first + at))
 				continue;
-			ipv4_text(subnet.first + at, text);
+			ipv4_to_string(subnet.first + at, text);
 			pb_set_string(&nic->ip, text);
 		}
 	}
@@ -295,14 +297,14 @@ void model__goals_of_networks(const struct model *m, Gantry__AgentGoals *goals, 
 		Gantry__Network *n = m->state->networks[i];
 
 		PB_APPEND(goals, networks, n);
-		for (size_t d = 0; model_is(n->gateway, host) && d < m->state->n_domains; d++) {
+		for (size_t d = 0; model_str_equal(n->gateway, host) && d < m->state->n_domains; d++) {
 			const Gantry__Domain *domain = m->state->domains[d];
 			const Gantry__DomainSpec *spec = domain->change ? domain->change : domain->spec;
 
 			for (size_t k = 0; k < spec->n_nics; k++) {
 				Gantry__NetworkLease *lease;
 
-				if (!model_is(spec->nics[k]->bridge, n->name) || !*spec->nics[k]->ip)
+				if (!model_str_equal(spec->nics[k]->bridge, n->name) || !*spec->nics[k]->ip)
 					continue;
 				lease = PB_NEW(Gantry__NetworkLease, gantry__network_lease__init);
 				lease->network = n->name;

@@ -3,13 +3,13 @@
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "lib/base/cleanup.h"
 
-static bool waits_for(const Gantry__NotifyTarget *t, const Gantry__Notice *notice)
+static bool target_awaits_notice(const Gantry__NotifyTarget *t, const Gantry__Notice *notice)
 {
-	return notice->id > t->progress->done_id && notify_target_wants(t, notice);
+	return notice->id > t->progress->done_id && notify_target_matches(t, notice);
 }
 
 /* Removes the notices that no target waits for, and counts the others. */
-static void tidy_outbox(Gantry__ClusterModel *s)
+static void prune_outbox(Gantry__ClusterModel *s)
 {
 	for (size_t k = 0; k < s->n_notify_targets; k++)
 		s->notify_targets[k]->progress->waiting = 0;
@@ -17,7 +17,7 @@ static void tidy_outbox(Gantry__ClusterModel *s)
 		bool needed = false;
 
 		for (size_t k = 0; k < s->n_notify_targets; k++)
-			if (waits_for(s->notify_targets[k], s->notify->outbox[i])) {
+			if (target_awaits_notice(s->notify_targets[k], s->notify->outbox[i])) {
 				s->notify_targets[k]->progress->waiting++;
 				needed = true;
 			}
@@ -37,7 +37,7 @@ static void tidy_outbox(Gantry__ClusterModel *s)
 
 /* ---- targets */
 
-static size_t position(const Gantry__ClusterModel *s, const char *name)
+static size_t target_position(const Gantry__ClusterModel *s, const char *name)
 {
 	size_t at = 0;
 
@@ -47,7 +47,7 @@ static size_t position(const Gantry__ClusterModel *s, const char *name)
 }
 
 /* The first target hears of all present findings, but of no past events. Ids are never reused. */
-static void begin_afresh(Gantry__ClusterModel *s)
+static void reset_notify_state(Gantry__ClusterModel *s)
 {
 	uint64_t last_id = s->notify ? s->notify->last_id : 0;
 
@@ -59,7 +59,7 @@ static void begin_afresh(Gantry__ClusterModel *s)
 
 int model__notify_add(struct model_apply *a, const Gantry__CmdNotifyAdd *c)
 {
-	const Gantry__NotifyTarget *was = c->target ? notify_target_named(a->s, c->target->name) : NULL;
+	const Gantry__NotifyTarget *was = c->target ? notify_target_find(a->s, c->target->name) : NULL;
 	_cleanup_free_ char *text = NULL;
 	Gantry__NotifyTarget *t;
 	struct err err = {0};
@@ -79,68 +79,70 @@ int model__notify_add(struct model_apply *a, const Gantry__CmdNotifyAdd *c)
 				     "notification target '%s': the cluster has %d already, which is the limit",
 				     c->target->name, LIMIT_NOTIFY_TARGETS);
 	if (!a->s->n_notify_targets)
-		begin_afresh(a->s);
+		reset_notify_state(a->s);
 	t = pb_clone(c->target);
 	notify_target_complete(t);
 	gantry__notify_progress__free_unpacked(t->progress, NULL);
 	t->progress = was ? pb_clone(was->progress) : PB_NEW(Gantry__NotifyProgress, gantry__notify_progress__init);
 	if (!was)
 		t->progress->done_id = a->s->notify->last_id;
-	text = notify_target_text(t);
-	model__event(a, INFO, "notification", t->name, was ? "notify-changed" : "notify-added",
-		     "notifications for %s go to %s", t->name, text);
-	size_t at = position(a->s, t->name);
+	text = notify_target_to_string(t);
+	model__log_event(a, INFO, "notification", t->name, was ? "notify-changed" : "notify-added",
+			 "notifications for %s go to %s", t->name, text);
+	size_t at = target_position(a->s, t->name);
 	if (was)
 		PB_REMOVE(a->s, notify_targets, at);
 	PB_INSERT(a->s, notify_targets, at, t);
-	tidy_outbox(a->s);
+	prune_outbox(a->s);
 	return 0;
 }
 
-static int no_target(struct model_apply *a, const char *name)
+static int refuse_unknown_target(struct model_apply *a, const char *name)
 {
 	return model__refuse(a, STATUS(NO_SUCH), "no notification target '%s'; see 'clusterctl notify list'", name);
 }
 
 int model__notify_delete(struct model_apply *a, const Gantry__CmdNotifyDelete *c)
 {
-	size_t at = position(a->s, c->name);
+	size_t at = target_position(a->s, c->name);
 
-	if (!notify_target_named(a->s, c->name))
-		return no_target(a, c->name);
+	if (!notify_target_find(a->s, c->name))
+		return refuse_unknown_target(a, c->name);
 	PB_REMOVE(a->s, notify_targets, at);
-	tidy_outbox(a->s);
+	prune_outbox(a->s);
 	if (!a->s->n_notify_targets)
-		begin_afresh(a->s);
-	model__event(a, INFO, "notification", c->name, "notify-deleted", "notification target %s was deleted", c->name);
+		reset_notify_state(a->s);
+	model__log_event(a, INFO, "notification", c->name, "notify-deleted", "notification target %s was deleted",
+			 c->name);
 	return 0;
 }
 
 /* ---- notices */
 
-static void drop_oldest(Gantry__ClusterModel *s)
+static void drop_oldest_notice(Gantry__ClusterModel *s)
 {
 	for (size_t k = 0; k < s->n_notify_targets; k++)
-		s->notify_targets[k]->progress->dropped += waits_for(s->notify_targets[k], s->notify->outbox[0]);
+		s->notify_targets[k]->progress->dropped +=
+			target_awaits_notice(s->notify_targets[k], s->notify->outbox[0]);
 	PB_REMOVE(s->notify, outbox, 0);
 }
 
-static void forget(Gantry__NotifyState *n, const Gantry__Finding *f)
+static void remove_finding(Gantry__NotifyState *n, const Gantry__Finding *f)
 {
-	size_t at = notify_finding_at(n->told, n->n_told, f);
+	size_t at = notify_finding_index(n->reported, n->n_reported, f);
 
-	if (at < n->n_told)
-		PB_REMOVE(n, told, at);
+	if (at < n->n_reported)
+		PB_REMOVE(n, reported, at);
 }
 
-static void note_told(Gantry__NotifyState *n, const Gantry__CmdNotifyQueue *c)
+static void record_reported_findings(Gantry__NotifyState *n, const Gantry__CmdNotifyQueue *c)
 {
 	for (size_t i = 0; i < c->n_gone; i++)
-		forget(n, c->gone[i]);
+		remove_finding(n, c->gone[i]);
 	for (size_t i = 0; i < c->n_found; i++) {
-		forget(n, c->found[i]);
-		PB_APPEND(n, told, pb_clone(c->found[i]));
-		pb_set_string(&n->told[n->n_told - 1]->remedy, NULL);
+		remove_finding(n, c->found[i]);
+		PB_APPEND(n, reported, pb_clone(c->found[i]));
+		pb_set_string(&n->reported[n->n_reported - 1]->remedy, NULL);
 	}
 	if (c->next_event_id > n->next_event_id)
 		n->next_event_id = c->next_event_id;
@@ -163,41 +165,41 @@ int model__notify_queue(struct model_apply *a, const Gantry__CmdNotifyQueue *c)
 	if (!a->s->n_notify_targets || c->notice->id != n->last_id + 1 ||
 	    (c->incident_index && (!n->incident || n->incident->index != c->incident_index)))
 		return model__refuse(a, STATUS(RETRY), "the notice is outdated");
-	if (n->n_told + c->n_found > LIMIT_NOTIFY_TOLD)
-		return model__refuse(a, STATUS(CONSTRAINT), "there are more than %d findings", LIMIT_NOTIFY_TOLD);
-	note_told(n, c);
+	if (n->n_reported + c->n_found > LIMIT_NOTIFY_REPORTED)
+		return model__refuse(a, STATUS(CONSTRAINT), "there are more than %d findings", LIMIT_NOTIFY_REPORTED);
+	record_reported_findings(n, c);
 	n->last_id++;
 	PB_APPEND(n, outbox, pb_clone(c->notice));
 	n->outbox[n->n_outbox - 1]->time_ms = a->cmd->time_ms;
-	tidy_outbox(a->s);
+	prune_outbox(a->s);
 	if (n->n_outbox > LIMIT_NOTIFY_OUTBOX) {
-		drop_oldest(a->s);
-		tidy_outbox(a->s);
+		drop_oldest_notice(a->s);
+		prune_outbox(a->s);
 	}
 	return 0;
 }
 
 int model__notify_sent(struct model_apply *a, const Gantry__CmdNotifySent *c)
 {
-	const Gantry__NotifyTarget *t = notify_target_named(a->s, c->target);
+	const Gantry__NotifyTarget *t = notify_target_find(a->s, c->target);
 	Gantry__NotifyProgress *p = t ? t->progress : NULL;
 
 	if (!t)
-		return no_target(a, c->target);
+		return refuse_unknown_target(a, c->target);
 	if (c->id <= p->done_id || c->id > a->s->notify->last_id || strlen(c->reason) >= ERR_TEXT_MAX)
 		return model__refuse(a, STATUS(RETRY), "the report on a notice is outdated or too long");
 	if (*c->reason && !p->failing_ms)
-		model__event(a, WARNING, "notification", t->name, "notify-failed",
-			     "a message for %s cannot be delivered, and is tried again: %s", t->name, c->reason);
+		model__log_event(a, WARNING, "notification", t->name, "notify-failed",
+				 "a message for %s cannot be delivered, and is tried again: %s", t->name, c->reason);
 	else if (!*c->reason && p->failing_ms)
-		model__event(a, INFO, "notification", t->name, "notify-works", "messages for %s are delivered again",
-			     t->name);
+		model__log_event(a, INFO, "notification", t->name, "notify-works",
+				 "messages for %s are delivered again", t->name);
 	pb_set_string(&p->reason, c->reason);
 	p->failing_ms = *c->reason ? p->failing_ms ?: a->cmd->time_ms : 0;
 	if (*c->reason)
 		return 0;
 	p->done_id = c->id;
 	p->sent_ms = a->cmd->time_ms;
-	tidy_outbox(a->s);
+	prune_outbox(a->s);
 	return 0;
 }

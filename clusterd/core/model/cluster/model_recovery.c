@@ -14,7 +14,7 @@
  * volumes if they ever continue by themselves. */
 #define GENERATIONS_SKIPPED 1000000
 
-static bool stays(const Gantry__CmdEpochStart *c, uint32_t node_id)
+static bool is_survivor(const Gantry__CmdEpochStart *c, uint32_t node_id)
 {
 	for (size_t i = 0; i < c->n_voters; i++)
 		if (c->voters[i] == node_id)
@@ -25,7 +25,7 @@ static bool stays(const Gantry__CmdEpochStart *c, uint32_t node_id)
 	return false;
 }
 
-static void raise_floor(Gantry__ClusterModel *s)
+static void raise_generation_floor(Gantry__ClusterModel *s)
 {
 	uint64_t highest = s->generation_floor;
 
@@ -40,7 +40,7 @@ static void raise_floor(Gantry__ClusterModel *s)
 
 /* Needs no feature level: only the survivors apply it, and a host that does not know recoveries never agrees to one
  * (clog_sync.c). */
-void model__recovered(struct model_apply *a, const Gantry__CmdEpochStart *c)
+void model__apply_recovery(struct model_apply *a, const Gantry__CmdEpochStart *c)
 {
 	Gantry__ClusterModel *s = a->s;
 
@@ -48,13 +48,13 @@ void model__recovered(struct model_apply *a, const Gantry__CmdEpochStart *c)
 		memmove(s->recoveries_ms, s->recoveries_ms + 1, --s->n_recoveries_ms * sizeof(*s->recoveries_ms));
 	s->recoveries_ms = mem_realloc(s->recoveries_ms, (s->n_recoveries_ms + 1) * sizeof(*s->recoveries_ms));
 	s->recoveries_ms[s->n_recoveries_ms++] = c->recovery_ms;
-	raise_floor(s);
+	raise_generation_floor(s);
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		Gantry__Host *h = s->hosts[i];
 
-		if (h->worker || stays(c, h->node_id)) {
+		if (h->worker || is_survivor(c, h->node_id)) {
 			/* The request was made while other hosts could take over its work. */
-			h->fence_asked = false;
+			h->fence_requested = false;
 			continue;
 		}
 		if (h->given_up)
@@ -65,7 +65,7 @@ void model__recovered(struct model_apply *a, const Gantry__CmdEpochStart *c)
 			h->mode = GANTRY__HOST_MODE__HOST_MODE_ACTIVE;
 			h->waking = false;
 		}
-		model__event(
+		model__log_event(
 			a, ERROR, "host", h->name, "host-given-up",
 			"%s was given up by an administrator: its last changes may be lost, and it has to join again",
 			h->name);
@@ -73,7 +73,7 @@ void model__recovered(struct model_apply *a, const Gantry__CmdEpochStart *c)
 			model__host_died(a, h, REASON(HOST_GIVEN_UP), RECOVERY_CONFIRMATION);
 	}
 	for (size_t i = 0; i < s->n_domains; i++)
-		model__generation_lift(a, s->domains[i]);
+		model__raise_generation(a, s->domains[i]);
 	model__replicas_recovered(a);
 }
 
@@ -90,30 +90,31 @@ uint64_t model_last_recovery(const struct model *m)
 	return m->state->n_recoveries_ms ? m->state->recoveries_ms[m->state->n_recoveries_ms - 1] : 0;
 }
 
-bool model_is_demoted(const struct model *m, const Gantry__CtlMembershipCheck *ask)
+bool model_is_demoted(const struct model *m, const Gantry__CtlMembershipCheck *request)
 {
-	const Gantry__Host *h = model_host_by_node(m, ask->node_id);
+	const Gantry__Host *h = model_host_by_node(m, request->node_id);
 
-	return h && h->worker && model_is(h->name, ask->name) && m->state->applied_index >= ask->commit_index;
+	return h && h->worker && model_str_equal(h->name, request->name) &&
+	       m->state->applied_index >= request->commit_index;
 }
 
-bool model_is_out(const struct model *m, const Gantry__CtlMembershipCheck *ask, struct buf *why)
+bool model_is_host_expelled(const struct model *m, const Gantry__CtlMembershipCheck *request, struct buf *why)
 {
-	const Gantry__Host *h = model_host_by_node(m, ask->node_id);
-	bool old = ask->recovery_ms != model_last_recovery(m);
+	const Gantry__Host *h = model_host_by_node(m, request->node_id);
+	bool old = request->recovery_ms != model_last_recovery(m);
 
 	/* Ids are never reused, except those that only lost hosts knew. The name in the asking host's host.yaml may be
 	 * wrong. */
-	if (!m->state->n_hosts || (h && !h->given_up && (!old || model_is(h->name, ask->name))))
+	if (!m->state->n_hosts || (h && !h->given_up && (!old || model_str_equal(h->name, request->name))))
 		return false;
 	/* The asking host is out only if we know all that it knows. With a recovery that is unknown here it belongs to
 	 * a different cluster. */
-	if (old ? !knows_recovery(m->state, ask->recovery_ms) : m->state->applied_index < ask->commit_index)
+	if (old ? !knows_recovery(m->state, request->recovery_ms) : m->state->applied_index < request->commit_index)
 		return false;
 	if (old)
 		buf_printf(why, "cluster %s was recovered without host %s, whose log is of the past now",
-			   m->state->cluster_name, ask->name);
+			   m->state->cluster_name, request->name);
 	else
-		buf_printf(why, "host %s was removed from cluster %s", ask->name, m->state->cluster_name);
+		buf_printf(why, "host %s was removed from cluster %s", request->name, m->state->cluster_name);
 	return true;
 }

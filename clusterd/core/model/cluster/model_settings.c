@@ -24,31 +24,31 @@ static int refuse_direct(struct model_apply *a)
 static bool is_known(const struct model_apply *a, const char *who)
 {
 	for (size_t i = 0; i < a->s->n_settings; i++)
-		if (pb_string_among(a->s->settings[i]->words, a->s->settings[i]->n_words, who))
+		if (pb_strings_contain(a->s->settings[i]->names, a->s->settings[i]->n_names, who))
 			return true;
 	return who[0] == '@' || model__domain_by_name(a->m, who);
 }
 
-static int check(struct model_apply *a, const Gantry__Setting *s)
+static int check_settings(struct model_apply *a, const Gantry__Setting *s)
 {
 	struct err err = {0};
 
-	if (settings_check(s, model_level(a->m), &err) < 0)
+	if (settings_check(s, model_feature_level(a->m), &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
-	for (size_t i = 0; i < s->n_words; i++)
-		if (!is_known(a, s->words[i]))
+	for (size_t i = 0; i < s->n_names; i++)
+		if (!is_known(a, s->names[i]))
 			return model__refuse(a, STATUS(NO_SUCH), "%s: no domain '%s'; see 'clusterctl list'",
-					     settings_name(s->key), s->words[i]);
+					     settings_name(s->key), s->names[i]);
 	return 0;
 }
 
 /* Returns the value of a setting after the command. */
-static uint64_t number_after(const struct model_apply *a, const Gantry__CmdClusterSet *c, Gantry__SettingKey key)
+static uint64_t new_setting_value(const struct model_apply *a, const Gantry__CmdClusterSet *c, Gantry__SettingKey key)
 {
 	for (size_t i = c->n_settings; i-- > 0;)
 		if (c->settings[i]->key == key)
 			return c->settings[i]->number;
-	return settings_number(a->s, key);
+	return settings_get_number(a->s, key);
 }
 
 int model__cluster_set(struct model_apply *a, const Gantry__CmdClusterSet *c)
@@ -59,18 +59,19 @@ int model__cluster_set(struct model_apply *a, const Gantry__CmdClusterSet *c)
 	if (!c->n_settings)
 		return model__refuse(a, STATUS(BAD_DATA), "no setting of the cluster is named");
 	for (size_t i = 0; !rc && i < c->n_settings; i++)
-		rc = check(a, c->settings[i]);
-	if (!rc && number_after(a, c, KEY(MIGRATION_PLANE)) == DIRECT && !number_after(a, c, KEY(MIGRATION_TRUSTED)))
+		rc = check_settings(a, c->settings[i]);
+	if (!rc && new_setting_value(a, c, KEY(MIGRATION_PLANE)) == DIRECT &&
+	    !new_setting_value(a, c, KEY(MIGRATION_TRUSTED)))
 		rc = refuse_direct(a);
 	if (rc)
 		return rc;
 	for (size_t i = 0; i < c->n_settings; i++) {
 		settings_put(a->s, pb_clone(c->settings[i]));
-		_cleanup_free_ char *text = settings_text(a->s, c->settings[i]->key);
+		_cleanup_free_ char *text = settings_to_string(a->s, c->settings[i]->key);
 		buf_printf(&done, "%s%s=%s", i ? " " : "", settings_name(c->settings[i]->key), text);
 	}
 	a->migrations_changed = true;
-	model__event(a, INFO, "cluster", a->s->cluster_name, "cluster-set", "%s", buf_str(&done));
+	model__log_event(a, INFO, "cluster", a->s->cluster_name, "cluster-set", "%s", buf_str(&done));
 	buf_free(&done);
 	return 0;
 }

@@ -22,13 +22,13 @@ struct need {
 	const Gantry__Network *network;
 };
 
-static struct need need_of_item(const struct model *m, const Gantry__DomainSpec *spec, bool usb, const char *item)
+static struct need device_requirement(const struct model *m, const Gantry__DomainSpec *spec, bool usb, const char *item)
 {
 	struct need n = {.item = item, .name = item, .usb = usb, .by_address = !device_is_name(item)};
-	const Gantry__Device *named = device_named(m->state, item);
+	const Gantry__Device *named = device_find_by_name(m->state, item);
 
 	if (n.by_address) {
-		n.match = device_item_match(usb ? DEVICE(USB) : DEVICE(PCI), item);
+		n.match = device_item_to_match(usb ? DEVICE(USB) : DEVICE(PCI), item);
 		snprintf(n.match.host, sizeof(n.match.host), "%s", spec->device_host);
 	} else {
 		n.unknown = !named || device_match_parse(named->match, &n.match, NULL) < 0;
@@ -36,55 +36,55 @@ static struct need need_of_item(const struct model *m, const Gantry__DomainSpec 
 	return n;
 }
 
-static struct need need_of_network(const Gantry__Network *network, const char *mac)
+static struct need sriov_requirement(const Gantry__Network *network, const char *mac)
 {
 	struct need n = {.item = mac, .name = network->name, .network = network};
 
-	snprintf(n.match.card, sizeof(n.match.card), "%s", network->bridge);
+	snprintf(n.match.nic, sizeof(n.match.nic), "%s", network->bridge);
 	return n;
 }
 
-static const Gantry__Network *sriov_of(const struct model *m, const Gantry__DomainSpec *spec, size_t nic)
+static const Gantry__Network *find_sriov_network(const struct model *m, const Gantry__DomainSpec *spec, size_t nic)
 {
 	const Gantry__Network *n = spec->isolated ? NULL : model_network(m, spec->nics[nic]->bridge);
 
 	return n && network_is_sriov(n) ? n : NULL;
 }
 
-static size_t needs_of(const struct model *m, const Gantry__DomainSpec *spec, struct need ret[NEEDS_MAX])
+static size_t list_requirements(const struct model *m, const Gantry__DomainSpec *spec, struct need ret[NEEDS_MAX])
 {
 	size_t n = 0;
 
 	for (size_t i = 0; i < spec->n_pci && n < NEEDS_MAX; i++)
-		ret[n++] = need_of_item(m, spec, false, spec->pci[i]);
+		ret[n++] = device_requirement(m, spec, false, spec->pci[i]);
 	for (size_t i = 0; i < spec->n_usb && n < NEEDS_MAX; i++)
-		ret[n++] = need_of_item(m, spec, true, spec->usb[i]);
+		ret[n++] = device_requirement(m, spec, true, spec->usb[i]);
 	for (size_t i = 0; i < spec->n_nics && n < NEEDS_MAX; i++)
-		if (sriov_of(m, spec, i))
-			ret[n++] = need_of_network(sriov_of(m, spec, i), spec->nics[i]->mac);
+		if (find_sriov_network(m, spec, i))
+			ret[n++] = sriov_requirement(find_sriov_network(m, spec, i), spec->nics[i]->mac);
 	return n;
 }
 
 bool devices_needed(const struct model *m, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_nics; i++)
-		if (sriov_of(m, spec, i))
+		if (find_sriov_network(m, spec, i))
 			return true;
 	return spec->n_pci || spec->n_usb;
 }
 
 /* The frames of a virtual function do not pass the host, which therefore can neither filter nor redirect them. */
-static const char *idle_key(const Gantry__Nic *nic)
+static const char *unsupported_sriov_option(const Gantry__Nic *nic)
 {
 	if (*nic->ip || nic->rate_interval_us)
 		return *nic->ip ? "ip" : "rate";
 	return *nic->vlan ? "vlan" : *nic->script ? "script" : *nic->ifname ? "vifname" : NULL;
 }
 
-static bool say_fault(const struct model *m, const Gantry__DomainSpec *spec, char *buf, size_t size)
+static bool describe_spec_error(const struct model *m, const Gantry__DomainSpec *spec, char *buf, size_t size)
 {
 	struct need needs[NEEDS_MAX];
-	size_t n = needs_of(m, spec, needs);
+	size_t n = list_requirements(m, spec, needs);
 
 	if (n > LIMIT_DOMAIN_DEVICES)
 		return snprintf(buf, size, "it would have %zu devices of its host; the limit is %d", n,
@@ -105,16 +105,16 @@ static bool say_fault(const struct model *m, const Gantry__DomainSpec *spec, cha
 					need->name);
 	}
 	for (size_t i = 0; i < spec->n_nics; i++)
-		if (sriov_of(m, spec, i) && idle_key(spec->nics[i]))
+		if (find_sriov_network(m, spec, i) && unsupported_sriov_option(spec->nics[i]))
 			return snprintf(buf, size,
 					"%s= of a vif has no effect in the SR-IOV network '%s': leave it out",
-					idle_key(spec->nics[i]), spec->nics[i]->bridge);
+					unsupported_sriov_option(spec->nics[i]), spec->nics[i]->bridge);
 	return false;
 }
 
-const char *devices_fault(const struct model *m, const Gantry__DomainSpec *spec, char *buf, size_t size)
+const char *devices_spec_error(const struct model *m, const Gantry__DomainSpec *spec, char *buf, size_t size)
 {
-	return devices_needed(m, spec) && say_fault(m, spec, buf, size) ? buf : NULL;
+	return devices_needed(m, spec) && describe_spec_error(m, spec, buf, size) ? buf : NULL;
 }
 
 /* ---- what is free ---- */
@@ -130,7 +130,7 @@ struct stock {
 };
 
 /* m NULL: as if no other domain ran there. but: the uuid of a domain that does not count. */
-static struct stock stock_of(const struct model *m, const Gantry__Host *h, const char *but)
+static struct stock host_inventory(const struct model *m, const Gantry__Host *h, const char *but)
 {
 	static const Gantry__HostFacts nothing = GANTRY__HOST_FACTS__INIT;
 	struct stock s = {.host = h, .facts = h->facts ? h->facts : &nothing, .own = GANTRY__DOMAIN_SPEC__INIT};
@@ -145,16 +145,17 @@ static struct stock stock_of(const struct model *m, const Gantry__Host *h, const
 	return s;
 }
 
-static void stock_free(struct stock *s)
+static void inventory_free(struct stock *s)
 {
-	device_drop_held(&s->own);
+	device_clear_assigned(&s->own);
 	free(s->own.held);
 	free(s->others);
 }
 
 /* Returns the domain that keeps the device from this need, or NULL. With addresses a domain may name the functions of
  * one IOMMU group one by one. */
-static const Gantry__DomainSpec *holder_of(const struct stock *s, const struct need *need, const Gantry__HostDevice *d)
+static const Gantry__DomainSpec *find_device_holder(const struct stock *s, const struct need *need,
+						    const Gantry__HostDevice *d)
 {
 	unsigned instances = 0;
 
@@ -165,25 +166,25 @@ static const Gantry__DomainSpec *holder_of(const struct stock *s, const struct n
 			const Gantry__HeldDevice *held = spec->held[k];
 
 			if (spec == &s->own && need->by_address && held->kind == d->kind
-				    ? pb_string_among(held->addresses, held->n_addresses, d->address)
+				    ? pb_strings_contain(held->addresses, held->n_addresses, d->address)
 				    : device_is_blocked_by(s->facts, d, held))
 				return spec;
-			if (device_is_instance(d, held) && ++instances >= d->instances)
+			if (device_is_mdev_instance(d, held) && ++instances >= d->instances)
 				return spec;
 		}
 	}
 	return NULL;
 }
 
-static bool is_free(const struct stock *s, const struct need *need, const Gantry__HostDevice *d)
+static bool is_device_free(const struct stock *s, const struct need *need, const Gantry__HostDevice *d)
 {
-	return !*d->obstacle && !holder_of(s, need, d);
+	return !*d->obstacle && !find_device_holder(s, need, d);
 }
 
 /* Returns whether the guest gets `other` together with `d`: a name stands for the whole IOMMU group, an address for the
  * functions that it names. */
-static bool comes_along(const struct stock *s, const struct need *need, const Gantry__HostDevice *d,
-			const Gantry__HostDevice *other)
+static bool is_assigned_together(const struct stock *s, const struct need *need, const Gantry__HostDevice *d,
+				 const Gantry__HostDevice *other)
 {
 	if (other == d || d->kind != DEVICE(PCI) || other->kind != DEVICE(PCI) || need->network)
 		return false;
@@ -192,21 +193,21 @@ static bool comes_along(const struct stock *s, const struct need *need, const Ga
 }
 
 /* Adds the device to what is chosen, if it and all that comes along is free. */
-static bool take(struct stock *s, const struct need *need, const Gantry__HostDevice *d)
+static bool claim_device(struct stock *s, const struct need *need, const Gantry__HostDevice *d)
 {
 	Gantry__HeldDevice *held;
 	bool ok = true;
 
-	if (!device_matches(&need->match, s->host->name, d) || !is_free(s, need, d))
+	if (!device_matches(&need->match, s->host->name, d) || !is_device_free(s, need, d))
 		return false;
 	held = PB_NEW(Gantry__HeldDevice, gantry__held_device__init);
 	pb_string_append(&held->addresses, &held->n_addresses, d->address);
 	for (size_t i = 0; i < s->facts->n_devices; i++) {
 		const Gantry__HostDevice *other = s->facts->devices[i];
 
-		if (!comes_along(s, need, d, other))
+		if (!is_assigned_together(s, need, d, other))
 			continue;
-		ok = ok && is_free(s, need, other);
+		ok = ok && is_device_free(s, need, other);
 		if (held->n_addresses < DEVICE_FUNCTIONS)
 			pb_string_append(&held->addresses, &held->n_addresses, other->address);
 	}
@@ -216,7 +217,7 @@ static bool take(struct stock *s, const struct need *need, const Gantry__HostDev
 	pb_set_string(&held->item, need->item);
 	pb_set_string(&held->id, d->id);
 	pb_set_string(&held->mdev_type, d->mdev_type);
-	pb_set_string(&held->card, need->match.card);
+	pb_set_string(&held->nic, need->match.nic);
 	PB_APPEND(&s->own, held, held);
 	if (!ok)
 		PB_REMOVE(&s->own, held, s->own.n_held - 1);
@@ -224,12 +225,12 @@ static bool take(struct stock *s, const struct need *need, const Gantry__HostDev
 }
 
 /* Chooses a device for each need. Depth: at most LIMIT_DOMAIN_DEVICES. */
-static bool choose(struct stock *s, const struct need *needs, size_t n)
+static bool choose_devices(struct stock *s, const struct need *needs, size_t n)
 {
 	for (size_t i = 0; n && i < s->facts->n_devices && s->tries < TRIES_MAX; i++) {
-		if (!take(s, needs, s->facts->devices[i]))
+		if (!claim_device(s, needs, s->facts->devices[i]))
 			continue;
-		if (choose(s, needs + 1, n - 1))
+		if (choose_devices(s, needs + 1, n - 1))
 			return true;
 		PB_REMOVE(&s->own, held, s->own.n_held - 1);
 		s->tries++;
@@ -237,21 +238,21 @@ static bool choose(struct stock *s, const struct need *needs, size_t n)
 	return !n;
 }
 
-static bool take_any(struct stock *s, const struct need *need)
+static bool claim_any_device(struct stock *s, const struct need *need)
 {
 	s->tries = 0;
-	return choose(s, need, 1);
+	return choose_devices(s, need, 1);
 }
 
 /* Names the first need that cannot be met, and why. */
-static void say_lack(struct stock *s, const struct need *needs, size_t n, char *buf, size_t size)
+static void describe_missing_device(struct stock *s, const struct need *needs, size_t n, char *buf, size_t size)
 {
 	const struct need *need = needs;
 	const Gantry__DomainSpec *holder = NULL;
 	const Gantry__HostDevice *unfit = NULL;
 	const char *what;
 
-	while (need < needs + n - 1 && take_any(s, need))
+	while (need < needs + n - 1 && claim_any_device(s, need))
 		need++;
 	what = need->network ? "virtual function for network" : "device";
 	for (size_t i = 0; i < s->facts->n_devices; i++) {
@@ -262,7 +263,7 @@ static void say_lack(struct stock *s, const struct need *needs, size_t n, char *
 		if (*d->obstacle)
 			unfit = unfit ? unfit : d;
 		else if (!holder || holder == &s->own)
-			holder = holder_of(s, need, d);
+			holder = find_device_holder(s, need, d);
 	}
 	if (need->by_address && *need->match.host && strcmp(need->match.host, s->host->name))
 		snprintf(buf, size, "the address %s is one of %s (gantry_device_host)", need->name, need->match.host);
@@ -270,15 +271,15 @@ static void say_lack(struct stock *s, const struct need *needs, size_t n, char *
 		snprintf(buf, size, "it has no free %s '%s': domain '%s' has %s", what, need->name, holder->name,
 			 need->by_address ? "it" : "one");
 	else if (unfit)
-		snprintf(buf, size, "it cannot give away %s %s: %s", device_kind_word(unfit->kind), unfit->address,
+		snprintf(buf, size, "it cannot give away %s %s: %s", device_kind_to_string(unfit->kind), unfit->address,
 			 unfit->obstacle);
 	else
 		snprintf(buf, size, "it has no %s%s '%s' ('clusterctl device list %s')", holder ? "further " : "", what,
 			 need->name, s->host->name);
 }
 
-static const char *lack_of(const struct model *m, bool others, const Gantry__Host *h, const Gantry__DomainSpec *spec,
-			   char *buf, size_t size)
+static const char *missing_device_reason(const struct model *m, bool others, const Gantry__Host *h,
+					 const Gantry__DomainSpec *spec, char *buf, size_t size)
 {
 	struct need needs[NEEDS_MAX];
 	struct stock s;
@@ -287,33 +288,33 @@ static const char *lack_of(const struct model *m, bool others, const Gantry__Hos
 
 	if (!devices_needed(m, spec))
 		return NULL;
-	if (say_fault(m, spec, buf, size))
+	if (describe_spec_error(m, spec, buf, size))
 		return buf;
-	n = needs_of(m, spec, needs);
-	s = stock_of(others ? m : NULL, h, spec->uuid);
-	ok = choose(&s, needs, n);
+	n = list_requirements(m, spec, needs);
+	s = host_inventory(others ? m : NULL, h, spec->uuid);
+	ok = choose_devices(&s, needs, n);
 	if (!ok)
-		say_lack(&s, needs, n, buf, size);
-	stock_free(&s);
+		describe_missing_device(&s, needs, n, buf, size);
+	inventory_free(&s);
 	return ok ? NULL : buf;
 }
 
-const char *devices_hindrance(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf,
-			      size_t size)
+const char *devices_unsupported_reason(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
+				       char *buf, size_t size)
 {
-	return lack_of(m, false, h, spec, buf, size);
+	return missing_device_reason(m, false, h, spec, buf, size);
 }
 
-const char *devices_obstacle(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf,
-			     size_t size)
+const char *devices_unavailable_reason(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
+				       char *buf, size_t size)
 {
-	return lack_of(m, true, h, spec, buf, size);
+	return missing_device_reason(m, true, h, spec, buf, size);
 }
 
 /* ---- the choice ---- */
 
 /* Moves the devices that are still needed to the stock, and removes their needs. Returns how many needs are left. */
-static size_t keep(struct stock *s, const Gantry__DomainSpec *spec, struct need *needs, size_t n)
+static size_t keep_assigned_devices(struct stock *s, const Gantry__DomainSpec *spec, struct need *needs, size_t n)
 {
 	for (size_t k = 0; k < spec->n_held; k++) {
 		size_t i = 0;
@@ -329,7 +330,7 @@ static size_t keep(struct stock *s, const Gantry__DomainSpec *spec, struct need 
 }
 
 /* Returns false if a device finds no slot. */
-static bool give_slots(Gantry__DomainSpec *own, uint32_t ports)
+static bool assign_slots(Gantry__DomainSpec *own, uint32_t ports)
 {
 	uint32_t taken = 0, slot = 0;
 
@@ -351,23 +352,23 @@ const char *devices_assign(const struct model *m, const Gantry__Host *h, Gantry_
 			   char *buf, size_t size)
 {
 	struct need needs[NEEDS_MAX];
-	size_t n = needs_of(m, spec, needs);
+	size_t n = list_requirements(m, spec, needs);
 	const char *why = NULL;
-	struct stock s = stock_of(n ? m : NULL, h, spec->uuid);
+	struct stock s = host_inventory(n ? m : NULL, h, spec->uuid);
 
 	if (boots)
 		spec->device_ports = n < DEVICE_PORTS ? (uint32_t)n : DEVICE_PORTS;
-	n = keep(&s, spec, needs, n);
-	if (!choose(&s, needs, n)) {
-		say_lack(&s, needs, n, buf, size);
+	n = keep_assigned_devices(&s, spec, needs, n);
+	if (!choose_devices(&s, needs, n)) {
+		describe_missing_device(&s, needs, n, buf, size);
 		why = buf;
-	} else if (!give_slots(&s.own, spec->device_ports)) {
+	} else if (!assign_slots(&s.own, spec->device_ports)) {
 		why = "the guest has no free slot: attach the device while the domain is stopped";
 	}
-	device_drop_held(spec);
+	device_clear_assigned(spec);
 	for (size_t k = 0; !why && k < s.own.n_held; k++)
 		PB_APPEND(spec, held, pb_clone(s.own.held[k]));
-	stock_free(&s);
+	inventory_free(&s);
 	return why;
 }
 
@@ -389,8 +390,8 @@ const char *devices_kind_name(const struct model *m, size_t kind)
 	return kind < m->state->n_devices ? m->state->devices[kind]->name : n ? n->name : NULL;
 }
 
-/* Networks on one card share its functions: they count as the first of them. */
-static size_t kind_of(const struct model *m, const struct need *need)
+/* Networks on one NIC share its functions: they count as the first of them. */
+static size_t device_kind_index(const struct model *m, const struct need *need)
 {
 	size_t i = 0;
 
@@ -404,33 +405,33 @@ static size_t kind_of(const struct model *m, const struct need *need)
 size_t devices_kinds(const struct model *m, const Gantry__DomainSpec *spec, uint8_t ret[LIMIT_DOMAIN_DEVICES])
 {
 	struct need needs[NEEDS_MAX];
-	size_t all = needs_of(m, spec, needs), n = 0;
+	size_t all = list_requirements(m, spec, needs), n = 0;
 
 	for (size_t i = 0; i < all && n < LIMIT_DOMAIN_DEVICES; i++)
 		if (!needs[i].by_address && !needs[i].unknown)
-			ret[n++] = (uint8_t)kind_of(m, &needs[i]);
+			ret[n++] = (uint8_t)device_kind_index(m, &needs[i]);
 	return n;
 }
 
-static uint16_t count_free(struct stock *s, struct need need)
+static uint16_t count_free_devices(struct stock *s, struct need need)
 {
 	uint16_t n;
 
 	for (size_t i = 0; i < s->facts->n_devices; i++)
-		while (s->own.n_held < LIMIT_HOST_DEVICES && take(s, &need, s->facts->devices[i]))
+		while (s->own.n_held < LIMIT_HOST_DEVICES && claim_device(s, &need, s->facts->devices[i]))
 			;
 	n = (uint16_t)s->own.n_held;
-	device_drop_held(&s->own);
+	device_clear_assigned(&s->own);
 	return n;
 }
 
 void devices_count_free(const struct model *m, const Gantry__Host *h, uint16_t ret[DEVICES_KINDS])
 {
-	struct stock s = stock_of(m, h, "");
+	struct stock s = host_inventory(m, h, "");
 
 	for (size_t i = 0; i < m->state->n_devices; i++)
-		ret[i] = count_free(&s, need_of_item(m, &s.own, false, m->state->devices[i]->name));
+		ret[i] = count_free_devices(&s, device_requirement(m, &s.own, false, m->state->devices[i]->name));
 	for (size_t i = 0; sriov_at(m, i); i++)
-		ret[LIMIT_DEVICE_NAMES + i] = count_free(&s, need_of_network(sriov_at(m, i), ""));
-	stock_free(&s);
+		ret[LIMIT_DEVICE_NAMES + i] = count_free_devices(&s, sriov_requirement(sriov_at(m, i), ""));
+	inventory_free(&s);
 }

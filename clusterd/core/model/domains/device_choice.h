@@ -10,13 +10,13 @@
 /* Returns whether the specification needs any device of its host, or a virtual function. */
 bool devices_needed(const struct model *m, const Gantry__DomainSpec *spec);
 /* Returns why no host can give it its devices, whatever that host has, or NULL. buf holds the text. */
-const char *devices_fault(const struct model *m, const Gantry__DomainSpec *spec, char *buf, size_t size);
+const char *devices_spec_error(const struct model *m, const Gantry__DomainSpec *spec, char *buf, size_t size);
 /* Returns why the host could not give it its devices even if no other domain had any, or NULL. */
-const char *devices_hindrance(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf,
-			      size_t size);
+const char *devices_unsupported_reason(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
+				       char *buf, size_t size);
 /* Returns why the host cannot give it its devices now, or NULL. Those that the domain itself has count as free. */
-const char *devices_obstacle(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf,
-			     size_t size);
+const char *devices_unavailable_reason(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
+				       char *buf, size_t size);
 /* Makes spec->held fit what the specification needs: keeps what is still needed, and chooses the rest. boots: a new
  * machine begins, which gets a port for each device. Returns why that is impossible, or NULL. */
 const char *devices_assign(const struct model *m, const Gantry__Host *h, Gantry__DomainSpec *spec, bool boots,

@@ -27,26 +27,26 @@ static const unsigned may_move[] = {
 /* The states in which a domain has an owner. */
 #define OWNED (TO(STARTING) | TO(RUNNING) | TO(PAUSED) | TO(STOPPING))
 
-void model__domain_move(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host,
-			uint64_t generation, const struct why *why)
+void model__domain_transition(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host,
+			      uint64_t generation, const struct why *why)
 {
-	bool owned = OWNED & (1u << to), new_owner = *host && !model_is(host, d->host);
+	bool owned = OWNED & (1u << to), new_owner = *host && !model_str_equal(host, d->host);
 
 	assert(may_move[d->state] & (1u << to));
 	assert(owned == (*host != '\0'));
 	assert(generation == d->generation || (generation == d->generation + 1 && *host));
 	assert(!new_owner || generation == d->generation + 1);
-	model__async_replica_moves(a, d, to, host);
-	if (!model_is(host, d->host) && !d->disks_only) {
-		model__use_remove(a->m, d->host, d->spec, true);
-		model__use_add(a->m, host, d->spec, true);
+	model__async_replica_on_owner(a, d, to, host);
+	if (!model_str_equal(host, d->host) && !d->disks_only) {
+		model__allocation_remove(a->m, d->host, d->spec, true);
+		model__allocation_add(a->m, host, d->spec, true);
 	}
 	if (to != d->state)
 		d->state_since_ms = a->cmd->time_ms;
 	d->state = to;
 	if (generation != d->generation) {
 		d->owned_index = a->index;
-		model__replicas_take(a, d->spec, host, generation);
+		model__replicas_make_primary(a, d->spec, host, generation);
 	}
 	/* After a migration it is still the same guest. */
 	if (to != DOM(RUNNING) && to != DOM(PAUSED))
@@ -61,45 +61,46 @@ void model__domain_move(struct model_apply *a, Gantry__Domain *d, Gantry__Domain
 	model__index_domain_changed(a->m, d);
 }
 
-void model__domain_wanted(struct model_apply *a, Gantry__Domain *d)
+void model__domain_request_placement(struct model_apply *a, Gantry__Domain *d)
 {
 	d->goal = GOAL(RUNNING);
 	d->restart_failures = 0;
 	d->start_failures = 0;
 	d->quarantined = d->ended_by_host = false;
-	model__deaths_forget(d);
+	model__reset_host_death_count(d);
 	pb_set_string(&d->failed_on, NULL);
 	pb_set_string(&d->crashed_on, NULL);
 	pb_set_string(&d->stop_how, NULL);
-	model__domain_move(a, d, DOM(WAITING), "", d->generation, NULL);
+	model__domain_transition(a, d, DOM(WAITING), "", d->generation, NULL);
 }
 
-Gantry__Task *model__domain_begin(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind, const char *wanted)
+Gantry__Task *model__domain_begin_start(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind,
+					const char *wanted)
 {
 	Gantry__Task *task = model__task_new(a, kind, d);
 
 	pb_set_string(&task->destination, wanted);
 	a->result->task_id = task->id;
-	model__domain_wanted(a, d);
+	model__domain_request_placement(a, d);
 	return task;
 }
 
-bool model__start_may_be_dropped(const Gantry__Domain *d, const Gantry__Task *task)
+bool model__can_cancel_start(const Gantry__Domain *d, const Gantry__Task *task)
 {
 	return task && task->with_host && !*d->host;
 }
 
-void model__start_drop(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why)
+void model__cancel_start(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why)
 {
 	model__task_end(a, task, TASK(CANCELLED), why);
 	d->goal = GOAL(STOPPED);
 	d->ended_by_host = true;
-	model__domain_move(a, d, DOM(STOPPED), "", d->generation, why);
+	model__domain_transition(a, d, DOM(STOPPED), "", d->generation, why);
 }
 
-int model__half_reverted(struct model_apply *a, const Gantry__Domain *d)
+int model__refuse_partial_revert(struct model_apply *a, const Gantry__Domain *d)
 {
-	if (model_empty(d->half_reverted))
+	if (model_str_empty(d->half_reverted))
 		return 0;
 	return model__refuse(a, STATUS(CONSTRAINT),
 			     "domain '%s': its disks are only half back at snapshot '%s': 'clusterctl snapshot revert "
@@ -107,7 +108,7 @@ int model__half_reverted(struct model_apply *a, const Gantry__Domain *d)
 			     d->spec->name, d->half_reverted, d->spec->name, d->half_reverted);
 }
 
-int model__no_template(struct model_apply *a, const Gantry__Domain *d)
+int model__refuse_template(struct model_apply *a, const Gantry__Domain *d)
 {
 	return d->is_template ? model__refuse(a, STATUS(CONSTRAINT),
 					      "'%s' is a template, and stays as it is: 'clusterctl clone %s NAME' "
@@ -116,7 +117,7 @@ int model__no_template(struct model_apply *a, const Gantry__Domain *d)
 			      : 0;
 }
 
-void model__deaths_forget(Gantry__Domain *d)
+void model__reset_host_death_count(Gantry__Domain *d)
 {
 	while (d->n_deaths)
 		free(d->deaths[--d->n_deaths]);
@@ -124,13 +125,13 @@ void model__deaths_forget(Gantry__Domain *d)
 	d->deaths = NULL;
 }
 
-void model__generation_lift(struct model_apply *a, Gantry__Domain *d)
+void model__raise_generation(struct model_apply *a, Gantry__Domain *d)
 {
 	if (*d->host || d->arriving || d->generation >= a->s->generation_floor)
 		return;
 	d->generation = a->s->generation_floor;
 	/* Every host with a lease of a lower generation is dead, so the new owner may break the lease. */
-	if (model_empty(d->previous_host) || model_empty(d->previous_confirmation)) {
+	if (model_str_empty(d->previous_host) || model_str_empty(d->previous_confirmation)) {
 		for (size_t i = 0; i < a->s->n_hosts; i++)
 			if (a->s->hosts[i]->given_up)
 				pb_set_string(&d->previous_host, a->s->hosts[i]->name);

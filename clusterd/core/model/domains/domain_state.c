@@ -12,8 +12,8 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/spec/spec.h"
 
-void model__domain_leave(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const struct why *why,
-			 const char *confirmation)
+void model__domain_clear_owner(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const struct why *why,
+			       const char *confirmation)
 {
 	Gantry__Task *memory = d->memory_task_id ? model_task(a->m, d->memory_task_id) : NULL;
 	const Gantry__Host *h = model_host(a->m, d->host);
@@ -21,7 +21,7 @@ void model__domain_leave(struct model_apply *a, Gantry__Domain *d, Gantry__Domai
 	assert(*d->host);
 	model__replicas_release(a, d->spec, to == DOM(STOPPED) && h && h->state != HOST(DEAD));
 	cpu_baseline_release(d);
-	device_drop_held(d->spec);
+	device_clear_assigned(d->spec);
 	if (memory)
 		model__task_end(a, memory, TASK(CANCELLED), WHY(a, DOMAIN_STOPPED));
 	pb_set_string(&d->previous_host, d->host);
@@ -30,10 +30,10 @@ void model__domain_leave(struct model_apply *a, Gantry__Domain *d, Gantry__Domai
 	pb_set_string(&d->kept, NULL);
 	pb_set_string(&d->home, NULL);
 	d->up_since_ms = 0;
-	model__domain_move(a, d, to, "", d->generation, why);
+	model__domain_transition(a, d, to, "", d->generation, why);
 	d->disks_only = false;
-	model__generation_lift(a, d);
-	model__pending_apply(a, d);
+	model__raise_generation(a, d);
+	model__apply_pending_edits(a, d);
 }
 
 /* ---- the end of a run ------------------------------------------------------- */
@@ -41,7 +41,8 @@ void model__domain_leave(struct model_apply *a, Gantry__Domain *d, Gantry__Domai
 /* Returns whether the task continues until the domain runs, even if a start fails. */
 static bool awaits_start(const Gantry__Task *task)
 {
-	return task->on_disks || (model__task_done_in(task, DOM(PAUSED)) && model__task_done_in(task, DOM(RUNNING)));
+	return task->on_disks ||
+	       (model__task_done_in_state(task, DOM(PAUSED)) && model__task_done_in_state(task, DOM(RUNNING)));
 }
 
 /* Fails the domain's task, unless it is one that starts the domain. */
@@ -52,71 +53,71 @@ static void fail_other_task(struct model_apply *a, Gantry__Domain *d, bool start
 	if (!task || (starts_go_on && awaits_start(task)))
 		return;
 	if (task->kind == KIND(MIGRATE))
-		model__event(a, ERROR, "domain", d->spec->name, "migration-failed", "task %llu, %s to %s: %s",
-			     (unsigned long long)task->id, task->source, task->destination, why->words);
+		model__log_event(a, ERROR, "domain", d->spec->name, "migration-failed", "task %llu, %s to %s: %s",
+				 (unsigned long long)task->id, task->source, task->destination, why->text);
 	model__task_end(a, task, TASK(FAILED), why);
 }
 
 /* Stops the domain until a user starts it again. */
-static void end_for_good(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const struct why *why,
-			 const char *confirmation)
+static void stop_without_restart(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to,
+				 const struct why *why, const char *confirmation)
 {
 	fail_other_task(a, d, false, why);
 	d->goal = GOAL(STOPPED);
-	model__domain_leave(a, d, to, why, confirmation);
+	model__domain_clear_owner(a, d, to, why, confirmation);
 }
 
-static void end_to_restart(struct model_apply *a, Gantry__Domain *d, const struct why *why, const char *confirmation)
+static void stop_for_restart(struct model_apply *a, Gantry__Domain *d, const struct why *why, const char *confirmation)
 {
 	bool paused = d->state == DOM(PAUSED) && d->goal == GOAL(PAUSED);
 
 	fail_other_task(a, d, true, why);
-	model__domain_leave(a, d, DOM(WAITING), why, confirmation);
+	model__domain_clear_owner(a, d, DOM(WAITING), why, confirmation);
 	/* The domain will be paused again after its start. */
 	if (paused)
-		model__event(a, ERROR, "domain", d->spec->name, "domain-memory-lost",
-			     "%s; it was paused, and what it had in memory is lost: it boots when it is unpaused",
-			     why->words);
+		model__log_event(a, ERROR, "domain", d->spec->name, "domain-memory-lost",
+				 "%s; it was paused, and what it had in memory is lost: it boots when it is unpaused",
+				 why->text);
 	else
-		model__event(a, WARNING, "domain", d->spec->name, "domain-restarting", "%s; it is started again",
-			     why->words);
+		model__log_event(a, WARNING, "domain", d->spec->name, "domain-restarting", "%s; it is started again",
+				 why->text);
 }
 
 /* Returns why the domain ended. Its agent reports only that it was powered off, which is also the end of a save or of a
  * shutdown that took too long. */
-static const struct why *why_ended(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task,
-				   const struct why *reported)
+static const struct why *stop_reason(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task,
+				     const struct why *reported)
 {
 	bool waits = d->ha || d->spec->autostart || model_image_saved(a->m, d);
 
 	if (d->ended_by_host)
 		return waits ? WHY(a, HOST_DRAINED_WAITS, d->host) : WHY(a, HOST_DRAINED, d->host);
 	if (task && task->kind == KIND(SAVE))
-		return SAID(a, "");
-	if (model_is(d->stop_how, "destroy"))
+		return WHY_TEXT(a, "");
+	if (model_str_equal(d->stop_how, "destroy"))
 		return WHY(a, DESTROYED);
 	return reported;
 }
 
-static void ended_as_requested(struct model_apply *a, Gantry__Domain *d, const struct why *reported,
-			       const char *confirmation)
+static void on_requested_stop(struct model_apply *a, Gantry__Domain *d, const struct why *reported,
+			      const char *confirmation)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
-	const struct why *why = why_ended(a, d, task, reported);
+	const struct why *why = stop_reason(a, d, task, reported);
 	bool goes_on = task && !task->on_disks && a->kinds[task->kind].stopped,
-	     done = task && (model__task_done_in(task, DOM(STOPPED)) || task->disks_done);
+	     done = task && (model__task_done_in_state(task, DOM(STOPPED)) || task->disks_done);
 
 	if (task && !goes_on)
 		model__task_end(a, task, done ? TASK(DONE) : TASK(CANCELLED), why);
-	model__domain_leave(a, d, DOM(STOPPED), why, confirmation);
-	model__event(a, INFO, "domain", d->spec->name, "domain-stopped", "%s is stopped%s%s", d->spec->name,
-		     *why->words ? ": " : "", why->words);
+	model__domain_clear_owner(a, d, DOM(STOPPED), why, confirmation);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-stopped", "%s is stopped%s%s", d->spec->name,
+			 *why->text ? ": " : "", why->text);
 	if (goes_on)
 		a->kinds[task->kind].stopped(a, task, d);
 }
 
 /* Returns why it is not restarted again. */
-static const struct why *why_no_more(struct model_apply *a, const Gantry__Domain *d, const struct why *last)
+static const struct why *no_restart_reason(struct model_apply *a, const Gantry__Domain *d, const struct why *last)
 {
 	if (d->restart_failures == 1)
 		return WHY_AND(a, last, NEVER_RESTARTED, d->spec->name);
@@ -125,7 +126,7 @@ static const struct why *why_no_more(struct model_apply *a, const Gantry__Domain
 
 /* Restarts the domain by its policy: so many times in a row on one host, as many on others, then no more. A
  * sufficiently long run resets the count. */
-static void restart_counted(struct model_apply *a, Gantry__Domain *d, const struct why *why, const char *confirmation)
+static void restart_by_policy(struct model_apply *a, Gantry__Domain *d, const struct why *why, const char *confirmation)
 {
 	if (d->state != DOM(STARTING) && a->cmd->time_ms >= d->state_since_ms + LIMIT_RESTART_STEADY_MS) {
 		d->restart_failures = 0;
@@ -136,12 +137,12 @@ static void restart_counted(struct model_apply *a, Gantry__Domain *d, const stru
 	if (d->restart_failures == d->policy->restarts + 1)
 		pb_set_string(&d->crashed_on, d->host);
 	if (d->restart_failures <= 2 * d->policy->restarts) {
-		end_to_restart(a, d, why, confirmation);
+		stop_for_restart(a, d, why, confirmation);
 		return;
 	}
-	why = why_no_more(a, d, why);
-	end_for_good(a, d, DOM(FAILED), why, confirmation);
-	model__event(a, ERROR, "domain", d->spec->name, "domain-failed", "%s", why->words);
+	why = no_restart_reason(a, d, why);
+	stop_without_restart(a, d, DOM(FAILED), why, confirmation);
+	model__log_event(a, ERROR, "domain", d->spec->name, "domain-failed", "%s", why->text);
 }
 
 static bool action_restarts(Gantry__LifecycleAction action, bool by_default)
@@ -160,62 +161,62 @@ static bool action_restarts(Gantry__LifecycleAction action, bool by_default)
 }
 
 /* The domain crashed or hung. */
-static void ended_badly(struct model_apply *a, Gantry__Domain *d, Gantry__LifecycleAction action, const struct why *why,
-			const char *confirmation)
+static void on_domain_crashed(struct model_apply *a, Gantry__Domain *d, Gantry__LifecycleAction action,
+			      const struct why *why, const char *confirmation)
 {
 	if (action_restarts(action, d->ha)) {
-		restart_counted(a, d, why, confirmation);
+		restart_by_policy(a, d, why, confirmation);
 		return;
 	}
-	end_for_good(a, d, DOM(CRASHED), why, confirmation);
-	model__event(a, ERROR, "domain", d->spec->name, "domain-crashed", "%s", why->words);
+	stop_without_restart(a, d, DOM(CRASHED), why, confirmation);
+	model__log_event(a, ERROR, "domain", d->spec->name, "domain-crashed", "%s", why->text);
 }
 
 /* The cluster ended the domain on its host, to continue it elsewhere or later. */
-static void ended_evicted(struct model_apply *a, Gantry__Domain *d, const char *confirmation)
+static void on_domain_evicted(struct model_apply *a, Gantry__Domain *d, const char *confirmation)
 {
-	const struct why *why = d->why ? WHY_OF(a, d) : SAID(a, d->evicted);
+	const struct why *why = d->why ? WHY_OF(a, d) : WHY_TEXT(a, d->evicted);
 
 	/* The leader evicts only HA domains and those with devices; this one has lost its memory (model_migrate.c). */
 	if (!d->ha && !d->spec->n_held) {
-		end_for_good(a, d, DOM(CRASHED), why, confirmation);
-		model__event(a, ERROR, "domain", d->spec->name, "domain-crashed", "%s; it is not HA: start it by hand",
-			     why->words);
+		stop_without_restart(a, d, DOM(CRASHED), why, confirmation);
+		model__log_event(a, ERROR, "domain", d->spec->name, "domain-crashed",
+				 "%s; it is not HA: start it by hand", why->text);
 		return;
 	}
 	fail_other_task(a, d, true, why);
-	model__domain_leave(a, d, DOM(WAITING), why, confirmation);
-	model__event(a, INFO, "domain", d->spec->name, "domain-restarting",
-		     "%s has ended on %s and is started again where it can be", d->spec->name, d->previous_host);
+	model__domain_clear_owner(a, d, DOM(WAITING), why, confirmation);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-restarting",
+			 "%s has ended on %s and is started again where it can be", d->spec->name, d->previous_host);
 }
 
-static void ended_by_guest(struct model_apply *a, Gantry__Domain *d, bool reboot, const char *reported,
-			   const char *confirmation)
+static void on_stopped_by_guest(struct model_apply *a, Gantry__Domain *d, bool reboot, const char *reported,
+				const char *confirmation)
 {
 	const struct why *why = *reported ? WHY(a, GUEST_ENDED, d->spec->name, d->host, reported)
 					  : WHY(a, GUEST_SHUT_DOWN, d->spec->name, d->host);
 
-	model__event(a, INFO, "domain", d->spec->name, "domain-shutdown", "%s", why->words);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-shutdown", "%s", why->text);
 	if (reboot ? action_restarts(d->spec->on_reboot, true) : action_restarts(d->spec->on_poweroff, false))
-		restart_counted(a, d, why, confirmation);
+		restart_by_policy(a, d, why, confirmation);
 	else
-		end_for_good(a, d, DOM(STOPPED), why, confirmation);
+		stop_without_restart(a, d, DOM(STOPPED), why, confirmation);
 }
 
 /* The host ended the domain (self-fence or restart), not its guest or a user. */
-static void ended_by_host(struct model_apply *a, Gantry__Domain *d, const char *reported, const char *confirmation)
+static void on_stopped_by_host(struct model_apply *a, Gantry__Domain *d, const char *reported, const char *confirmation)
 {
 	const struct why *why = *reported ? WHY(a, ENDED, d->spec->name, d->host, reported)
 					  : WHY(a, ENDED_BY_HOST, d->spec->name, d->host);
 	const Gantry__Host *h;
 
 	if (d->ha) {
-		end_to_restart(a, d, why, confirmation);
+		stop_for_restart(a, d, why, confirmation);
 		return;
 	}
-	end_for_good(a, d, DOM(STOPPED), why, confirmation);
+	stop_without_restart(a, d, DOM(STOPPED), why, confirmation);
 	d->ended_by_host = true;
-	model__event(a, WARNING, "domain", d->spec->name, "domain-stopped", "%s; it is not HA", why->words);
+	model__log_event(a, WARNING, "domain", d->spec->name, "domain-stopped", "%s; it is not HA", why->text);
 	h = model_host(a->m, d->last_host);
 	if (h)
 		model__autostart(a, d, h);
@@ -223,24 +224,24 @@ static void ended_by_host(struct model_apply *a, Gantry__Domain *d, const char *
 
 /* No host could start the domain. A start that a user has just requested fails; HA domains that ran before are tried
  * again from time to time by the manager. */
-static void start_given_up(struct model_apply *a, Gantry__Domain *d, const struct why *why)
+static void give_up_start(struct model_apply *a, Gantry__Domain *d, const struct why *why)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 
-	if (model_task_starts(task))
+	if (model_task_starts_domain(task))
 		d->goal = GOAL(STOPPED);
 	if (task)
 		model__task_end(a, task, TASK(FAILED), why);
-	model__event(a, ERROR, "domain", d->spec->name, "domain-failed", "%s%s", why->words,
-		     d->goal == GOAL(STOPPED) ? "" : "; it is tried again later");
+	model__log_event(a, ERROR, "domain", d->spec->name, "domain-failed", "%s%s", why->text,
+			 d->goal == GOAL(STOPPED) ? "" : "; it is tried again later");
 }
 
-static void ended_start_failed(struct model_apply *a, Gantry__Domain *d, const char *reported, const char *confirmation)
+static void on_start_failed(struct model_apply *a, Gantry__Domain *d, const char *reported, const char *confirmation)
 {
 	const Gantry__Task *task = model_domain_task(a->m, d);
 	/* A damaged image is damaged on every host; the domain remains saved. */
 	bool restoring = model_image_to_restore(a->m, d), on_disks = task && task->on_disks && !task->disks_done;
-	bool bound = (restoring && !on_disks) || (model_task_starts(task) && *task->destination);
+	bool bound = (restoring && !on_disks) || (model_task_starts_domain(task) && *task->destination);
 	const struct why *why = on_disks ? WHY(a, DISKS_FAILED, d->spec->name, d->host, reported)
 					 : WHY(a, START_FAILED, d->spec->name, d->host, reported);
 
@@ -250,33 +251,33 @@ static void ended_start_failed(struct model_apply *a, Gantry__Domain *d, const c
 	pb_set_string(&d->failed_on, d->host);
 	fail_other_task(a, d, true, why);
 	if (d->start_failures < LIMIT_START_TRIES && !bound) {
-		model__domain_leave(a, d, DOM(WAITING), why, confirmation);
-		model__event(a, WARNING, "domain", d->spec->name, "domain-start-failed", "%s; another host is tried",
-			     why->words);
+		model__domain_clear_owner(a, d, DOM(WAITING), why, confirmation);
+		model__log_event(a, WARNING, "domain", d->spec->name, "domain-start-failed",
+				 "%s; another host is tried", why->text);
 		return;
 	}
-	model__domain_leave(a, d, restoring || on_disks ? DOM(STOPPED) : DOM(FAILED), why, confirmation);
-	start_given_up(a, d, why);
+	model__domain_clear_owner(a, d, restoring || on_disks ? DOM(STOPPED) : DOM(FAILED), why, confirmation);
+	give_up_start(a, d, why);
 }
 
 /* The owner no longer runs the domain. Returns true if another cluster may run it: it is then stopped without any
  * restart, and its task stays (docs/internals/peers.md). */
-static bool ended_in_doubt(struct model_apply *a, Gantry__Domain *d, const char *confirmation)
+static bool handle_stop_in_doubt(struct model_apply *a, Gantry__Domain *d, const char *confirmation)
 {
 	const Gantry__Task *task = model_domain_task(a->m, d);
 
 	if (!peer_in_doubt(task) || MUTANT(doubt_ends_with_guest))
 		return false;
 	d->goal = GOAL(STOPPED);
-	model__domain_leave(a, d, DOM(STOPPED), WHY(a, IN_DOUBT, d->spec->name, task->remote->peer, confirmation),
-			    confirmation);
-	model__event(a, WARNING, "domain", d->spec->name, "migration-in-doubt", "%s", WHY_OF(a, d)->words);
-	model__touch(a);
+	model__domain_clear_owner(a, d, DOM(STOPPED), WHY(a, IN_DOUBT, d->spec->name, task->remote->peer, confirmation),
+				  confirmation);
+	model__log_event(a, WARNING, "domain", d->spec->name, "migration-in-doubt", "%s", WHY_OF(a, d)->text);
+	model__mark_host_dirty(a);
 	return true;
 }
 
 /* Three hosts in a row died with it; a fourth is not risked. */
-static void quarantine(struct model_apply *a, Gantry__Domain *d, const char *confirmation)
+static void quarantine_domain(struct model_apply *a, Gantry__Domain *d, const char *confirmation)
 {
 	const struct why *why;
 	struct buf hosts = {0};
@@ -286,15 +287,15 @@ static void quarantine(struct model_apply *a, Gantry__Domain *d, const char *con
 	why = WHY(a, QUARANTINED, buf_str(&hosts), d->spec->name);
 	buf_free(&hosts);
 	d->quarantined = true;
-	end_for_good(a, d, DOM(FAILED), why, confirmation);
-	model__event(a, ERROR, "domain", d->spec->name, "domain-quarantined", "%s: %s", d->spec->name, why->words);
+	stop_without_restart(a, d, DOM(FAILED), why, confirmation);
+	model__log_event(a, ERROR, "domain", d->spec->name, "domain-quarantined", "%s: %s", d->spec->name, why->text);
 }
 
 void model__start_host_died(struct model_apply *a, Gantry__Task *task, const char *host)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 
-	if (!d || !d->ha || !model_is(task->destination, host))
+	if (!d || !d->ha || !model_str_equal(task->destination, host))
 		return;
 	pb_set_string(&task->destination, NULL);
 	/* This applied to the previous host only. */
@@ -310,29 +311,29 @@ void model__failover_placed(struct model_apply *a, Gantry__Task *task, Gantry__D
 void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const struct why *why)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
-	const char *confirmation = why->words;
+	const char *confirmation = why->text;
 	char host[LIMIT_NAME_CHARS + 1];
 
-	if (ended_in_doubt(a, d, confirmation))
+	if (handle_stop_in_doubt(a, d, confirmation))
 		return;
 	snprintf(host, sizeof(host), "%s", d->host);
 	/* The guest had ended and only its memory was kept. */
-	if (!model_empty(d->kept))
+	if (!model_str_empty(d->kept))
 		d->goal = GOAL(STOPPED);
 	if (d->goal != GOAL(STOPPED))
 		model__incident_domain_lost(a, d);
 	if (d->goal == GOAL(STOPPED)) {
-		ended_as_requested(a, d, why, confirmation);
-	} else if (d->ha && model__death_counted(a, d)) {
-		quarantine(a, d, confirmation);
-	} else if (d->ha || model_task_starts(task)) {
+		on_requested_stop(a, d, why, confirmation);
+	} else if (d->ha && model__count_host_death(a, d)) {
+		quarantine_domain(a, d, confirmation);
+	} else if (d->ha || model_task_starts_domain(task)) {
 		/* The image with its memory, or its disks, can be used by any other host. */
 		if (task && (task->kind == KIND(RESTORE) || task->on_disks))
 			pb_set_string(&task->destination, NULL);
 		fail_other_task(a, d, true, why);
-		model__domain_leave(a, d, DOM(WAITING), why, confirmation);
-		model__event(a, WARNING, "domain", d->spec->name, "domain-lost",
-			     "%s was lost: %s; it is restarted elsewhere", d->spec->name, confirmation);
+		model__domain_clear_owner(a, d, DOM(WAITING), why, confirmation);
+		model__log_event(a, WARNING, "domain", d->spec->name, "domain-lost",
+				 "%s was lost: %s; it is restarted elsewhere", d->spec->name, confirmation);
 		if (!d->task_id) {
 			Gantry__Task *failover = model__task_new(a, KIND(FAILOVER), d);
 
@@ -340,17 +341,17 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 		}
 	} else {
 		why = d->spec->autostart ? WHY_AND(a, why, WAITS_FOR_HOST) : WHY_AND(a, why, NOT_HA);
-		end_for_good(a, d, DOM(STOPPED), why, confirmation);
+		stop_without_restart(a, d, DOM(STOPPED), why, confirmation);
 		d->ended_by_host = true;
-		model__event(a, ERROR, "domain", d->spec->name, "domain-lost", "%s was lost: %s", d->spec->name,
-			     why->words);
+		model__log_event(a, ERROR, "domain", d->spec->name, "domain-lost", "%s was lost: %s", d->spec->name,
+				 why->text);
 	}
 }
 
 /* ---- commands of the leader --------------------------------------------------- */
 
 /* decided_at: the domain's generation at the time of the leader's decision. */
-static int check_decision(struct model_apply *a, const Gantry__Domain *d, const char *uuid, uint64_t decided_at)
+static int check_decision_current(struct model_apply *a, const Gantry__Domain *d, const char *uuid, uint64_t decided_at)
 {
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'", uuid);
@@ -358,7 +359,7 @@ static int check_decision(struct model_apply *a, const Gantry__Domain *d, const 
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s': decided at generation %llu, which is not the present one (%llu)",
 				     d->spec->name, (unsigned long long)decided_at, (unsigned long long)d->generation);
-	if (!model_domain_wants_place(d))
+	if (!model_domain_needs_placement(d))
 		return model__refuse(a, STATUS(RETRY), "domain '%s' is %s and must not be started now", d->spec->name,
 				     model__domain_state_string(d->state));
 	return 0;
@@ -372,7 +373,7 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 	const char *obstacle;
 	char text[256];
 	bool disks_only;
-	int rc = check_decision(a, d, c->uuid, c->generation - 1);
+	int rc = check_decision_current(a, d, c->uuid, c->generation - 1);
 
 	if (rc)
 		return rc;
@@ -380,9 +381,9 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 		return model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'", d->spec->name, c->host);
 	task = model_domain_task(a->m, d);
 	disks_only = task && task->stays_stopped;
-	obstacle = task && task->to_cordoned ? NULL : placement_cordon(h, text, sizeof(text));
+	obstacle = task && task->to_cordoned ? NULL : placement_cordon_reason(h, text, sizeof(text));
 	if (!obstacle)
-		obstacle = disks_only ? placement_hindrance(a->m, h, d->spec, text, sizeof(text))
+		obstacle = disks_only ? placement_incompatibility(a->m, h, d->spec, text, sizeof(text))
 				      : placement_obstacle(a->m, h, d->spec, text, sizeof(text));
 	if (obstacle)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' cannot be placed on %s: %s", d->spec->name,
@@ -393,11 +394,11 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 	if (*c->confirmation)
 		pb_set_string(&d->previous_confirmation, c->confirmation);
 	d->disks_only = disks_only;
-	device_drop_held(d->spec);
+	device_clear_assigned(d->spec);
 	if (!disks_only) {
-		model__backups_outdated(d);
-		cpu_baseline_fix(a->m, d, h);
-		model__change_boot(a, d);
+		model__mark_backups_outdated(d);
+		cpu_baseline_assign(a->m, d, h);
+		model__apply_changes_at_boot(a, d);
 		/* The virtual hardware stays the same from a start on, also after a migration or a restore. */
 		if (!model_image_to_restore(a->m, d)) {
 			d->spec->spare_vcpu = d->spec->xenstore_port = true;
@@ -405,11 +406,11 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 		}
 		devices_assign(a->m, h, d->spec, !model_image_to_restore(a->m, d), text, sizeof(text));
 	}
-	model__domain_move(a, d, DOM(STARTING), h->name, c->generation, SAID(a, c->reason));
-	model__event(a, INFO, "domain", d->spec->name, "domain-placed",
-		     disks_only ? "%s is assigned to %s to work on its disks (generation %llu): %s"
-				: "%s starts on %s (generation %llu): %s",
-		     d->spec->name, h->name, (unsigned long long)d->generation, c->reason);
+	model__domain_transition(a, d, DOM(STARTING), h->name, c->generation, WHY_TEXT(a, c->reason));
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-placed",
+			 disks_only ? "%s is assigned to %s to work on its disks (generation %llu): %s"
+				    : "%s starts on %s (generation %llu): %s",
+			 d->spec->name, h->name, (unsigned long long)d->generation, c->reason);
 	if (task && a->kinds[task->kind].placed)
 		a->kinds[task->kind].placed(a, task, d);
 	return 0;
@@ -420,64 +421,65 @@ int model__domain_wait(struct model_apply *a, const Gantry__CmdDomainWait *c)
 	Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
 	Gantry__Task *task;
 	const struct why *why;
-	int rc = check_decision(a, d, c->uuid, c->generation);
+	int rc = check_decision_current(a, d, c->uuid, c->generation);
 
 	if (rc)
 		return rc;
 	if (d->state != DOM(WAITING))
 		return model__refuse(a, STATUS(RETRY), "domain '%s' is %s, not waiting", d->spec->name,
 				     model__domain_state_string(d->state));
-	if (!c->held && (d->start_failures || !model_empty(d->crashed_on))) {
+	if (!c->held && (d->start_failures || !model_str_empty(d->crashed_on))) {
 		why = WHY_AND(a, WHY_OF(a, d), NO_OTHER_HOST, c->reason);
 		if (!d->start_failures)
 			d->goal = GOAL(STOPPED);
-		model__domain_move(a, d, DOM(FAILED), "", d->generation, why);
-		start_given_up(a, d, why);
+		model__domain_transition(a, d, DOM(FAILED), "", d->generation, why);
+		give_up_start(a, d, why);
 		return 0;
 	}
-	if (model_is(d->reason, c->reason))
+	if (model_str_equal(d->reason, c->reason))
 		return 0;
-	model__domain_move(a, d, DOM(WAITING), "", d->generation, SAID(a, c->reason));
+	model__domain_transition(a, d, DOM(WAITING), "", d->generation, WHY_TEXT(a, c->reason));
 	/* Users who watch the task see what it waits for. */
 	task = model_domain_task(a->m, d);
 	if (task)
-		KEEP_WHY(task, SAID(a, c->reason));
-	model__event(a, WARNING, "domain", d->spec->name, "domain-waiting", "%s waits: %s", d->spec->name, c->reason);
+		KEEP_WHY(task, WHY_TEXT(a, c->reason));
+	model__log_event(a, WARNING, "domain", d->spec->name, "domain-waiting", "%s waits: %s", d->spec->name,
+			 c->reason);
 	return 0;
 }
 
 /* ---- reports of the owner --------------------------------------------------------- */
 
-static void reported_ready(struct model_apply *a, Gantry__Domain *d)
+static void on_reported_ready(struct model_apply *a, Gantry__Domain *d)
 {
 	if (d->ready)
 		return;
 	d->ready = true;
 	d->ready_ms = a->cmd->time_ms;
 	if (d->policy->ready_by != GANTRY__READY_BY__READY_BY_RUNNING)
-		model__event(a, INFO, "domain", d->spec->name, "domain-ready", "%s is ready", d->spec->name);
+		model__log_event(a, INFO, "domain", d->spec->name, "domain-ready", "%s is ready", d->spec->name);
 }
 
-static void reported_still(struct model_apply *a, Gantry__Domain *d, bool still, const char *reason)
+static void on_reported_stalled(struct model_apply *a, Gantry__Domain *d, bool still, const char *reason)
 {
 	if (still && !d->still)
-		model__event(a, WARNING, "domain", d->spec->name, "domain-stands-still", "%s on %s: %s", d->spec->name,
-			     d->host, reason);
+		model__log_event(a, WARNING, "domain", d->spec->name, "domain-stands-still", "%s on %s: %s",
+				 d->spec->name, d->host, reason);
 	d->still = still;
 }
 
-static void note_pause(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdDomainReport *c)
+static void log_pause_event(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdDomainReport *c)
 {
 	const char *name = d->spec->name;
 
 	if (c->restarting)
-		model__event(a, INFO, "domain", name, "domain-paused", "%s is rebooting", name);
+		model__log_event(a, INFO, "domain", name, "domain-paused", "%s is rebooting", name);
 	else
-		model__event(a, d->goal == GOAL(PAUSED) ? INFO : WARNING, "domain", name, "domain-paused",
-			     "%s is paused%s%s", name, *c->reason ? ": " : "", c->reason);
+		model__log_event(a, d->goal == GOAL(PAUSED) ? INFO : WARNING, "domain", name, "domain-paused",
+				 "%s is paused%s%s", name, *c->reason ? ": " : "", c->reason);
 }
 
-static void reported_alive(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdDomainReport *c)
+static void on_reported_alive(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdDomainReport *c)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 	Gantry__DomainState from = d->state, to = c->state;
@@ -485,16 +487,16 @@ static void reported_alive(struct model_apply *a, Gantry__Domain *d, const Gantr
 	bool restarted = d->restarting;
 	/* For example, a volume cannot grow because its pool is full. */
 	bool other_reason =
-		from == DOM(PAUSED) && d->goal == GOAL(RUNNING) && *c->reason && !model_is(d->reason, c->reason);
+		from == DOM(PAUSED) && d->goal == GOAL(RUNNING) && *c->reason && !model_str_equal(d->reason, c->reason);
 
-	model__domain_move(a, d, to, d->host, d->generation, SAID(a, c->reason));
+	model__domain_transition(a, d, to, d->host, d->generation, WHY_TEXT(a, c->reason));
 	d->restarting = c->restarting;
 	if (from == DOM(STARTING)) {
 		d->starts++;
 		d->start_failures = 0;
 		d->up_since_ms = a->cmd->time_ms;
 		pb_set_string(&d->failed_on, NULL);
-		model__event(a, INFO, "domain", name, "domain-started", "%s runs on %s", name, d->host);
+		model__log_event(a, INFO, "domain", name, "domain-started", "%s runs on %s", name, d->host);
 		model__incident_domain_runs(a, d);
 		model__image_started(a, d);
 		if (task && awaits_start(task)) {
@@ -503,54 +505,56 @@ static void reported_alive(struct model_apply *a, Gantry__Domain *d, const Gantr
 			task = NULL;
 		}
 	} else if (to == DOM(PAUSED) && (from != to || other_reason)) {
-		note_pause(a, d, c);
+		log_pause_event(a, d, c);
 	} else if (from != to) {
-		model__event(a, INFO, "domain", name, "domain-unpaused",
-			     restarted ? "%s has restarted: its guest boots" : "%s runs again", name);
+		model__log_event(a, INFO, "domain", name, "domain-unpaused",
+				 restarted ? "%s has restarted: its guest boots" : "%s runs again", name);
 	}
-	if (task && model__task_done_in(task, to))
+	if (task && model__task_done_in_state(task, to))
 		model__task_end(a, task, TASK(DONE), NULL);
 }
 
-static void reported_ended(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdDomainReport *c)
+static void on_reported_stopped(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdDomainReport *c)
 {
 	char confirmation[ERR_TEXT_MAX];
-	const Gantry__Host *home = model_is(d->home, d->host) ? model_host(a->m, d->host) : NULL;
+	const Gantry__Host *home = model_str_equal(d->home, d->host) ? model_host(a->m, d->host) : NULL;
 
 	/* The owner's report is the best confirmation. */
 	snprintf(confirmation, sizeof(confirmation), "%s said that it has ended", d->host);
-	if (ended_in_doubt(a, d, confirmation))
+	if (handle_stop_in_doubt(a, d, confirmation))
 		return;
 	if (d->goal == GOAL(STOPPED))
-		ended_as_requested(a, d, SAID(a, c->reason), confirmation);
-	else if (!model_empty(d->evicted))
-		ended_evicted(a, d, confirmation);
+		on_requested_stop(a, d, WHY_TEXT(a, c->reason), confirmation);
+	else if (!model_str_empty(d->evicted))
+		on_domain_evicted(a, d, confirmation);
 	else if (c->state == DOM(CRASHED) && c->hung)
-		ended_badly(a, d, d->spec->on_watchdog, WHY(a, HUNG, d->spec->name, d->host, c->reason), confirmation);
+		on_domain_crashed(a, d, d->spec->on_watchdog, WHY(a, HUNG, d->spec->name, d->host, c->reason),
+				  confirmation);
 	else if (c->host_fault)
-		ended_by_host(a, d, c->reason, confirmation);
+		on_stopped_by_host(a, d, c->reason, confirmation);
 	else if (c->state == DOM(FAILED))
-		ended_start_failed(a, d, c->reason, confirmation);
+		on_start_failed(a, d, c->reason, confirmation);
 	else if (c->state == DOM(CRASHED))
-		ended_badly(a, d, d->spec->on_crash, WHY(a, CRASHED, d->spec->name, d->host, c->reason), confirmation);
+		on_domain_crashed(a, d, d->spec->on_crash, WHY(a, CRASHED, d->spec->name, d->host, c->reason),
+				  confirmation);
 	else if (c->guest_shutdown || c->guest_reboot)
-		ended_by_guest(a, d, c->guest_reboot, c->reason, confirmation);
+		on_stopped_by_guest(a, d, c->guest_reboot, c->reason, confirmation);
 	else
-		ended_by_host(a, d, c->reason, confirmation);
+		on_stopped_by_host(a, d, c->reason, confirmation);
 	/* The domain was ended for a shutdown of its host, which was cancelled. */
 	if (home)
 		model__autostart(a, d, home);
 }
 
 /* Only the domain's owner may report its state. */
-static int reported_by_owner(struct model_apply *a, const char *uuid, const char *host, uint64_t generation,
-			     Gantry__Domain **ret)
+static int check_reported_by_owner(struct model_apply *a, const char *uuid, const char *host, uint64_t generation,
+				   Gantry__Domain **ret)
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, uuid);
 
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'", uuid);
-	if (!*host || !model_is(d->host, host) || d->generation != generation)
+	if (!*host || !model_str_equal(d->host, host) || d->generation != generation)
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s': %s reported generation %llu; generation %llu is %s%s", d->spec->name,
 				     host, (unsigned long long)generation, (unsigned long long)d->generation,
@@ -563,15 +567,15 @@ int model__guest_restarted(struct model_apply *a, const Gantry__CmdGuestRestarte
 {
 	Gantry__Domain *d;
 	char times[32] = "";
-	int rc = reported_by_owner(a, c->uuid, c->host, c->generation, &d);
+	int rc = check_reported_by_owner(a, c->uuid, c->host, c->generation, &d);
 
 	if (rc || d->guest_restarted_ms == c->at_ms)
 		return rc;
 	d->guest_restarted_ms = c->at_ms;
 	if (c->restarts > 1)
 		snprintf(times, sizeof(times), " %u times", c->restarts);
-	model__event(a, INFO, "domain", d->spec->name, "domain-guest-restarted",
-		     "%s: its guest restarted itself%s (on %s)", d->spec->name, times, d->host);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-guest-restarted",
+			 "%s: its guest restarted itself%s (on %s)", d->spec->name, times, d->host);
 	return 0;
 }
 
@@ -579,44 +583,45 @@ int model__domain_report(struct model_apply *a, const Gantry__CmdDomainReport *c
 {
 	Gantry__Domain *d;
 	Gantry__Task *task;
-	int rc = reported_by_owner(a, c->uuid, c->host, c->generation, &d);
+	int rc = check_reported_by_owner(a, c->uuid, c->host, c->generation, &d);
 
 	if (rc)
 		return rc;
 	switch (c->state) {
 	case DOM(RUNNING):
 	case DOM(PAUSED):
-		if (d->disks_only || !model_empty(d->half_reverted))
+		if (d->disks_only || !model_str_empty(d->half_reverted))
 			return model__refuse(a, STATUS(RETRY),
 					     "domain '%s': %s was to work on its disks, and to start nothing",
 					     d->spec->name, c->host);
 		if (d->state != DOM(STOPPING))
-			reported_alive(a, d, c);
+			on_reported_alive(a, d, c);
 		if (d->state == DOM(PAUSED))
-			model__domain_kept(a, d, c->kept);
-		reported_still(a, d, c->still, c->reason);
-		for (size_t i = 0; i < c->n_lost_discs; i++)
-			model__disc_lost(a, d, c->lost_discs[i]);
-		model__discs_away(a, d, c->away_discs, c->n_away_discs);
+			model__domain_set_preserved(a, d, c->kept);
+		on_reported_stalled(a, d, c->still, c->reason);
+		for (size_t i = 0; i < c->n_lost_cdroms; i++)
+			model__cdrom_lost(a, d, c->lost_cdroms[i]);
+		model__set_unavailable_cdroms(a, d, c->away_cdroms, c->n_away_cdroms);
 		if (c->ready && d->state == DOM(RUNNING))
-			reported_ready(a, d);
+			on_reported_ready(a, d);
 		return 0;
 	case DOM(STARTING):
 		if (d->state == DOM(STOPPING))
 			return 0;
 		if (d->state != DOM(STARTING))
-			model__event(a, WARNING, "domain", d->spec->name, "domain-restarting", "%s starts %s again%s%s",
-				     d->host, d->spec->name, *c->reason ? ": " : "", c->reason);
-		model__domain_move(a, d, DOM(STARTING), d->host, d->generation, SAID(a, c->reason));
+			model__log_event(a, WARNING, "domain", d->spec->name, "domain-restarting",
+					 "%s starts %s again%s%s", d->host, d->spec->name, *c->reason ? ": " : "",
+					 c->reason);
+		model__domain_transition(a, d, DOM(STARTING), d->host, d->generation, WHY_TEXT(a, c->reason));
 		/* For users who watch the task. */
 		task = model_domain_task(a->m, d);
-		if (model_task_starts(task))
-			KEEP_WHY(task, SAID(a, c->reason));
+		if (model_task_starts_domain(task))
+			KEEP_WHY(task, WHY_TEXT(a, c->reason));
 		return 0;
 	case DOM(STOPPED):
 	case DOM(CRASHED):
 	case DOM(FAILED):
-		reported_ended(a, d, c);
+		on_reported_stopped(a, d, c);
 		return 0;
 	default:
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': '%s' is not for a host to say", d->spec->name,

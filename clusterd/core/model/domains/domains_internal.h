@@ -5,26 +5,27 @@
 
 /* ---- domain_owner.c */
 /* Starts a stopped domain with a new task of this kind (START or RESTORE) after all checks. wanted "": any host. */
-Gantry__Task *model__domain_begin(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind, const char *wanted);
+Gantry__Task *model__domain_begin_start(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind,
+					const char *wanted);
 /* The same for an existing task: the leader will choose a host. */
-void model__domain_wanted(struct model_apply *a, Gantry__Domain *d);
+void model__domain_request_placement(struct model_apply *a, Gantry__Domain *d);
 /* Refuses, with STATUS_CONSTRAINT, a template: it never runs, and its disks must not change. */
-int model__no_template(struct model_apply *a, const Gantry__Domain *d);
+int model__refuse_template(struct model_apply *a, const Gantry__Domain *d);
 /* The only function that changes a domain's state, owner and generation. Asserts that the table has the transition,
  * that the generation never falls, that a new owner has a new generation (+1), and that a domain has an owner exactly
  * in the states that need one. host "": no owner. */
-void model__domain_move(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host,
-			uint64_t generation, const struct why *why);
-void model__deaths_forget(Gantry__Domain *d);
+void model__domain_transition(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host,
+			      uint64_t generation, const struct why *why);
+void model__reset_host_death_count(Gantry__Domain *d);
 /* Raises the generation of a domain without an owner above all that lost hosts may have assigned. */
-void model__generation_lift(struct model_apply *a, Gantry__Domain *d);
+void model__raise_generation(struct model_apply *a, Gantry__Domain *d);
 /* Returns whether the task is a start that has not begun and that no user requested (its host had returned), so that a
  * user's command can replace it. */
-bool model__start_may_be_dropped(const Gantry__Domain *d, const Gantry__Task *task);
-void model__start_drop(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why);
+bool model__can_cancel_start(const Gantry__Domain *d, const Gantry__Task *task);
+void model__cancel_start(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why);
 /* Refuses with STATUS_CONSTRAINT if an unfinished revert left the disks inconsistent: only another revert may use
  * them. */
-int model__half_reverted(struct model_apply *a, const Gantry__Domain *d);
+int model__refuse_partial_revert(struct model_apply *a, const Gantry__Domain *d);
 
 /* ---- model_create.c */
 /* Refuses, with STATUS_CONSTRAINT, a start that no host can carry out now, rather than let it wait unnoticed.
@@ -33,7 +34,7 @@ int model__start_check(struct model_apply *a, const Gantry__DomainSpec *spec, co
 /* Adds a stopped domain with this specification after all checks. */
 Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpec *spec, bool ha);
 /* Removes a stopped domain without snapshots. Its volumes stay. */
-void model__domain_forget(struct model_apply *a, const Gantry__Domain *d);
+void model__domain_unregister(struct model_apply *a, const Gantry__Domain *d);
 /* Checks a specification. self: the domain that is changed; NULL: a new one. STATUS_BAD_DATA: it is invalid;
  * STATUS_EXISTS: its name or UUID is in use; STATUS_CONSTRAINT: it exceeds a limit, or fits no host. Also fails like
  * model__nic_check() or model__volumes_check(). */
@@ -57,17 +58,17 @@ void model__domain_delete(struct model_apply *a, const Gantry__Domain *d);
 int model__clone_cancel(struct model_apply *a, Gantry__Task *task);
 void model__clone_part_ended(struct model_apply *a, Gantry__Task *part, Gantry__Domain *d);
 /* Continues clones after a command that ended something they wait for. */
-void model__clones_go_on(struct model_apply *a);
+void model__advance_clones(struct model_apply *a);
 
 /* ---- model_change.c */
 /* Returns whether the drive has its ISO image; the host may have started the domain without it. */
-bool model__has_disc(const Gantry__Domain *d, const char *vdev);
-void model__disc_lost(struct model_apply *a, Gantry__Domain *d, const char *vdev);
+bool model__has_cdrom(const Gantry__Domain *d, const char *vdev);
+void model__cdrom_lost(struct model_apply *a, Gantry__Domain *d, const char *vdev);
 /* Sets which drives are empty until their pool is available again. */
-void model__discs_away(struct model_apply *a, Gantry__Domain *d, char *const *vdevs, size_t n);
+void model__set_unavailable_cdroms(struct model_apply *a, Gantry__Domain *d, char *const *vdevs, size_t n);
 void model__change_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 /* Applies changes that waited for the domain's next start. */
-void model__change_boot(struct model_apply *a, Gantry__Domain *d);
+void model__apply_changes_at_boot(struct model_apply *a, Gantry__Domain *d);
 
 /* ---- model_xenstore.c */
 /* Return whether what an agent has reported has to be proposed. */
@@ -77,16 +78,16 @@ bool model__data_request_is_due(const struct model *m, const Gantry__CmdDataRequ
 /* ---- model_edit.c */
 /* Applies edits that waited for the domain to end, unless it still runs or its memory is saved. d->spec and its name
  * keep their addresses. */
-void model__pending_apply(struct model_apply *a, Gantry__Domain *d);
+void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d);
 /* Refuses, with STATUS_CONSTRAINT, to detach this disk if the domain is protected: its volume could be deleted next. */
-int model__protected_disk(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk);
+int model__refuse_protected_disk(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk);
 /* Records that the guest has ended in this way and is kept; "": it is not. */
-void model__domain_kept(struct model_apply *a, Gantry__Domain *d, const char *end);
+void model__domain_set_preserved(struct model_apply *a, Gantry__Domain *d, const char *end);
 
 /* ---- domain_state.c */
 /* The owner loses the domain. confirmation: why it cannot write to the disks any more. */
-void model__domain_leave(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const struct why *why,
-			 const char *confirmation);
+void model__domain_clear_owner(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const struct why *why,
+			       const char *confirmation);
 /* An HA domain that should start on the dead host starts on any host. */
 void model__start_host_died(struct model_apply *a, Gantry__Task *task, const char *host);
 void model__failover_placed(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
@@ -95,17 +96,17 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 
 /* ---- model_ha.c */
 /* Sets the default policy. Every domain has one. */
-void model__policy_default(Gantry__Domain *d);
-bool model_disarmed(const struct model *m);
+void model__set_default_ha_policy(Gantry__Domain *d);
+bool model_is_ha_disarmed(const struct model *m);
 /* Never returns NULL. */
 Gantry__HaState *model__ha_state(struct model_apply *a);
 /* Counts the death of the domain's host. Returns true if too many hosts have died with it. */
-bool model__death_counted(struct model_apply *a, Gantry__Domain *d);
+bool model__count_host_death(struct model_apply *a, Gantry__Domain *d);
 
 /* ---- model_rules.c */
 /* Updates rules and the list of domains that balancing ignores after a domain was renamed. */
 void model__rules_rename(struct model_apply *a, const char *old, const char *name);
 /* Removes a deleted domain or host (the other one is NULL) from all rules. */
-void model__rules_forget(struct model_apply *a, const char *domain, const char *host);
+void model__remove_from_rules(struct model_apply *a, const char *domain, const char *host);
 /* Checks the labels of a domain or host. STATUS_BAD_DATA: they are invalid. */
 int model__labels_check(struct model_apply *a, char *const *labels, size_t n);

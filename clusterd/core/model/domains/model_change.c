@@ -1,4 +1,4 @@
-/* Changes of a domain's memory, vCPUs, disks, network cards and CD-ROM images. They apply immediately to a stopped
+/* Changes of a domain's memory, vCPUs, disks, NICs and CD-ROM images. They apply immediately to a stopped
  * domain. A running one is changed by its host: until that reports success, `change` has the new specification, `spec`
  * the present one, and a task blocks others. So migrations, images and failovers always use the actual hardware. */
 #include <ctype.h>
@@ -32,13 +32,13 @@ static size_t disk_location(const Gantry__DomainSpec *spec, const char *vdev)
 {
 	size_t i = 0;
 
-	while (i < spec->n_disks && !model_is(spec->disks[i]->vdev, vdev))
+	while (i < spec->n_disks && !model_str_equal(spec->disks[i]->vdev, vdev))
 		i++;
 	return i;
 }
 
 /* Huge pages are allocated for the whole life of a QEMU process. */
-static int refuse_huge(struct model_apply *a, const Gantry__DomainSpec *spec)
+static int refuse_huge_pages(struct model_apply *a, const Gantry__DomainSpec *spec)
 {
 	return model__refuse(a, STATUS(CONSTRAINT),
 			     "domain '%s' has its memory in huge pages, which a balloon cannot give back: 'clusterctl "
@@ -46,12 +46,12 @@ static int refuse_huge(struct model_apply *a, const Gantry__DomainSpec *spec)
 			     spec->name, spec->name);
 }
 
-static int want_memory(struct model_apply *a, struct wanted *w, uint64_t bytes)
+static int plan_memory_change(struct model_apply *a, struct wanted *w, uint64_t bytes)
 {
 	uint64_t most = w->spec->max_memory_bytes;
 
 	if (w->spec->huge_pages)
-		return refuse_huge(a, w->spec);
+		return refuse_huge_pages(a, w->spec);
 	if (bytes < LIMIT_DOMAIN_MEMORY_MIN_BYTES)
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "domain '%s': %llu MiB are too little for a guest; the least is %llu MiB",
@@ -66,7 +66,7 @@ static int want_memory(struct model_apply *a, struct wanted *w, uint64_t bytes)
 	return 0;
 }
 
-static int want_vcpus(struct model_apply *a, struct wanted *w, uint32_t vcpus)
+static int plan_vcpu_change(struct model_apply *a, struct wanted *w, uint32_t vcpus)
 {
 	if (!vcpus)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s' needs at least one vCPU", w->spec->name);
@@ -83,11 +83,11 @@ static int want_vcpus(struct model_apply *a, struct wanted *w, uint32_t vcpus)
 
 /* A running QEMU receives the disk itself, but not its backing volumes. It may read those that are files, but not
  * devices. */
-static int check_below(struct model_apply *a, const struct wanted *w, const Gantry__Disk *disk)
+static int check_backing_volumes(struct model_apply *a, const struct wanted *w, const Gantry__Disk *disk)
 {
 	const Gantry__Volume *v = *disk->volume ? model_volume(a->m, disk->pool, disk->volume) : NULL;
 
-	if (!v || model_empty(v->stands_on) || !*w->d->host || !pool_kind_has_devices(model_pool(a->m, v->pool)))
+	if (!v || model_str_empty(v->stands_on) || !*w->d->host || !pool_kind_is_block(model_pool(a->m, v->pool)))
 		return 0;
 	return model__refuse(a, STATUS(CONSTRAINT),
 			     "domain '%s': volume '%s/%s' has only what differs from '%s', and comes to a domain in a "
@@ -96,23 +96,24 @@ static int check_below(struct model_apply *a, const struct wanted *w, const Gant
 }
 
 /* The host of a running domain may have an old replica of the volume. */
-static int check_here(struct model_apply *a, const struct wanted *w, const Gantry__Disk *disk)
+static int check_volume_on_host(struct model_apply *a, const struct wanted *w, const Gantry__Disk *disk)
 {
 	const Gantry__Volume *v = *disk->volume ? model_volume(a->m, disk->pool, disk->volume) : NULL;
 	char where[256];
 
-	if (!v || !*w->d->host || !pool_is_replicated(model_pool(a->m, v->pool)) || model_volume_is_on(v, w->d->host))
+	if (!v || !*w->d->host || !pool_is_replicated(model_pool(a->m, v->pool)) ||
+	    model_volume_is_on_host(v, w->d->host))
 		return 0;
-	model__volume_say_where(v, w->d->host, where, sizeof(where));
+	model__describe_volume_location(v, w->d->host, where, sizeof(where));
 	return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' runs on %s: %s", w->spec->name, w->d->host, where);
 }
 
-static int want_disk(struct model_apply *a, struct wanted *w, const Gantry__Disk *disk)
+static int plan_disk_attach(struct model_apply *a, struct wanted *w, const Gantry__Disk *disk)
 {
 	bool scripted = *disk->script;
 
-	if (model_empty(disk->vdev) ||
-	    (model_empty(disk->volume) && !scripted && *disk->path != '/' && strncmp(disk->path, "nfs://", 6) != 0))
+	if (model_str_empty(disk->vdev) ||
+	    (model_str_empty(disk->volume) && !scripted && *disk->path != '/' && strncmp(disk->path, "nfs://", 6) != 0))
 		return model__refuse(
 			a, STATUS(BAD_DATA),
 			"domain '%s': a disk needs a name for the guest (xvdb) and a target (POOL/VOLUME, or a path)",
@@ -130,14 +131,14 @@ static int want_disk(struct model_apply *a, struct wanted *w, const Gantry__Disk
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' has %d disks already, which is the limit",
 				     w->spec->name, LIMIT_DOMAIN_DISKS);
 	PB_APPEND(w->spec, disks, pb_clone(disk));
-	model__volumes_take_formats(a->m, w->spec);
+	model__set_disk_formats(a->m, w->spec);
 	w->what = *disk->pool ? WHY(a, DISK_ATTACHED, w->spec->name, disk->vdev, disk->pool, disk->volume)
 			      : WHY(a, FILE_ATTACHED, w->spec->name, disk->vdev, disk->path);
-	if (check_here(a, w, disk))
+	if (check_volume_on_host(a, w, disk))
 		return (int)a->result->status;
 	/* A running QEMU cannot fill it. */
-	if (check_below(a, w, disk) ||
-	    (*w->d->host && model__volume_is_filled(a, model_volume(a->m, disk->pool, disk->volume))))
+	if (check_backing_volumes(a, w, disk) ||
+	    (*w->d->host && model__volume_check_restored(a, model_volume(a->m, disk->pool, disk->volume))))
 		return (int)a->result->status;
 	return model__volumes_check(a, w->spec);
 }
@@ -148,7 +149,7 @@ static int refuse_no_disk(struct model_apply *a, const struct wanted *w, const c
 			     w->spec->name, vdev, w->spec->name);
 }
 
-static int want_no_disk(struct model_apply *a, struct wanted *w, const char *vdev)
+static int plan_disk_detach(struct model_apply *a, struct wanted *w, const char *vdev)
 {
 	size_t i = disk_location(w->spec, vdev);
 
@@ -159,31 +160,31 @@ static int want_no_disk(struct model_apply *a, struct wanted *w, const char *vde
 			a, STATUS(CONSTRAINT),
 			"domain '%s': %s is a CD-ROM drive, which stays; 'clusterctl cd-eject %s %s' ejects the image",
 			w->spec->name, vdev, w->spec->name, vdev);
-	if (model__protected_disk(a, w->spec, w->spec->disks[i]))
+	if (model__refuse_protected_disk(a, w->spec, w->spec->disks[i]))
 		return (int)a->result->status;
 	if (*w->d->host &&
-	    model__volume_is_filled(a, model_volume(a->m, w->spec->disks[i]->pool, w->spec->disks[i]->volume)))
+	    model__volume_check_restored(a, model_volume(a->m, w->spec->disks[i]->pool, w->spec->disks[i]->volume)))
 		return (int)a->result->status;
 	PB_REMOVE(w->spec, disks, i);
 	w->what = WHY(a, DISK_DETACHED, w->spec->name, vdev);
 	return 0;
 }
 
-static int want_limits(struct model_apply *a, struct wanted *w, const Gantry__Disk *asked)
+static int plan_disk_limits(struct model_apply *a, struct wanted *w, const Gantry__Disk *requested)
 {
-	size_t i = disk_location(w->spec, asked->vdev);
-	_cleanup_free_ char *text = disk_limits_text(asked->limits);
+	size_t i = disk_location(w->spec, requested->vdev);
+	_cleanup_free_ char *text = disk_limits_to_string(requested->limits);
 
 	if (i == w->spec->n_disks)
-		return refuse_no_disk(a, w, asked->vdev);
+		return refuse_no_disk(a, w, requested->vdev);
 	if (w->spec->disks[i]->limits)
 		gantry__disk_limits__free_unpacked(w->spec->disks[i]->limits, NULL);
-	w->spec->disks[i]->limits = asked->limits ? pb_clone(asked->limits) : NULL;
-	w->what = WHY(a, DISK_LIMITED, w->spec->name, asked->vdev, *text ? text : "none");
+	w->spec->disks[i]->limits = requested->limits ? pb_clone(requested->limits) : NULL;
+	w->what = WHY(a, DISK_LIMITED, w->spec->name, requested->vdev, *text ? text : "none");
 	return 0;
 }
 
-static int want_medium(struct model_apply *a, struct wanted *w, const Gantry__Disk *medium)
+static int plan_media_change(struct model_apply *a, struct wanted *w, const Gantry__Disk *medium)
 {
 	size_t i = disk_location(w->spec, medium->vdev);
 	Gantry__Disk *disk;
@@ -200,32 +201,32 @@ static int want_medium(struct model_apply *a, struct wanted *w, const Gantry__Di
 	disk->format = medium->empty ? GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY : medium->format;
 	PB_REMOVE(w->spec, disks, i);
 	PB_INSERT(w->spec, disks, i, disk);
-	model__volumes_take_formats(a->m, w->spec);
-	if (check_here(a, w, medium))
+	model__set_disk_formats(a->m, w->spec);
+	if (check_volume_on_host(a, w, medium))
 		return (int)a->result->status;
-	w->what = medium->empty ? WHY(a, DISC_EJECTED, w->spec->name, medium->vdev)
-				: WHY(a, DISC_INSERTED, w->spec->name, medium->vdev);
+	w->what = medium->empty ? WHY(a, CDROM_EJECTED, w->spec->name, medium->vdev)
+				: WHY(a, CDROM_INSERTED, w->spec->name, medium->vdev);
 	return model__volumes_check(a, w->spec);
 }
 
-bool model__has_disc(const Gantry__Domain *d, const char *vdev)
+bool model__has_cdrom(const Gantry__Domain *d, const char *vdev)
 {
 	size_t i = disk_location(d->spec, vdev);
 
 	return i < d->spec->n_disks && d->spec->disks[i]->cdrom && !d->spec->disks[i]->empty;
 }
 
-void model__disc_lost(struct model_apply *a, Gantry__Domain *d, const char *vdev)
+void model__cdrom_lost(struct model_apply *a, Gantry__Domain *d, const char *vdev)
 {
 	Gantry__Disk *disk;
 
-	if (!model__has_disc(d, vdev) || d->change)
+	if (!model__has_cdrom(d, vdev) || d->change)
 		return;
 	disk = d->spec->disks[disk_location(d->spec, vdev)];
-	model__event(a, WARNING, "domain", d->spec->name, "disc-lost",
-		     "%s does not have %s%s%s: the drive %s of %s is empty now ('clusterctl cd-insert')", d->host,
-		     *disk->pool ? disk->pool : disk->path, *disk->pool ? "/" : "", disk->volume, disk->vdev,
-		     d->spec->name);
+	model__log_event(a, WARNING, "domain", d->spec->name, "cdrom-lost",
+			 "%s does not have %s%s%s: the drive %s of %s is empty now ('clusterctl cd-insert')", d->host,
+			 *disk->pool ? disk->pool : disk->path, *disk->pool ? "/" : "", disk->volume, disk->vdev,
+			 d->spec->name);
 	pb_set_string(&disk->path, NULL);
 	pb_set_string(&disk->pool, NULL);
 	pb_set_string(&disk->volume, NULL);
@@ -233,27 +234,28 @@ void model__disc_lost(struct model_apply *a, Gantry__Domain *d, const char *vdev
 	disk->empty = true;
 }
 
-void model__discs_away(struct model_apply *a, Gantry__Domain *d, char *const *vdevs, size_t n)
+void model__set_unavailable_cdroms(struct model_apply *a, Gantry__Domain *d, char *const *vdevs, size_t n)
 {
 	const char *name = d->spec->name;
 
 	for (size_t i = 0; i < n; i++)
-		if (!pb_string_among(d->away_discs, d->n_away_discs, vdevs[i]) && model__has_disc(d, vdevs[i]))
-			model__event(a, WARNING, "domain", name, "disc-away",
-				     "%s cannot reach pool %s: the drive %s of %s is empty until it can ('clusterctl "
-				     "cd-eject %s %s' forgets the disc)",
-				     d->host, d->spec->disks[disk_location(d->spec, vdevs[i])]->pool, vdevs[i], name,
-				     name, vdevs[i]);
-	for (size_t i = 0; i < d->n_away_discs; i++)
-		if (!pb_string_among(vdevs, n, d->away_discs[i]) && model__has_disc(d, d->away_discs[i]))
-			model__event(a, INFO, "domain", name, "disc-back", "the drive %s of %s has its disc again",
-				     d->away_discs[i], name);
-	pb_strings_set(&d->away_discs, &d->n_away_discs, vdevs, n);
+		if (!pb_strings_contain(d->away_cdroms, d->n_away_cdroms, vdevs[i]) && model__has_cdrom(d, vdevs[i]))
+			model__log_event(
+				a, WARNING, "domain", name, "cdrom-away",
+				"%s cannot reach pool %s: the drive %s of %s is empty until it can ('clusterctl "
+				"cd-eject %s %s' forgets the CD-ROM)",
+				d->host, d->spec->disks[disk_location(d->spec, vdevs[i])]->pool, vdevs[i], name, name,
+				vdevs[i]);
+	for (size_t i = 0; i < d->n_away_cdroms; i++)
+		if (!pb_strings_contain(vdevs, n, d->away_cdroms[i]) && model__has_cdrom(d, d->away_cdroms[i]))
+			model__log_event(a, INFO, "domain", name, "cdrom-back",
+					 "the drive %s of %s has its CD-ROM again", d->away_cdroms[i], name);
+	pb_strings_set(&d->away_cdroms, &d->n_away_cdroms, vdevs, n);
 }
 
 /* ---- NICs ----------------------------------------------------------------------- */
 
-/* Numbers the cards, which keep their numbers when others are added or removed. */
+/* Numbers the NICs, which keep their numbers when others are added or removed. */
 static uint32_t number_nics(Gantry__DomainSpec *spec)
 {
 	uint32_t free_number = 1;
@@ -270,7 +272,7 @@ static uint32_t number_nics(Gantry__DomainSpec *spec)
 	return free_number;
 }
 
-static int want_nic(struct model_apply *a, struct wanted *w, const Gantry__Nic *nic)
+static int plan_nic_attach(struct model_apply *a, struct wanted *w, const Gantry__Nic *nic)
 {
 	if (w->spec->n_nics >= LIMIT_DOMAIN_NICS)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' has %d NICs already, which is the limit",
@@ -283,7 +285,7 @@ static int want_nic(struct model_apply *a, struct wanted *w, const Gantry__Nic *
 	return model__nic_check(a, w->spec, w->spec->n_nics - 1);
 }
 
-static int want_no_nic(struct model_apply *a, struct wanted *w, const char *name)
+static int plan_nic_detach(struct model_apply *a, struct wanted *w, const char *name)
 {
 	char *end;
 	unsigned long number = strtoul(name, &end, 10);
@@ -304,18 +306,18 @@ static int want_no_nic(struct model_apply *a, struct wanted *w, const char *name
 
 /* ---- devices of the host ---------------------------------------------------------- */
 
-static int want_device(struct model_apply *a, struct wanted *w, char ***items, size_t *n, const char *item)
+static int plan_device_attach(struct model_apply *a, struct wanted *w, char ***items, size_t *n, const char *item)
 {
 	pb_string_append(items, n, item);
 	w->what = WHY(a, DEVICE_ATTACHED, w->spec->name, item);
 	return 0;
 }
 
-static int want_no_device(struct model_apply *a, struct wanted *w, char ***items, size_t *n, const char *item)
+static int plan_device_detach(struct model_apply *a, struct wanted *w, char ***items, size_t *n, const char *item)
 {
 	size_t i = *n;
 
-	while (i && !model_is((*items)[i - 1], item))
+	while (i && !model_str_equal((*items)[i - 1], item))
 		i--;
 	if (!i)
 		return model__refuse(a, STATUS(NO_SUCH),
@@ -327,33 +329,33 @@ static int want_no_device(struct model_apply *a, struct wanted *w, char ***items
 	return 0;
 }
 
-static int want(struct model_apply *a, struct wanted *w, const Gantry__CmdDomainChange *c)
+static int plan_change(struct model_apply *a, struct wanted *w, const Gantry__CmdDomainChange *c)
 {
 	switch (c->what_case) {
 	case WHAT(MEMORY_BYTES):
-		return want_memory(a, w, c->memory_bytes);
+		return plan_memory_change(a, w, c->memory_bytes);
 	case WHAT(VCPUS):
-		return want_vcpus(a, w, c->vcpus);
+		return plan_vcpu_change(a, w, c->vcpus);
 	case WHAT(ATTACH_DISK):
-		return want_disk(a, w, c->attach_disk);
+		return plan_disk_attach(a, w, c->attach_disk);
 	case WHAT(DETACH_DISK):
-		return want_no_disk(a, w, c->detach_disk);
+		return plan_disk_detach(a, w, c->detach_disk);
 	case WHAT(ATTACH_NIC):
-		return want_nic(a, w, c->attach_nic);
+		return plan_nic_attach(a, w, c->attach_nic);
 	case WHAT(DETACH_NIC):
-		return want_no_nic(a, w, c->detach_nic);
+		return plan_nic_detach(a, w, c->detach_nic);
 	case WHAT(LIMIT_DISK):
-		return want_limits(a, w, c->limit_disk);
+		return plan_disk_limits(a, w, c->limit_disk);
 	case WHAT(ATTACH_PCI):
-		return want_device(a, w, &w->spec->pci, &w->spec->n_pci, c->attach_pci);
+		return plan_device_attach(a, w, &w->spec->pci, &w->spec->n_pci, c->attach_pci);
 	case WHAT(DETACH_PCI):
-		return want_no_device(a, w, &w->spec->pci, &w->spec->n_pci, c->detach_pci);
+		return plan_device_detach(a, w, &w->spec->pci, &w->spec->n_pci, c->detach_pci);
 	case WHAT(ATTACH_USB):
-		return want_device(a, w, &w->spec->usb, &w->spec->n_usb, c->attach_usb);
+		return plan_device_attach(a, w, &w->spec->usb, &w->spec->n_usb, c->attach_usb);
 	case WHAT(DETACH_USB):
-		return want_no_device(a, w, &w->spec->usb, &w->spec->n_usb, c->detach_usb);
+		return plan_device_detach(a, w, &w->spec->usb, &w->spec->n_usb, c->detach_usb);
 	case WHAT(MEDIUM):
-		return want_medium(a, w, c->medium);
+		return plan_media_change(a, w, c->medium);
 	default:
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': the command contains no change", w->spec->name);
 	}
@@ -361,16 +363,16 @@ static int want(struct model_apply *a, struct wanted *w, const Gantry__CmdDomain
 
 /* ---- the command ------------------------------------------------------------------ */
 
-static void take_spec(struct model_apply *a, Gantry__Domain *d, Gantry__DomainSpec *spec)
+static void apply_spec(struct model_apply *a, Gantry__Domain *d, Gantry__DomainSpec *spec)
 {
-	model__backups_outdated(d);
+	model__mark_backups_outdated(d);
 	gantry__domain_spec__free_unpacked(d->spec, NULL);
 	d->spec = spec;
-	model__use_forget(a->m);
+	model__allocation_invalidate(a->m);
 }
 
-/* The room is reserved before the host begins. */
-static int check_room(struct model_apply *a, const struct wanted *w)
+/* The capacity is reserved before the host begins. */
+static int check_capacity(struct model_apply *a, const struct wanted *w)
 {
 	const Gantry__Host *h = model_host(a->m, w->d->host);
 	uint32_t free_vcpus;
@@ -380,7 +382,7 @@ static int check_room(struct model_apply *a, const struct wanted *w)
 
 	if (!more || !h)
 		return 0;
-	placement_room(a->m, h, w->spec->huge_pages, &free_bytes, &free_vcpus);
+	placement_free_capacity(a->m, h, w->spec->huge_pages, &free_bytes, &free_vcpus);
 	if (more > free_bytes)
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
@@ -389,13 +391,13 @@ static int check_room(struct model_apply *a, const struct wanted *w)
 	return 0;
 }
 
-static int max_memory(struct model_apply *a, Gantry__Domain *d, uint64_t bytes)
+static int set_max_memory(struct model_apply *a, Gantry__Domain *d, uint64_t bytes)
 {
 	Gantry__DomainSpec next = *d->spec;
 
 	next.max_memory_bytes = bytes;
 	if (d->spec->huge_pages)
-		return refuse_huge(a, d->spec);
+		return refuse_huge_pages(a, d->spec);
 	if (model__devices_check(a, &next, NULL))
 		return (int)a->result->status;
 	if (bytes < d->spec->memory_bytes || bytes > LIMIT_DOMAIN_MEMORY_BYTES)
@@ -405,13 +407,13 @@ static int max_memory(struct model_apply *a, Gantry__Domain *d, uint64_t bytes)
 			d->spec->name, MIB(d->spec->memory_bytes), MIB(bytes));
 	if (*d->host) {
 		d->next_max_memory_bytes = bytes;
-		model__event(a, INFO, "domain", d->spec->name, "domain-changed",
-			     "%s can have up to %llu MiB from its next start on", d->spec->name, MIB(bytes));
+		model__log_event(a, INFO, "domain", d->spec->name, "domain-changed",
+				 "%s can have up to %llu MiB from its next start on", d->spec->name, MIB(bytes));
 	} else {
 		d->spec->max_memory_bytes = bytes;
 		d->next_max_memory_bytes = 0;
-		model__event(a, INFO, "domain", d->spec->name, "domain-changed", "%s can have up to %llu MiB",
-			     d->spec->name, MIB(bytes));
+		model__log_event(a, INFO, "domain", d->spec->name, "domain-changed", "%s can have up to %llu MiB",
+				 d->spec->name, MIB(bytes));
 	}
 	pb_set_string(&a->result->text, a->s->events[a->s->n_events - 1]->text);
 	return 0;
@@ -420,9 +422,9 @@ static int max_memory(struct model_apply *a, Gantry__Domain *d, uint64_t bytes)
 /* Returns whether the domain is stopped and not about to start. */
 static int change_stopped(struct model_apply *a, Gantry__Domain *d, const struct wanted *w)
 {
-	take_spec(a, d, w->spec);
-	model__event(a, INFO, "domain", d->spec->name, "domain-changed", "%s", w->what->words);
-	pb_set_string(&a->result->text, w->what->words);
+	apply_spec(a, d, w->spec);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-changed", "%s", w->what->text);
+	pb_set_string(&a->result->text, w->what->text);
 	return 0;
 }
 
@@ -431,7 +433,7 @@ static int check_state(struct model_apply *a, const Gantry__Domain *d)
 	const Gantry__Task *task = model_domain_task(a->m, d);
 
 	if (task)
-		return model__in_hand(a, d, task);
+		return model__refuse_busy(a, d, task);
 	if (model_image_saved(a->m, d))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s' is saved, and its memory knows what it had: restore it first "
@@ -442,7 +444,7 @@ static int check_state(struct model_apply *a, const Gantry__Domain *d)
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s' is %s: it can be changed while it runs or is stopped", d->spec->name,
 				     model__domain_state_string(d->state));
-	return model__volumes_at_rest(a, d->spec);
+	return model__volumes_check_idle(a, d->spec);
 }
 
 int model__domain_change(struct model_apply *a, const Gantry__CmdDomainChange *c)
@@ -459,19 +461,19 @@ int model__domain_change(struct model_apply *a, const Gantry__CmdDomainChange *c
 		return rc;
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	if (c->what_case == WHAT(MAX_MEMORY_BYTES))
-		return max_memory(a, d, c->max_memory_bytes);
+		return set_max_memory(a, d, c->max_memory_bytes);
 	w.spec = pb_clone(d->spec);
-	rc = want(a, &w, c);
+	rc = plan_change(a, &w, c);
 	if (!rc)
 		rc = model__spec_form_check(a, w.spec, d);
 	if (!rc)
 		rc = model__tpm_check(a, w.spec, d);
 	if (!rc)
-		rc = check_room(a, &w);
+		rc = check_capacity(a, &w);
 	if (!rc)
 		rc = model__devices_change(a, d, w.spec);
 	if (!rc)
-		model__addresses_give(a, w.spec, NULL);
+		model__assign_addresses(a, w.spec, NULL);
 	if (rc) {
 		gantry__domain_spec__free_unpacked(w.spec, NULL);
 		return rc;
@@ -484,8 +486,8 @@ int model__domain_change(struct model_apply *a, const Gantry__CmdDomainChange *c
 	KEEP_WHY(task, w.what);
 	d->change = w.spec;
 	if (c->what_case == WHAT(ATTACH_DISK) || c->what_case == WHAT(MEDIUM))
-		model__replicas_take(a, w.spec, d->host, d->generation);
-	model__use_forget(a->m);
+		model__replicas_make_primary(a, w.spec, d->host, d->generation);
+	model__allocation_invalidate(a->m);
 	return 0;
 }
 
@@ -496,8 +498,8 @@ void model__change_ended(struct model_apply *a, Gantry__Task *task, Gantry__Doma
 		return;
 	gantry__domain_spec__free_unpacked(d->change, NULL);
 	d->change = NULL;
-	model__use_forget(a->m);
-	model__firewall_touch(a);
+	model__allocation_invalidate(a->m);
+	model__firewall_mark_dirty(a);
 }
 
 int model__domain_changed(struct model_apply *a, const Gantry__CmdDomainChanged *c)
@@ -507,10 +509,10 @@ int model__domain_changed(struct model_apply *a, const Gantry__CmdDomainChanged 
 	const struct why *why;
 
 	if (!d || task->kind != KIND(CHANGE) || task->state != TASK(RUNNING) || !d->change ||
-	    !model_is(d->host, c->host))
+	    !model_str_equal(d->host, c->host))
 		return model__refuse(a, STATUS(RETRY), "task %llu does not change a domain on %s (any more)",
 				     (unsigned long long)c->task_id, c->host);
-	why = c->ok ? WHY_OF(a, task) : SAID(a, c->reason);
+	why = c->ok ? WHY_OF(a, task) : WHY_TEXT(a, c->reason);
 	if (c->ok) {
 		Gantry__DomainSpec *spec = d->change;
 
@@ -519,15 +521,15 @@ int model__domain_changed(struct model_apply *a, const Gantry__CmdDomainChanged 
 		spec->protected_ = d->spec->protected_;
 		pb_set_string(&spec->name, d->spec->name);
 		d->change = NULL;
-		take_spec(a, d, spec);
+		apply_spec(a, d, spec);
 	}
-	model__event(a, c->ok ? INFO : WARNING, "domain", d->spec->name,
-		     c->ok ? "domain-changed" : "domain-change-failed", "%s", why->words);
+	model__log_event(a, c->ok ? INFO : WARNING, "domain", d->spec->name,
+			 c->ok ? "domain-changed" : "domain-change-failed", "%s", why->text);
 	model__task_end(a, task, c->ok ? TASK(DONE) : TASK(FAILED), why);
 	return 0;
 }
 
-void model__change_boot(struct model_apply *a, Gantry__Domain *d)
+void model__apply_changes_at_boot(struct model_apply *a, Gantry__Domain *d)
 {
 	if (!d->next_max_memory_bytes || model_image_to_restore(a->m, d))
 		return;

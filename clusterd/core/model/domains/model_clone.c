@@ -6,9 +6,9 @@
  *                --> each domain whose volumes are ready is started: the leader chooses its host as for any other
  *                --> the task ends with the result of each
  *
- * The task derives each step from the present state (settle()), so failed hosts and other commands for these domains do
- * not disturb it. If a volume cannot be created, its domain is removed with its other volumes. If the task is
- * cancelled, so are the domains whose volumes are not ready. */
+ * The task derives each step from the present state (update_clone_state()), so failed hosts and other commands for
+ * these domains do not disturb it. If a volume cannot be created, its domain is removed with its other volumes. If the
+ * task is cancelled, so are the domains whose volumes are not ready. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -25,36 +25,36 @@
 /* ---- templates ---------------------------------------------------------------------- */
 
 /* Checks that no task works on the domain, and that its disks are all there is of it. */
-static int check_at_rest(struct model_apply *a, const Gantry__Domain *d)
+static int check_domain_idle(struct model_apply *a, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_task(a->m, d);
 
 	if (task)
-		return model__in_hand(a, d, task);
-	if (*d->host || model_domain_wants_place(d))
+		return model__refuse_busy(a, d, task);
+	if (*d->host || model_domain_needs_placement(d))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s' is %s%s%s: others are made of a stopped one ('clusterctl shutdown "
 				     "%s')",
 				     d->spec->name, model__domain_state_string(d->state), *d->host ? " on " : "",
 				     d->host, d->spec->name);
-	if (model__volume_is_filled(a, model__volume_filling(a->m, d->spec)))
+	if (model__volume_check_restored(a, model__find_restoring_disk(a->m, d->spec)))
 		return (int)a->result->status;
-	return model__half_reverted(a, d);
+	return model__refuse_partial_revert(a, d);
 }
 
 static int check_new_template(struct model_apply *a, const Gantry__Domain *d)
 {
-	int rc = model__no_template(a, d);
+	int rc = model__refuse_template(a, d);
 
 	if (!rc)
-		rc = check_at_rest(a, d);
+		rc = check_domain_idle(a, d);
 	if (!rc && model_image_saved(a->m, d))
 		rc = model__refuse(a, STATUS(CONSTRAINT),
 				   "domain '%s' is saved, and its memory would be lost: 'clusterctl restore %s' and "
 				   "shut it down, or 'clusterctl image delete'",
 				   d->spec->name, d->spec->name);
 	for (size_t i = 0; !rc && i < a->s->n_snapshots; i++)
-		if (model_is(a->s->snapshots[i]->domain_uuid, d->spec->uuid))
+		if (model_str_equal(a->s->snapshots[i]->domain_uuid, d->spec->uuid))
 			rc = model__refuse(a, STATUS(CONSTRAINT),
 					   "domain '%s' has the snapshot '%s', and a template has none: delete it "
 					   "first ('clusterctl snapshot delete %s %s')",
@@ -83,7 +83,7 @@ int model__template_create(struct model_apply *a, const Gantry__CmdTemplateCreat
 	d->is_template = true;
 	d->ended_by_host = false;
 	pb_set_string(&a->result->uuid, d->spec->uuid);
-	model__event(a, INFO, "domain", d->spec->name, "template-created", "%s is a template now", d->spec->name);
+	model__log_event(a, INFO, "domain", d->spec->name, "template-created", "%s is a template now", d->spec->name);
 	return 0;
 }
 
@@ -110,19 +110,19 @@ static char *volume_name(const Gantry__DomainSpec *spec, const Gantry__Disk *dis
 
 	/* Names of domains may have characters that those of volumes may not. */
 	for (char *c = name; *c; c++)
-		if (!volume_name_has(*c))
+		if (!volume_name_allows_char(*c))
 			*c = '_';
 	return name;
 }
 
-static void take_disks(Gantry__DomainSpec *spec, const Gantry__DomainSpec *source)
+static void plan_clone_disks(Gantry__DomainSpec *spec, const Gantry__DomainSpec *source)
 {
 	bool first = true;
 
 	for (size_t i = 0; i < source->n_disks; i++) {
 		Gantry__Disk *disk = pb_clone(source->disks[i]);
 
-		if (derived_is_written(disk)) {
+		if (derived_is_disk_writable(disk)) {
 			char *name = volume_name(spec, disk, first);
 
 			pb_set_string(&disk->volume, name);
@@ -151,10 +151,10 @@ static Gantry__Volume *new_volume(const struct plan *p, const Gantry__Volume *ol
 
 /* Returns the host that creates the volume: in turns, to share the work; on a pool of a host's own disks, that host.
  * NULL: none can. */
-static const char *maker_of(const struct model *m, const Gantry__Volume *old, size_t turn)
+static const char *choose_volume_host(const struct model *m, const Gantry__Volume *old, size_t turn)
 {
 	const Gantry__Pool *p = model_pool(m, old->pool);
-	const Gantry__Host *worker = model__volume_worker(m, old);
+	const Gantry__Host *worker = model__volume_choose_host(m, old);
 	const Gantry__Host *able[LIMIT_HOSTS];
 	size_t n = 0;
 
@@ -162,7 +162,7 @@ static const char *maker_of(const struct model *m, const Gantry__Volume *old, si
 		const Gantry__Host *h = m->state->hosts[i];
 
 		if (h->state == HOST(ONLINE) && h->agent_connected &&
-		    !pb_string_among(h->lost_pools, h->n_lost_pools, old->pool))
+		    !pb_strings_contain(h->lost_pools, h->n_lost_pools, old->pool))
 			able[n++] = h;
 	}
 	return n ? able[turn % n]->name : worker ? worker->name : NULL;
@@ -188,17 +188,17 @@ static int check_disk(struct model_apply *a, const struct plan *p, const Gantry_
 				     disk->pool, disk->volume);
 	if (v->state != VOL(READY) || v->move_task)
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being %s: wait for it", v->pool, v->name,
-				     v->move_task ? "moved" : model_volume_doing(v));
-	return maker_of(a->m, v, 0) ? 0 : model__volume_no_worker(a, v);
+				     v->move_task ? "moved" : model_volume_activity_string(v));
+	return choose_volume_host(a->m, v, 0) ? 0 : model__volume_refuse_no_host(a, v);
 }
 
 static int check_source(struct model_apply *a, const struct plan *p)
 {
 	const Gantry__DomainSpec *spec = p->source->spec;
-	int rc = check_at_rest(a, p->source);
+	int rc = check_domain_idle(a, p->source);
 
 	for (size_t i = 0; !rc && i < spec->n_disks; i++)
-		if (derived_is_written(spec->disks[i]))
+		if (derived_is_disk_writable(spec->disks[i]))
 			rc = check_disk(a, p, spec->disks[i]);
 	return rc;
 }
@@ -207,32 +207,32 @@ static bool same_volume(const Gantry__DomainSpec *x, const Gantry__DomainSpec *y
 {
 	for (size_t i = 0; i < x->n_disks; i++)
 		for (size_t k = 0; k < y->n_disks; k++)
-			if (derived_is_written(x->disks[i]) && derived_is_written(y->disks[k]) &&
-			    model_is(x->disks[i]->volume, y->disks[k]->volume) &&
-			    model_is(x->disks[i]->pool, y->disks[k]->pool))
+			if (derived_is_disk_writable(x->disks[i]) && derived_is_disk_writable(y->disks[k]) &&
+			    model_str_equal(x->disks[i]->volume, y->disks[k]->volume) &&
+			    model_str_equal(x->disks[i]->pool, y->disks[k]->pool))
 				return true;
 	return false;
 }
 
-static bool same_card(const Gantry__DomainSpec *x, const Gantry__DomainSpec *y)
+static bool same_nic(const Gantry__DomainSpec *x, const Gantry__DomainSpec *y)
 {
 	for (size_t i = 0; i < x->n_nics; i++)
 		for (size_t k = 0; k < y->n_nics; k++)
-			if (model_is(x->nics[i]->mac, y->nics[k]->mac))
+			if (model_str_equal(x->nics[i]->mac, y->nics[k]->mac))
 				return true;
 	return false;
 }
 
 /* Compares the new domains with each other, because the model does not have them yet. */
-static int check_others(struct model_apply *a, const struct plan *p, size_t n)
+static int check_clone_conflicts(struct model_apply *a, const struct plan *p, size_t n)
 {
 	const Gantry__DomainSpec *spec = p->specs[n];
 
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__DomainSpec *other = p->specs[i];
 
-		if (model_is(spec->name, other->name) || model_is(spec->uuid, other->uuid) ||
-		    same_volume(spec, other) || same_card(spec, other))
+		if (model_str_equal(spec->name, other->name) || model_str_equal(spec->uuid, other->uuid) ||
+		    same_volume(spec, other) || same_nic(spec, other))
 			return model__refuse(a, STATUS(BAD_DATA),
 					     "clones '%s' and '%s' would have the same name, uuid, volume or MAC "
 					     "address",
@@ -249,10 +249,10 @@ static int check_volumes(struct model_apply *a, const struct plan *p, const Gant
 		const Gantry__Disk *was = p->source->spec->disks[i];
 		Gantry__Volume *v;
 
-		if (!derived_is_written(was))
+		if (!derived_is_disk_writable(was))
 			continue;
 		v = model_volume(a->m, was->pool, was->volume);
-		v = new_volume(p, v, spec->disks[i]->volume, maker_of(a->m, v, 0));
+		v = new_volume(p, v, spec->disks[i]->volume, choose_volume_host(a->m, v, 0));
 		rc = model__volume_check_new(a, v);
 		gantry__volume__free_unpacked(v, NULL);
 	}
@@ -268,7 +268,7 @@ int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spe
 	shared.n_disks = 0;
 	shared.disks = mem_alloc((spec->n_disks + 1) * sizeof(*shared.disks));
 	for (size_t i = 0; i < spec->n_disks; i++)
-		if (!derived_is_written(spec->disks[i]))
+		if (!derived_is_disk_writable(spec->disks[i]))
 			shared.disks[shared.n_disks++] = spec->disks[i];
 	rc = model__spec_check(a, &shared, NULL);
 	free(shared.disks);
@@ -276,8 +276,8 @@ int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spe
 }
 
 /* Returns how many of them, from the first one on, fit on this host in addition to its own domains. */
-static size_t fit(const struct model *m, const struct plan *p, size_t from, const Gantry__Host *h, char *why,
-		  size_t size)
+static size_t count_fitting_clones(const struct model *m, const struct plan *p, size_t from, const Gantry__Host *h,
+				   char *why, size_t size)
 {
 	Gantry__DomainSpec like = *p->specs[from];
 	uint64_t memory;
@@ -286,9 +286,9 @@ static size_t fit(const struct model *m, const struct plan *p, size_t from, cons
 
 	/* The new volumes will be where the source's are. */
 	like.disks = p->source->spec->disks;
-	if (placement_cordon(h, why, size) || placement_hindrance(m, h, &like, why, size))
+	if (placement_cordon_reason(h, why, size) || placement_incompatibility(m, h, &like, why, size))
 		return 0;
-	placement_room(m, h, like.huge_pages, &memory, &vcpus);
+	placement_free_capacity(m, h, like.huge_pages, &memory, &vcpus);
 	snprintf(why, size, "%llu MiB and %u vCPUs are free", (unsigned long long)(memory >> 20), vcpus);
 	for (; n < p->n && p->specs[n]->memory_bytes <= memory && p->specs[n]->vcpus <= vcpus; n++) {
 		memory -= p->specs[n]->memory_bytes;
@@ -297,8 +297,8 @@ static size_t fit(const struct model *m, const struct plan *p, size_t from, cons
 	return n - from;
 }
 
-/* Checks the room for all of them; otherwise some would wait for a host unnoticed. */
-static int check_room(struct model_apply *a, const struct plan *p)
+/* Checks the capacity for all of them; otherwise some would wait for a host unnoticed. */
+static int check_capacity(struct model_apply *a, const struct plan *p)
 {
 	struct buf hosts = {0};
 	size_t n = 0;
@@ -306,10 +306,10 @@ static int check_room(struct model_apply *a, const struct plan *p)
 
 	for (size_t i = 0; i < a->s->n_hosts && n < p->n; i++) {
 		Gantry__Host awake;
-		const Gantry__Host *h = placement_awake(a->s->hosts[i], &awake);
+		const Gantry__Host *h = placement_host_if_awake(a->s->hosts[i], &awake);
 		char why[256];
 
-		n += fit(a->m, p, n, h, why, sizeof(why));
+		n += count_fitting_clones(a->m, p, n, h, why, sizeof(why));
 		buf_printf(&hosts, "%s%s: %s", hosts.len ? "; " : "", h->name, why);
 	}
 	if (n < p->n)
@@ -327,7 +327,7 @@ static int check_plan(struct model_apply *a, const struct plan *p, bool start)
 	int rc = check_source(a, p);
 
 	for (size_t i = 0; i < p->source->spec->n_disks; i++)
-		own += derived_is_written(p->source->spec->disks[i]);
+		own += derived_is_disk_writable(p->source->spec->disks[i]);
 	if (!rc && (a->s->n_domains + p->n > LIMIT_DOMAINS || a->s->n_volumes + own * p->n > LIMIT_VOLUMES))
 		rc = model__refuse(a, STATUS(CONSTRAINT),
 				   "%zu more domains with their volumes are too many: there can be %d domains and %d "
@@ -336,11 +336,11 @@ static int check_plan(struct model_apply *a, const struct plan *p, bool start)
 	for (size_t i = 0; !rc && i < p->n; i++) {
 		rc = model__clone_check_spec(a, p->specs[i]);
 		if (!rc)
-			rc = check_others(a, p, i);
+			rc = check_clone_conflicts(a, p, i);
 		if (!rc)
 			rc = check_volumes(a, p, p->specs[i]);
 	}
-	return rc || !start ? rc : check_room(a, p);
+	return rc || !start ? rc : check_capacity(a, p);
 }
 
 /* ---- start --------------------------------------------------------------------------------- */
@@ -351,7 +351,7 @@ void model__clone_add_volume(struct model_apply *a, const Gantry__Task *task, co
 	Gantry__Task *part;
 
 	model__volume_insert(a, v);
-	part = model__volume_task(a, v, KIND(VOLUME_CREATE));
+	part = model__volume_task_new(a, v, KIND(VOLUME_CREATE));
 	part->part_of = task->id;
 	pb_set_string(&part->domain_name, spec->name);
 }
@@ -369,17 +369,19 @@ void model__clone_add_domain(struct model_apply *a, Gantry__Task *task, const Ga
 	a->clones_changed = true;
 }
 
-static void begin(struct model_apply *a, const struct plan *p, Gantry__Task *task, size_t n)
+static void begin_clone(struct model_apply *a, const struct plan *p, Gantry__Task *task, size_t n)
 {
 	const Gantry__DomainSpec *spec = p->specs[n];
 
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *was = p->source->spec->disks[i];
-		const Gantry__Volume *old = derived_is_written(was) ? model_volume(a->m, was->pool, was->volume) : NULL;
+		const Gantry__Volume *old =
+			derived_is_disk_writable(was) ? model_volume(a->m, was->pool, was->volume) : NULL;
 
 		if (old)
-			model__clone_add_volume(a, task, spec,
-						new_volume(p, old, spec->disks[i]->volume, maker_of(a->m, old, n)));
+			model__clone_add_volume(
+				a, task, spec,
+				new_volume(p, old, spec->disks[i]->volume, choose_volume_host(a->m, old, n)));
 	}
 	model__clone_add_domain(a, task, spec, p->source->ha);
 }
@@ -402,7 +404,7 @@ int model__domain_clone(struct model_apply *a, const Gantry__CmdDomainClone *c)
 		p.specs[p.n] = pb_clone(c->clones[p.n]);
 		while (p.specs[p.n]->n_disks)
 			PB_REMOVE(p.specs[p.n], disks, p.specs[p.n]->n_disks - 1);
-		take_disks(p.specs[p.n], p.source->spec);
+		plan_clone_disks(p.specs[p.n], p.source->spec);
 	}
 	rc = check_plan(a, &p, c->start);
 	if (!rc) {
@@ -410,7 +412,7 @@ int model__domain_clone(struct model_apply *a, const Gantry__CmdDomainClone *c)
 		pb_set_string(&task->domain_name, p.source->spec->name);
 		task->starts = c->start;
 		for (size_t i = 0; i < p.n; i++)
-			begin(a, &p, task, i);
+			begin_clone(a, &p, task, i);
 		a->result->task_id = task->id;
 	}
 	plan_free(&p);
@@ -419,27 +421,27 @@ int model__domain_clone(struct model_apply *a, const Gantry__CmdDomainClone *c)
 
 /* ---- progress ------------------------------------------------------------------------------ */
 
-static void fail(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone, const struct why *why)
+static void fail_clone(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone, const struct why *why)
 {
 	bool cancelled = task->cancel_requested && clone->state == CLONE(MAKING), copied = task->kind == KIND(CLONE);
 
 	clone->state = CLONE(FAILED);
-	if (!clone->why && model_empty(clone->reason))
+	if (!clone->why && model_str_empty(clone->reason))
 		KEEP_WHY(clone, why);
-	model__event(a, cancelled ? INFO : ERROR, "domain", clone->name,
-		     !copied	 ? cancelled ? "backup-restore-cancelled" : "backup-restore-failed"
-		     : cancelled ? "clone-cancelled"
-				 : "clone-failed",
-		     "%s%s: %s", copied ? "" : "restore of ", clone->name, WHY_OF(a, clone)->words);
+	model__log_event(a, cancelled ? INFO : ERROR, "domain", clone->name,
+			 !copied     ? cancelled ? "backup-restore-cancelled" : "backup-restore-failed"
+			 : cancelled ? "clone-cancelled"
+				     : "clone-failed",
+			 "%s%s: %s", copied ? "" : "restore of ", clone->name, WHY_OF(a, clone)->text);
 }
 
 void model__domain_delete(struct model_apply *a, const Gantry__Domain *d)
 {
 	Gantry__DomainSpec *spec = pb_clone(d->spec);
 
-	model__domain_forget(a, d);
+	model__domain_unregister(a, d);
 	for (size_t i = 0; i < spec->n_disks; i++) {
-		Gantry__Volume *v = derived_is_written(spec->disks[i])
+		Gantry__Volume *v = derived_is_disk_writable(spec->disks[i])
 					    ? model_volume(a->m, spec->disks[i]->pool, spec->disks[i]->volume)
 					    : NULL;
 
@@ -447,32 +449,33 @@ void model__domain_delete(struct model_apply *a, const Gantry__Domain *d)
 			model__volume_drop(a, v, NULL);
 	}
 	gantry__domain_spec__free_unpacked(spec, NULL);
-	model__touch(a);
+	model__mark_host_dirty(a);
 }
 
-static void made(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone, Gantry__Domain *d)
+static void check_clone_created(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone,
+				Gantry__Domain *d)
 {
 	bool missing = false;
 
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
 		const Gantry__Volume *v =
-			derived_is_written(disk) ? model_volume(a->m, disk->pool, disk->volume) : NULL;
+			derived_is_disk_writable(disk) ? model_volume(a->m, disk->pool, disk->volume) : NULL;
 
 		/* A partial volume is being deleted after its host died. */
 		if (v && v->state == VOL(CREATING))
 			return;
-		missing |= derived_is_written(disk) && (!v || v->state == VOL(DELETING));
+		missing |= derived_is_disk_writable(disk) && (!v || v->state == VOL(DELETING));
 	}
 	/* Another command uses the domain already, so it is complete. */
-	if (*d->host || model_domain_task(a->m, d) || model_domain_wants_place(d)) {
+	if (*d->host || model_domain_task(a->m, d) || model_domain_needs_placement(d)) {
 		clone->state = CLONE(DONE);
 	} else if (missing || task->cancel_requested) {
-		fail(a, task, clone, WHY(a, VOLUME_NOT_MADE));
+		fail_clone(a, task, clone, WHY(a, VOLUME_NOT_MADE));
 		model__domain_delete(a, d);
 	} else if (task->starts) {
 		clone->state = CLONE(STARTING);
-		model__domain_begin(a, d, KIND(START), "")->part_of = task->id;
+		model__domain_begin_start(a, d, KIND(START), "")->part_of = task->id;
 	} else {
 		clone->state = CLONE(DONE);
 	}
@@ -480,50 +483,53 @@ static void made(struct model_apply *a, const Gantry__Task *task, Gantry__Clone 
 
 /* Tells the hosts that the volumes of this clone are no longer needed. ended: the task of one that has failed; 0:
  * none. */
-static void give_up_volumes(struct model_apply *a, const Gantry__Clone *clone, uint64_t ended)
+static void cancel_clone_volumes(struct model_apply *a, const Gantry__Clone *clone, uint64_t ended)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, clone->uuid);
 
 	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
-		Gantry__Volume *v = derived_is_written(disk) ? model_volume(a->m, disk->pool, disk->volume) : NULL;
+		Gantry__Volume *v =
+			derived_is_disk_writable(disk) ? model_volume(a->m, disk->pool, disk->volume) : NULL;
 
 		if (v && v->state == VOL(CREATING) && v->task_id != ended)
 			v->give_up = true;
 	}
-	model__touch(a);
+	model__mark_host_dirty(a);
 }
 
 /* Returns whether the domain of a live restore runs, or has run, and its volumes lack something. */
-static bool fills(const struct model *m, const Gantry__Clone *clone)
+static bool is_live_restoring(const struct model *m, const Gantry__Clone *clone)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(m, clone->uuid);
 
-	return clone->state == CLONE(DONE) && d && model__volume_filling(m, d->spec);
+	return clone->state == CLONE(DONE) && d && model__find_restoring_disk(m, d->spec);
 }
 
 int model__clone_cancel(struct model_apply *a, Gantry__Task *task)
 {
-	if (task->kind == KIND(BACKUP_RESTORE) && fills(a->m, task->clones[0]))
+	if (task->kind == KIND(BACKUP_RESTORE) && is_live_restoring(a->m, task->clones[0]))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "task %llu: domain '%s' runs already; to give it up, destroy and undefine it, and "
 				     "delete its volumes",
 				     (unsigned long long)task->id, task->domain_name);
 	if (!task->cancel_requested)
-		model__event(a, INFO, "domain", task->domain_name,
-			     task->kind == KIND(CLONE) ? "clone-cancel-requested" : "backup-restore-cancel-requested",
-			     "task %llu is to be cancelled", (unsigned long long)task->id);
+		model__log_event(a, INFO, "domain", task->domain_name,
+				 task->kind == KIND(CLONE) ? "clone-cancel-requested"
+							   : "backup-restore-cancel-requested",
+				 "task %llu is to be cancelled", (unsigned long long)task->id);
 	task->cancel_requested = a->clones_changed = true;
 	for (size_t i = 0; i < task->n_clones; i++) {
 		if (task->clones[i]->state != CLONE(MAKING))
 			continue;
 		KEEP_WHY(task->clones[i], WHY(a, CANCELLED));
-		give_up_volumes(a, task->clones[i], 0);
+		cancel_clone_volumes(a, task->clones[i], 0);
 	}
 	return 0;
 }
 
-static void started(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone, const Gantry__Domain *d)
+static void check_clone_started(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone,
+				const Gantry__Domain *d)
 {
 	const Gantry__Task *start = model_domain_task(a->m, d);
 
@@ -535,24 +541,24 @@ static void started(struct model_apply *a, const Gantry__Task *task, Gantry__Clo
 	} else {
 		const struct why *why = WHY_OF(a, d);
 
-		fail(a, task, clone, *why->words ? why : WHY(a, STOPPED_MEANWHILE));
+		fail_clone(a, task, clone, *why->text ? why : WHY(a, STOPPED_MEANWHILE));
 	}
 }
 
 /* Updates the clone's state. */
-static void settle(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone)
+static void update_clone_state(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone)
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, clone->uuid);
 
 	if (!d)
-		fail(a, task, clone, WHY(a, UNDEFINED_MEANWHILE));
+		fail_clone(a, task, clone, WHY(a, UNDEFINED_MEANWHILE));
 	else if (clone->state == CLONE(MAKING))
-		made(a, task, clone, d);
+		check_clone_created(a, task, clone, d);
 	else
-		started(a, task, clone, d);
+		check_clone_started(a, task, clone, d);
 }
 
-static void go_on(struct model_apply *a, Gantry__Task *task)
+static void advance_clone_task(struct model_apply *a, Gantry__Task *task)
 {
 	size_t failed = 0, left = 0, first = 0;
 	const struct why *why = NULL;
@@ -561,11 +567,12 @@ static void go_on(struct model_apply *a, Gantry__Task *task)
 		Gantry__Clone *clone = task->clones[i];
 
 		if (clone->state == CLONE(MAKING) || clone->state == CLONE(STARTING))
-			settle(a, task, clone);
+			update_clone_state(a, task, clone);
 		else if (clone->state == CLONE(DONE) && task->kind == KIND(BACKUP_RESTORE) &&
 			 !model_domain_by_uuid(a->m, clone->uuid))
-			fail(a, task, clone, WHY(a, UNDEFINED_MEANWHILE));
-		left += clone->state == CLONE(MAKING) || clone->state == CLONE(STARTING) || fills(a->m, clone);
+			fail_clone(a, task, clone, WHY(a, UNDEFINED_MEANWHILE));
+		left += clone->state == CLONE(MAKING) || clone->state == CLONE(STARTING) ||
+			is_live_restoring(a->m, clone);
 		if (clone->state == CLONE(FAILED) && failed++ == 0)
 			first = i;
 	}
@@ -588,18 +595,18 @@ void model__clone_part_ended(struct model_apply *a, Gantry__Task *part, Gantry__
 	for (size_t i = 0; part->state != TASK(DONE) && task && i < task->n_clones; i++) {
 		Gantry__Clone *clone = task->clones[i];
 
-		if (!model_is(clone->name, part->domain_name))
+		if (!model_str_equal(clone->name, part->domain_name))
 			continue;
-		if (!clone->why && model_empty(clone->reason))
+		if (!clone->why && model_str_empty(clone->reason))
 			KEEP_WHY(clone, WHY_OF(a, part));
-		give_up_volumes(a, clone, part->id);
+		cancel_clone_volumes(a, clone, part->id);
 	}
 }
 
-void model__clones_go_on(struct model_apply *a)
+void model__advance_clones(struct model_apply *a)
 {
 	/* From the newest on; tasks that are appended meanwhile are starts and deletions. */
 	for (size_t i = a->s->n_tasks; i-- > 0;)
 		if (i < a->s->n_tasks && a->s->tasks[i]->n_clones && a->s->tasks[i]->state == TASK(RUNNING))
-			go_on(a, a->s->tasks[i]);
+			advance_clone_task(a, a->s->tasks[i]);
 }

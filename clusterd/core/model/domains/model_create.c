@@ -24,10 +24,10 @@ static int check_identity(struct model_apply *a, const Gantry__DomainSpec *spec,
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "a domain needs a name of letters, digits and . _ - + : @, at most %d characters",
 				     LIMIT_NAME_CHARS);
-	rc = self && model_is(self->spec->name, spec->name) ? 0 : model__domain_name_check(a, spec->name);
+	rc = self && model_str_equal(self->spec->name, spec->name) ? 0 : model__domain_name_check(a, spec->name);
 	if (rc)
 		return rc;
-	if (!uuid_is(spec->uuid))
+	if (!uuid_is_valid(spec->uuid))
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': '%s' is not a uuid in lower case", spec->name,
 				     spec->uuid);
 	if (!spec->memory_bytes || !spec->vcpus)
@@ -49,7 +49,7 @@ static int check_identity(struct model_apply *a, const Gantry__DomainSpec *spec,
 }
 
 /* Checks whether any host could ever run it, and refuses immediately if not. */
-static int check_size(struct model_apply *a, const Gantry__DomainSpec *spec)
+static int check_fits_any_host(struct model_apply *a, const Gantry__DomainSpec *spec)
 {
 	struct buf figures = {0};
 	bool known = false;
@@ -61,10 +61,10 @@ static int check_size(struct model_apply *a, const Gantry__DomainSpec *spec)
 		if (!h->memory_bytes)
 			continue;
 		known = true;
-		if (placement_size(h, spec->huge_pages) >= spec->memory_bytes)
+		if (placement_total_memory(h, spec->huge_pages) >= spec->memory_bytes)
 			goto out;
 		buf_printf(&figures, "%s%s has %llu MiB", figures.len ? ", " : "", h->name,
-			   MIB(placement_size(h, spec->huge_pages)));
+			   MIB(placement_total_memory(h, spec->huge_pages)));
 	}
 	if (known)
 		rc = model__refuse(
@@ -100,25 +100,25 @@ static int check_user_data(struct model_apply *a, const Gantry__DomainSpec *spec
 }
 
 /* Checks that some host knows the machine type and processor. Succeeds if no host has reported any. */
-static int check_known(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
+static int check_machine_and_cpu(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
 {
 	_cleanup_free_ char *cpu = str_printf("%.*s", (int)strcspn(spec->cpu_model, ","), spec->cpu_model);
-	bool machine = !*spec->machine || (self && model_is(self->spec->machine, spec->machine)),
-	     model = !*cpu || (self && model_is(self->spec->cpu_model, spec->cpu_model)), asked = false;
+	bool machine = !*spec->machine || (self && model_str_equal(self->spec->machine, spec->machine)),
+	     model = !*cpu || (self && model_str_equal(self->spec->cpu_model, spec->cpu_model)), requested = false;
 
 	for (size_t i = 0; i < a->s->n_hosts && !(machine && model); i++) {
 		const Gantry__HostFacts *facts = a->s->hosts[i]->facts;
 
-		asked |= facts && *facts->machines;
-		machine |= facts && model__has_word(facts->machines, spec->machine);
-		model |= cpu_baseline_knows(a->s->hosts[i], cpu);
+		requested |= facts && *facts->machines;
+		machine |= facts && model__has_token(facts->machines, spec->machine);
+		model |= cpu_baseline_has_model(a->s->hosts[i], cpu);
 	}
-	if (asked && !machine)
+	if (requested && !machine)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': no host supports the machine type '%s' (gantry_machine): "
 				     "'qemu-system-x86_64 -machine help' on a host lists the supported ones",
 				     spec->name, spec->machine);
-	if (asked && !model)
+	if (requested && !model)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': no host supports the CPU model '%s' (gantry_cpu): 'clusterctl "
 				     "cpu-baseline' shows one that all hosts support",
@@ -132,7 +132,7 @@ int model__spec_form_check(struct model_apply *a, const Gantry__DomainSpec *spec
 
 	if (spec_check_edited(spec, self ? self->spec : NULL, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
-	return model__devices_check(a, spec, self) ? (int)a->result->status : check_known(a, spec, self);
+	return model__devices_check(a, spec, self) ? (int)a->result->status : check_machine_and_cpu(a, spec, self);
 }
 
 int model__spec_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
@@ -150,7 +150,7 @@ int model__spec_check(struct model_apply *a, const Gantry__DomainSpec *spec, con
 		rc = model__tpm_check(a, spec, self);
 	if (!rc)
 		rc = check_user_data(a, spec, self);
-	return rc ? rc : check_size(a, spec);
+	return rc ? rc : check_fits_any_host(a, spec);
 }
 
 /* Refuses a start that no host can carry out now, because it would wait unnoticed. */
@@ -162,7 +162,7 @@ int model__start_check(struct model_apply *a, const Gantry__DomainSpec *spec, co
 	if (*wanted && !model_host(a->m, wanted))
 		return model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'; see 'clusterctl host list'",
 				     spec->name, wanted);
-	if (!placement_possible(a->m, spec, &(struct placement_ask){.host = wanted, .to_cordoned = to_cordoned},
+	if (!placement_possible(a->m, spec, &(struct placement_request){.host = wanted, .to_cordoned = to_cordoned},
 				&reason))
 		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s' can be started nowhere now: %s", spec->name,
 				   buf_str(&reason));
@@ -180,20 +180,20 @@ Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpe
 		d->spec->max_memory_bytes = d->spec->memory_bytes;
 	if (!d->spec->max_vcpus)
 		d->spec->max_vcpus = d->spec->vcpus;
-	model__volumes_take_formats(a->m, d->spec);
-	model__addresses_give(a, d->spec, NULL);
+	model__set_disk_formats(a->m, d->spec);
+	model__assign_addresses(a, d->spec, NULL);
 	model__device_host_set(a, d->spec, NULL);
-	device_drop_held(d->spec);
+	device_clear_assigned(d->spec);
 	d->spec->device_ports = 0;
 	d->id = a->s->next_domain_id++;
 	d->ha = ha;
-	model__policy_default(d);
+	model__set_default_ha_policy(d);
 	d->created_ms = d->state_since_ms = a->cmd->time_ms;
 	PB_APPEND(a->s, domains, d);
 	model__index_domain_added(a->m);
-	model__firewall_touch(a);
-	model__event(a, INFO, "domain", d->spec->name, "domain-created", "%s was created (%llu MiB, %u vCPU%s)",
-		     d->spec->name, MIB(d->spec->memory_bytes), d->spec->vcpus, d->ha ? ", HA" : "");
+	model__firewall_mark_dirty(a);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-created", "%s was created (%llu MiB, %u vCPU%s)",
+			 d->spec->name, MIB(d->spec->memory_bytes), d->spec->vcpus, d->ha ? ", HA" : "");
 	return d;
 }
 
@@ -204,7 +204,7 @@ int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c
 	int rc;
 
 	if (c->spec)
-		model__tpm_key_keep(a->m, c->spec);
+		model__tpm_key_reuse(a->m, c->spec);
 	rc = model__spec_check(a, c->spec, NULL);
 	if (!rc && *c->host && !model_host(a->m, c->host))
 		rc = model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'; see 'clusterctl host list'",
@@ -216,22 +216,22 @@ int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c
 	if (c->start && model__start_check(a, &spec, c->host, c->to_cordoned))
 		return (int)a->result->status;
 	d = model__domain_add(a, &spec, !c->no_ha);
-	d->generation = model__generation_of_void(a->m, d->spec);
+	d->generation = model__void_lease_generation(a->m, d->spec);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	if (c->start)
-		model__domain_begin(a, d, KIND(START), c->host)->to_cordoned = c->to_cordoned;
+		model__domain_begin_start(a, d, KIND(START), c->host)->to_cordoned = c->to_cordoned;
 	if (c->start && c->paused)
 		d->goal = GOAL(PAUSED);
 	return 0;
 }
 
-void model__domain_forget(struct model_apply *a, const Gantry__Domain *d)
+void model__domain_unregister(struct model_apply *a, const Gantry__Domain *d)
 {
 	model__firmware_drop(a, d);
 	model__async_replica_end(a, model_domain_by_uuid(a->m, d->spec->uuid));
-	model__rules_forget(a, d->spec->name, NULL);
-	model__firewall_forget(a, d->spec->name);
+	model__remove_from_rules(a, d->spec->name, NULL);
+	model__firewall_remove_domain(a, d->spec->name);
 	PB_REMOVE(a->s, domains, model_domain_position(a->m, d->id));
-	model__index_forget(a->m);
+	model__index_invalidate(a->m);
 	a->clones_changed = true; /* the domain may have been a clone in progress */
 }

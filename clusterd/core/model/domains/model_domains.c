@@ -5,7 +5,7 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
 
-static int no_domain(struct model_apply *a, const char *key)
+static int refuse_unknown_domain(struct model_apply *a, const char *key)
 {
 	return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", key);
 }
@@ -20,7 +20,7 @@ int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefin
 	size_t snapshots;
 
 	if (!d)
-		return no_domain(a, c->domain);
+		return refuse_unknown_domain(a, c->domain);
 	if (d->spec->protected_)
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
@@ -28,26 +28,27 @@ int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefin
 			d->spec->name, d->spec->name);
 	task = model_domain_task(a->m, d);
 	if (task)
-		return model__in_hand(a, d, task);
-	task = model__restore_of(a->m, d);
+		return model__refuse_busy(a, d, task);
+	task = model__find_restore_task(a->m, d);
 	if (task)
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s' is being restored: cancel that, which also deletes its volumes "
 				     "('clusterctl task cancel %llu')",
 				     d->spec->name, (unsigned long long)task->id);
-	if (*d->host || model_domain_wants_place(d))
+	if (*d->host || model_domain_needs_placement(d))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s' is %s: stop it first ('clusterctl destroy %s')%s", d->spec->name,
-				     model__domain_state_string(d->state), d->spec->name, model__way_on(a, d, way_on));
-	if (model__template_is_free(a, d) ||
+				     model__domain_state_string(d->state), d->spec->name,
+				     model__lost_host_hint(a, d, way_on));
+	if (model__template_check_unused(a, d) ||
 	    model__async_replica_check_end(a, d, "'replication delete --force' deletes it"))
 		return (int)a->result->status;
 	pb_set_string(&a->result->uuid, d->spec->uuid);
-	snapshots = model__snapshots_forget(a, d);
-	model__event(a, INFO, "domain", d->spec->name, "domain-undefined", "%s was removed; its volumes stay%s",
-		     d->spec->name, snapshots ? ", its snapshots are forgotten and their memory is deleted" : "");
-	model__leases_void(a, d);
-	model__domain_forget(a, d);
+	snapshots = model__snapshots_unregister(a, d);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-undefined", "%s was removed; its volumes stay%s",
+			 d->spec->name, snapshots ? ", its snapshots are forgotten and their memory is deleted" : "");
+	model__invalidate_leases(a, d);
+	model__domain_unregister(a, d);
 	return 0;
 }
 
@@ -70,21 +71,21 @@ int model__domain_start(struct model_apply *a, const Gantry__CmdDomainStart *c)
 	int rc;
 
 	if (!d)
-		return no_domain(a, c->domain);
+		return refuse_unknown_domain(a, c->domain);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	wanted = *c->host ? c->host : d->next_host;
 	task = model_domain_task(a->m, d);
-	if (task && !model__start_may_be_dropped(d, task))
-		return model__in_hand(a, d, task);
+	if (task && !model__can_cancel_start(d, task))
+		return model__refuse_busy(a, d, task);
 	if (*d->host)
 		return model__refuse(a, STATUS(EXISTS), "domain '%s' is %s on %s already", d->spec->name,
 				     model__domain_state_string(d->state), d->host);
 	if (d->state == DOM(WAITING) && !task)
 		return model__refuse(a, STATUS(RETRY), "domain '%s' waits for a host already: %s", d->spec->name,
-				     WHY_OF(a, d)->words);
-	rc = model__no_template(a, d);
+				     WHY_OF(a, d)->text);
+	rc = model__refuse_template(a, d);
 	if (!rc)
-		rc = model__half_reverted(a, d);
+		rc = model__refuse_partial_revert(a, d);
 	if (!rc)
 		rc = model__volumes_check(a, d->spec);
 	saved = c->discard ? NULL : model_image_saved(a->m, d);
@@ -95,15 +96,15 @@ int model__domain_start(struct model_apply *a, const Gantry__CmdDomainStart *c)
 	if (rc)
 		return rc;
 	if (task)
-		model__start_drop(a, d, task, NULL);
+		model__cancel_start(a, d, task, NULL);
 	model__images_discard(a, d);
-	model__pending_apply(a, d);
-	model__domain_begin(a, d, KIND(START), wanted)->to_cordoned = c->to_cordoned;
+	model__apply_pending_edits(a, d);
+	model__domain_begin_start(a, d, KIND(START), wanted)->to_cordoned = c->to_cordoned;
 	return start_paused(d, 0, c->paused);
 }
 
 /* Creates a task that is already complete. */
-static int done_at_once(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind, const struct why *why)
+static int add_completed_task(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind, const struct why *why)
 {
 	Gantry__Task *task = model__task_new(a, kind, d);
 
@@ -113,18 +114,18 @@ static int done_at_once(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKi
 }
 
 /* Stops a domain that runs nowhere by cancelling its start. */
-static int stop_nowhere(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const char *how)
+static int stop_unplaced_domain(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const char *how)
 {
 	if (task)
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, DOMAIN_STOPPED));
 	d->goal = GOAL(STOPPED);
 	pb_set_string(&d->stop_how, how);
 	if (d->state == DOM(WAITING) || d->state == DOM(FAILED)) {
-		model__domain_move(a, d, DOM(STOPPED), "", d->generation, NULL);
-		model__event(a, INFO, "domain", d->spec->name, "domain-stopped", "%s is stopped; it was not running",
-			     d->spec->name);
+		model__domain_transition(a, d, DOM(STOPPED), "", d->generation, NULL);
+		model__log_event(a, INFO, "domain", d->spec->name, "domain-stopped",
+				 "%s is stopped; it was not running", d->spec->name);
 	}
-	return done_at_once(a, d, KIND(STOP), WHY(a, RAN_NOWHERE));
+	return add_completed_task(a, d, KIND(STOP), WHY(a, RAN_NOWHERE));
 }
 
 /* Returns whether a stop may cancel the domain's task. */
@@ -132,14 +133,14 @@ static int stop_check_task(struct model_apply *a, const Gantry__Domain *d, const
 {
 	/* The guest is paused and its memory is in the image, so it must not continue, not even to shut down. */
 	if (task && task->kind == KIND(SAVE) && !destroy && !model__image_to_write(a->m, d))
-		return model__in_hand(a, d, task);
+		return model__refuse_busy(a, d, task);
 	/* After COMMIT a post-copy migration may take long, and the guest runs normally. */
-	if (!task || task->kind != KIND(MIGRATE) || model__migration_waits(task) ||
+	if (!task || task->kind != KIND(MIGRATE) || model__migration_is_queued(task) ||
 	    (task->committed && task->post_copy))
 		return 0;
 	/* The new host continues the guest in a moment, but may also have failed. */
 	if (task->committed && !destroy)
-		return model__in_hand(a, d, task);
+		return model__refuse_busy(a, d, task);
 	if (!destroy)
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s' is being migrated to %s by task %llu: wait for it, or cancel it "
@@ -149,24 +150,24 @@ static int stop_check_task(struct model_apply *a, const Gantry__Domain *d, const
 	return 0;
 }
 
-static int goal_stop(struct model_apply *a, Gantry__Domain *d, const char *how)
+static int request_stop(struct model_apply *a, Gantry__Domain *d, const char *how)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
-	bool destroy = model_is(how, "destroy");
+	bool destroy = model_str_equal(how, "destroy");
 	const struct why *doing = destroy ? WHY(a, BEING_DESTROYED) : WHY(a, BEING_SHUT_DOWN);
 	char way_on[MODEL_WAY_ON_MAX];
 	int rc;
 
-	if (!destroy && !model_is(how, "shutdown"))
+	if (!destroy && !model_str_equal(how, "shutdown"))
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "domain '%s': '%s' is no way to stop it (shutdown or destroy)", d->spec->name,
 				     how);
 	if (!*d->host)
-		return stop_nowhere(a, d, task, how);
+		return stop_unplaced_domain(a, d, task, how);
 	rc = stop_check_task(a, d, task, destroy);
 	if (rc)
 		return rc;
-	if (*model__way_on(a, d, way_on))
+	if (*model__lost_host_hint(a, d, way_on))
 		pb_set_string(&a->result->text, way_on + strlen(". "));
 	if (task && task->kind == KIND(STOP)) {
 		/* A destroy speeds up a shutdown; a shutdown does not delay a destroy. */
@@ -184,18 +185,18 @@ static int goal_stop(struct model_apply *a, Gantry__Domain *d, const char *how)
 	}
 	d->goal = GOAL(STOPPED);
 	/* A domain that is being destroyed is not asked to shut down, because it may not respond. */
-	if (destroy || model_empty(d->evicted) || !model_is(d->stop_how, "destroy"))
+	if (destroy || model_str_empty(d->evicted) || !model_str_equal(d->stop_how, "destroy"))
 		pb_set_string(&d->stop_how, how);
 	pb_set_string(&d->evicted, NULL);
 	a->result->task_id = model__task_new(a, KIND(STOP), d)->id;
 	if (d->state != DOM(STOPPING))
-		model__domain_move(a, d, DOM(STOPPING), d->host, d->generation, doing);
-	model__event(a, INFO, "domain", d->spec->name, "domain-stopping", "%s on %s %s", d->spec->name, d->host,
-		     doing->words);
+		model__domain_transition(a, d, DOM(STOPPING), d->host, d->generation, doing);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-stopping", "%s on %s %s", d->spec->name, d->host,
+			 doing->text);
 	return 0;
 }
 
-static int goal_pause(struct model_apply *a, Gantry__Domain *d, bool paused)
+static int request_pause(struct model_apply *a, Gantry__Domain *d, bool paused)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 	Gantry__TaskKind kind = paused ? KIND(PAUSE) : KIND(UNPAUSE);
@@ -203,7 +204,7 @@ static int goal_pause(struct model_apply *a, Gantry__Domain *d, bool paused)
 	if (!*d->host)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' is %s: start it first ('clusterctl start %s')",
 				     d->spec->name, model__domain_state_string(d->state), d->spec->name);
-	if (!model_empty(d->kept))
+	if (!model_str_empty(d->kept))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': its guest has ended (%s) and is only kept for inspection: "
 				     "'clusterctl destroy %s' removes it",
@@ -213,7 +214,7 @@ static int goal_pause(struct model_apply *a, Gantry__Domain *d, bool paused)
 		return 0;
 	}
 	if (task && task->kind != KIND(PAUSE) && task->kind != KIND(UNPAUSE))
-		return model__in_hand(a, d, task);
+		return model__refuse_busy(a, d, task);
 	if (d->state != DOM(RUNNING) && d->state != DOM(PAUSED))
 		return model__refuse(a, STATUS(RETRY), "domain '%s' is %s: try again when it runs", d->spec->name,
 				     model__domain_state_string(d->state));
@@ -221,7 +222,7 @@ static int goal_pause(struct model_apply *a, Gantry__Domain *d, bool paused)
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, OPPOSITE_WANTED));
 	d->goal = paused ? GOAL(PAUSED) : GOAL(RUNNING);
 	if (d->state == (paused ? DOM(PAUSED) : DOM(RUNNING)))
-		return done_at_once(a, d, kind, WHY(a, ALREADY_SO));
+		return add_completed_task(a, d, kind, WHY(a, ALREADY_SO));
 	a->result->task_id = model__task_new(a, kind, d)->id;
 	return 0;
 }
@@ -232,23 +233,23 @@ int model__domain_goal(struct model_apply *a, const Gantry__CmdDomainGoal *c)
 	int rc;
 
 	if (!d)
-		return no_domain(a, c->domain);
+		return refuse_unknown_domain(a, c->domain);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	switch (c->goal) {
 	case GOAL(STOPPED):
-		rc = goal_stop(a, d, c->how);
+		rc = request_stop(a, d, c->how);
 		if (rc)
 			return rc;
 		d->ended_by_host = c->host_stops;
 		/* The domain would have started again with its host, but a user has stopped it. */
-		if (!c->host_stops && *d->host && model_is(d->home, d->host))
+		if (!c->host_stops && *d->host && model_str_equal(d->home, d->host))
 			pb_set_string(&d->home, NULL);
 		model__index_domain_changed(a->m, d);
 		return 0;
 	case GOAL(PAUSED):
-		return goal_pause(a, d, true);
+		return request_pause(a, d, true);
 	case GOAL(RUNNING):
-		return goal_pause(a, d, false);
+		return request_pause(a, d, false);
 	default:
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': an unknown goal (%d)", d->spec->name, c->goal);
 	}
@@ -265,8 +266,8 @@ int model__domain_next_host(struct model_apply *a, const Gantry__CmdDomainNextHo
 	char text[256];
 
 	if (!d)
-		return no_domain(a, c->domain);
-	if (*d->host || model_domain_wants_place(d) || model_domain_task(a->m, d))
+		return refuse_unknown_domain(a, c->domain);
+	if (*d->host || model_domain_needs_placement(d) || model_domain_task(a->m, d))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s' is %s, but --cold needs a stopped domain; 'clusterctl migrate "
 				     "%s%s%s' migrates it live",
@@ -276,20 +277,20 @@ int model__domain_next_host(struct model_apply *a, const Gantry__CmdDomainNextHo
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'", c->host);
 	image = model_image_saved(a->m, d);
 	if (h)
-		obstacle = placement_cordon(h, text, sizeof(text));
+		obstacle = placement_cordon_reason(h, text, sizeof(text));
 	if (h && !obstacle)
-		obstacle = placement_hindrance(a->m, h, d->spec, text, sizeof(text));
+		obstacle = placement_incompatibility(a->m, h, d->spec, text, sizeof(text));
 	if (h && !obstacle && image)
 		obstacle = placement_image_obstacle(a->m, image, d->spec, h, text, sizeof(text));
 	if (obstacle)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' cannot start on %s: %s%s", d->spec->name,
 				     h->name, obstacle,
-				     model__volume_elsewhere(a->m, d->spec, h->name)
+				     model__find_host_local_volume(a->m, d->spec, h->name)
 					     ? "; what is in a pool that is not shared does not move with it"
 					     : "");
 	pb_set_string(&d->next_host, c->host);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
-	model__event(a, INFO, "domain", d->spec->name, "domain-next-host", "the next start of %s goes %s%s",
-		     d->spec->name, h ? "to " : "wherever there is room", c->host);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-next-host", "the next start of %s goes %s%s",
+			 d->spec->name, h ? "to " : "wherever there is capacity", c->host);
 	return 0;
 }

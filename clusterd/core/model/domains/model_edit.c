@@ -3,14 +3,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "lib/cluster/domain_tag.h"
+#include "lib/cluster/domain_etag.h"
 #include "lib/cluster/next_spec.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
-static void pending_forget(Gantry__Domain *d)
+static void discard_pending_edits(Gantry__Domain *d)
 {
 	while (d->n_pending)
 		free(d->pending[--d->n_pending]);
@@ -21,7 +21,7 @@ static void pending_forget(Gantry__Domain *d)
 	d->next_spec = NULL;
 }
 
-void model__pending_apply(struct model_apply *a, Gantry__Domain *d)
+void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d)
 {
 	if (!d->next_spec || *d->host || model_image_saved(a->m, d))
 		return;
@@ -31,34 +31,34 @@ void model__pending_apply(struct model_apply *a, Gantry__Domain *d)
 		if (f)
 			pb_field_swap(d->spec, d->next_spec, f);
 	}
-	model__firewall_touch(a);
-	pending_forget(d);
+	model__firewall_mark_dirty(a);
+	discard_pending_edits(d);
 }
 
 /* Merges the user's changes into the present specification, so that two users who change different fields do not undo
  * each other's work. */
-static int take_changes(struct model_apply *a, const Gantry__CmdDomainEdit *c, Gantry__DomainSpec *next,
-			bool *ret_changed)
+static int merge_changes(struct model_apply *a, const Gantry__CmdDomainEdit *c, Gantry__DomainSpec *next,
+			 bool *ret_changed)
 {
 	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
 	Gantry__DomainSpec *wanted = pb_clone(c->spec);
 	int rc = 0;
 
-	model__volumes_take_formats(a->m, wanted);
+	model__set_disk_formats(a->m, wanted);
 	for (unsigned i = 0; !rc && i < kind->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &kind->fields[i];
 
 		if (pb_field_equal(c->seen, wanted, f) || pb_field_equal(next, wanted, f))
 			continue;
-		if (model_is(f->name, "uuid"))
+		if (model_str_equal(f->name, "uuid"))
 			rc = model__refuse(a, STATUS(CONSTRAINT),
 					   "domain '%s': its uuid is what it is known by, and stays", next->name);
 		/* Rules refer to the name, and only follow a rename. */
-		else if (model_is(f->name, "name"))
+		else if (model_str_equal(f->name, "name"))
 			rc = model__refuse(a, STATUS(CONSTRAINT),
 					   "domain '%s': an edit cannot change its name: use 'clusterctl rename'",
 					   next->name);
-		else if (!pb_field_equal(next, c->seen, f) && !model_empty(c->tag))
+		else if (!pb_field_equal(next, c->seen, f) && !model_str_empty(c->tag))
 			rc = model__refuse(a, STATUS(PERMISSION),
 					   "domain '%s': its %s %s a password, which only root of a host sees and "
 					   "changes: 'clusterctl edit %s'",
@@ -77,7 +77,7 @@ static int take_changes(struct model_apply *a, const Gantry__CmdDomainEdit *c, G
 	return rc;
 }
 
-int model__protected_disk(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
+int model__refuse_protected_disk(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
 {
 	if (!spec->protected_ || disk->cdrom)
 		return 0;
@@ -90,51 +90,53 @@ int model__protected_disk(struct model_apply *a, const Gantry__DomainSpec *spec,
 static bool has_disk(const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
-		if (!spec->disks[i]->cdrom && model_is(spec->disks[i]->pool, disk->pool) &&
-		    model_is(spec->disks[i]->volume, disk->volume) && model_is(spec->disks[i]->path, disk->path))
+		if (!spec->disks[i]->cdrom && model_str_equal(spec->disks[i]->pool, disk->pool) &&
+		    model_str_equal(spec->disks[i]->volume, disk->volume) &&
+		    model_str_equal(spec->disks[i]->path, disk->path))
 			return true;
 	return false;
 }
 
-static int check_disks_stay(struct model_apply *a, const Gantry__DomainSpec *was, const Gantry__DomainSpec *next)
+static int check_protected_disks(struct model_apply *a, const Gantry__DomainSpec *was, const Gantry__DomainSpec *next)
 {
 	int rc = 0;
 
 	for (size_t i = 0; !rc && i < was->n_disks; i++)
 		if (!has_disk(next, was->disks[i]))
-			rc = model__protected_disk(a, next, was->disks[i]);
+			rc = model__refuse_protected_disk(a, next, was->disks[i]);
 	return rc;
 }
 
-/* Domain files do not contain the numbers of cards: keeps those of existing ones. */
-static void keep_numbers(const Gantry__DomainSpec *was, Gantry__DomainSpec *next)
+/* Domain files do not contain the numbers of NICs: keeps those of existing ones. */
+static void keep_nic_numbers(const Gantry__DomainSpec *was, Gantry__DomainSpec *next)
 {
 	bool same = was->n_nics == next->n_nics;
 
 	for (size_t i = 0; same && i < was->n_nics; i++)
-		same = !next->nics[i]->number && model_is(was->nics[i]->mac, next->nics[i]->mac);
+		same = !next->nics[i]->number && model_str_equal(was->nics[i]->mac, next->nics[i]->mac);
 	for (size_t i = 0; same && i < was->n_nics; i++)
 		next->nics[i]->number = was->nics[i]->number;
 }
 
 /* Applies each change now or defers it. *next loses the contents that were used. */
-static void put_changes(struct model_apply *a, Gantry__Domain *d, Gantry__DomainSpec *next, struct buf *now,
-			struct buf *later)
+static void apply_or_defer_changes(struct model_apply *a, Gantry__Domain *d, Gantry__DomainSpec *next, struct buf *now,
+				   struct buf *later)
 {
 	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
 	bool waits = *d->host || model_image_saved(a->m, d);
 
-	pending_forget(d);
+	discard_pending_edits(d);
 	for (unsigned i = 0; i < kind->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &kind->fields[i];
-		bool chosen = d->cpu_by_cluster && model_is(f->name, "cpu_model") && model_empty(next->cpu_model);
+		bool chosen =
+			d->cpu_by_cluster && model_str_equal(f->name, "cpu_model") && model_str_empty(next->cpu_model);
 
-		chosen = chosen || model_is(f->name, "spare_vcpu") || model_is(f->name, "xenstore_port");
-		chosen = chosen || model_is(f->name, "nic_queues") || model_is(f->name, "held") ||
-			 model_is(f->name, "device_ports");
+		chosen = chosen || model_str_equal(f->name, "spare_vcpu") || model_str_equal(f->name, "xenstore_port");
+		chosen = chosen || model_str_equal(f->name, "nic_queues") || model_str_equal(f->name, "held") ||
+			 model_str_equal(f->name, "device_ports");
 		if (chosen || pb_field_equal(d->spec, next, f))
 			continue;
-		if (!waits || next_spec_is_wish(f, d->spec, next)) {
+		if (!waits || next_spec_is_metadata_change(f, d->spec, next)) {
 			pb_field_swap(d->spec, next, f);
 			buf_printf(now, "%s%s", now->len ? ", " : "", f->name);
 		} else {
@@ -147,7 +149,7 @@ static void put_changes(struct model_apply *a, Gantry__Domain *d, Gantry__Domain
 }
 
 /* Reports which changes apply now and which later, to the user and in the history. */
-static void note_changes(struct model_apply *a, const Gantry__Domain *d, struct buf *now, struct buf *later)
+static void report_changes(struct model_apply *a, const Gantry__Domain *d, struct buf *now, struct buf *later)
 {
 	char text[ERR_TEXT_MAX];
 
@@ -155,7 +157,7 @@ static void note_changes(struct model_apply *a, const Gantry__Domain *d, struct 
 	if (now->len || later->len) {
 		snprintf(text, sizeof(text), "%s is changed: %s%s%s%s", d->spec->name, buf_str(now),
 			 now->len && later->len ? "; " : "", later->len ? "at its next start: " : "", buf_str(later));
-		model__event(a, INFO, "domain", d->spec->name, "domain-edited", "%s", text);
+		model__log_event(a, INFO, "domain", d->spec->name, "domain-edited", "%s", text);
 	}
 	pb_set_string(&a->result->text, text);
 }
@@ -164,10 +166,10 @@ static int check_tag(struct model_apply *a, const Gantry__Domain *d, const char 
 {
 	char tag[DOMAIN_TAG_CHARS];
 
-	if (model_empty(seen))
+	if (model_str_empty(seen))
 		return 0;
-	domain_tag(d, tag);
-	if (model_is(tag, seen))
+	domain_etag(d, tag);
+	if (model_str_equal(tag, seen))
 		return 0;
 	a->result->overtaken = true;
 	return model__refuse(a, STATUS(RETRY),
@@ -176,7 +178,7 @@ static int check_tag(struct model_apply *a, const Gantry__Domain *d, const char 
 }
 
 /* Changes what is not part of the specification. Checks everything first. */
-static int change_beside(struct model_apply *a, const Gantry__CmdDomainEdit *c, struct buf *now)
+static int change_metadata(struct model_apply *a, const Gantry__CmdDomainEdit *c, struct buf *now)
 {
 	Gantry__CmdHaSet ha = GANTRY__CMD_HA_SET__INIT;
 	Gantry__CmdLabelSet labels = GANTRY__CMD_LABEL_SET__INIT;
@@ -212,28 +214,28 @@ int model__domain_edit(struct model_apply *a, const Gantry__CmdDomainEdit *c)
 	rc = check_tag(a, d, c->tag);
 	if (rc)
 		return rc;
-	next = next_spec_of(d);
-	rc = take_changes(a, c, next, &changed);
+	next = next_spec_of_domain(d);
+	rc = merge_changes(a, c, next, &changed);
 	if (!rc && next->io_threads && d->replica)
 		rc = model__refuse(a, STATUS(CONSTRAINT),
 				   "domain '%s' has an asynchronous replica, which does not work with "
 				   "gantry_io_threads: end that first",
 				   d->spec->name);
 	if (!rc)
-		rc = check_disks_stay(a, d->spec, next);
+		rc = check_protected_disks(a, d->spec, next);
 	if (!rc)
 		rc = model__spec_check(a, next, d);
 	if (!rc)
-		rc = change_beside(a, c, &now);
+		rc = change_metadata(a, c, &now);
 	if (!rc && changed) {
-		keep_numbers(d->spec, next);
-		model__addresses_give(a, next, d->spec);
+		keep_nic_numbers(d->spec, next);
+		model__assign_addresses(a, next, d->spec);
 		model__device_host_set(a, next, d);
-		put_changes(a, d, next, &now, &later);
+		apply_or_defer_changes(a, d, next, &now, &later);
 	}
 	if (!rc) {
 		pb_set_string(&a->result->uuid, d->spec->uuid);
-		note_changes(a, d, &now, &later);
+		report_changes(a, d, &now, &later);
 	}
 	gantry__domain_spec__free_unpacked(next, NULL);
 	buf_free(&now);
@@ -255,38 +257,38 @@ int model__domain_rename(struct model_apply *a, const Gantry__CmdDomainRename *c
 			a, STATUS(BAD_DATA),
 			"domain '%s': '%.60s' is no name: letters, digits and . _ - + : @ are, at most %d characters",
 			d->spec->name, c->name, LIMIT_NAME_CHARS);
-	rc = model_is(d->spec->name, c->name) ? 0 : model__domain_name_check(a, c->name);
+	rc = model_str_equal(d->spec->name, c->name) ? 0 : model__domain_name_check(a, c->name);
 	if (!rc)
 		rc = model__firewall_name_check(a, d, c->name);
 	if (rc)
 		return rc;
-	if (other && other != d && model_is(other->spec->name, c->name))
+	if (other && other != d && model_str_equal(other->spec->name, c->name))
 		return model__refuse(a, STATUS(EXISTS), "domain '%s' exists already: take another name", c->name);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
-	if (model_is(d->spec->name, c->name))
+	if (model_str_equal(d->spec->name, c->name))
 		return 0;
 	snprintf(old, sizeof(old), "%s", d->spec->name);
 	pb_set_string(&d->spec->name, c->name);
-	model__index_forget(a->m);
+	model__index_invalidate(a->m);
 	model__rules_rename(a, old, c->name);
 	model__firewall_rename(a, old, c->name);
 	for (size_t i = 0; i < a->s->n_images; i++)
-		if (model_is(a->s->images[i]->domain_uuid, d->spec->uuid))
+		if (model_str_equal(a->s->images[i]->domain_uuid, d->spec->uuid))
 			pb_set_string(&a->s->images[i]->domain_name, c->name);
-	model__event(a, INFO, "domain", d->spec->name, "domain-renamed", "%s is called %s now", old, d->spec->name);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-renamed", "%s is called %s now", old, d->spec->name);
 	return 0;
 }
 
 /* ---- guests that have ended and are kept (on_...=preserve) ---------------------------------------- */
 
-void model__domain_kept(struct model_apply *a, Gantry__Domain *d, const char *end)
+void model__domain_set_preserved(struct model_apply *a, Gantry__Domain *d, const char *end)
 {
-	if (model_empty(end) || model_is(d->kept, end))
+	if (model_str_empty(end) || model_str_equal(d->kept, end))
 		return;
 	pb_set_string(&d->kept, end);
 	d->goal = GOAL(PAUSED);
-	model__event(a, WARNING, "domain", d->spec->name, "domain-kept",
-		     "%s on %s has ended (%s) and is kept as it was: 'clusterctl dump-core' takes its memory, "
-		     "'clusterctl destroy' ends it",
-		     d->spec->name, d->host, end);
+	model__log_event(a, WARNING, "domain", d->spec->name, "domain-kept",
+			 "%s on %s has ended (%s) and is kept as it was: 'clusterctl dump-core' takes its memory, "
+			 "'clusterctl destroy' ends it",
+			 d->spec->name, d->host, end);
 }

@@ -8,7 +8,7 @@
 
 /* ---- policies -------------------------------------------------------------- */
 
-void model__policy_default(Gantry__Domain *d)
+void model__set_default_ha_policy(Gantry__Domain *d)
 {
 	Gantry__HaPolicy *p = PB_NEW(Gantry__HaPolicy, gantry__ha_policy__init);
 
@@ -20,21 +20,21 @@ void model__policy_default(Gantry__Domain *d)
 }
 
 /* If a domain continues on an unreachable host, the next owner must find locks on all disks that it writes. */
-static bool all_leased(const Gantry__DomainSpec *spec)
+static bool are_all_disks_leased(const Gantry__DomainSpec *spec)
 {
 	size_t written = 0;
 
 	for (size_t i = 0; i < spec->n_disks; i++) {
-		if (!derived_is_written(spec->disks[i]))
+		if (!derived_is_disk_writable(spec->disks[i]))
 			continue;
 		written++;
-		if (model_empty(spec->disks[i]->pool))
+		if (model_str_empty(spec->disks[i]->pool))
 			return false;
 	}
 	return written > 0;
 }
 
-static int check_ready(struct model_apply *a, const Gantry__Domain *d, const Gantry__HaPolicy *p)
+static int check_readiness_probe(struct model_apply *a, const Gantry__Domain *d, const Gantry__HaPolicy *p)
 {
 	switch (p->ready_by) {
 	case GANTRY__READY_BY__READY_BY_RUNNING:
@@ -42,7 +42,7 @@ static int check_ready(struct model_apply *a, const Gantry__Domain *d, const Gan
 	case GANTRY__READY_BY__READY_BY_TIME:
 		return 0;
 	case GANTRY__READY_BY__READY_BY_PORT:
-		if (!model_empty(p->ready_address) && p->ready_port && p->ready_port <= 65535)
+		if (!model_str_empty(p->ready_address) && p->ready_port && p->ready_port <= 65535)
 			return 0;
 		return model__refuse(
 			a, STATUS(BAD_DATA),
@@ -74,12 +74,12 @@ static int check_policy(struct model_apply *a, const Gantry__Domain *d, const Ga
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "domain '%s': a guest counts as hung after %d s at the earliest, or never (0)",
 				     name, HA_HUNG_S_MIN);
-	if (p->isolation == GANTRY__ISOLATION__ISOLATION_LEAVE && !all_leased(d->spec))
+	if (p->isolation == GANTRY__ISOLATION__ISOLATION_LEAVE && !are_all_disks_leased(d->spec))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s' cannot be left running on a host without quorum: only a lease keeps "
 				     "a second one from its disks, and not all that it writes are volumes of a pool",
 				     name);
-	return check_ready(a, d, p);
+	return check_readiness_probe(a, d, p);
 }
 
 int model__ha_set(struct model_apply *a, const Gantry__CmdHaSet *c)
@@ -98,9 +98,9 @@ int model__ha_set(struct model_apply *a, const Gantry__CmdHaSet *c)
 	d->policy = pb_clone(c->policy);
 	model__index_domain_changed(a->m, d);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
-	model__event(a, INFO, "domain", d->spec->name, "ha-set", "%s has priority %u, order %u, %u restarts in a row%s",
-		     d->spec->name, d->policy->priority, d->policy->order, d->policy->restarts,
-		     d->policy->preemptible ? ", and is preemptible" : "");
+	model__log_event(a, INFO, "domain", d->spec->name, "ha-set",
+			 "%s has priority %u, order %u, %u restarts in a row%s", d->spec->name, d->policy->priority,
+			 d->policy->order, d->policy->restarts, d->policy->preemptible ? ", and is preemptible" : "");
 	return 0;
 }
 
@@ -113,18 +113,18 @@ Gantry__HaState *model__ha_state(struct model_apply *a)
 	return a->s->ha;
 }
 
-bool model_disarmed(const struct model *m)
+bool model_is_ha_disarmed(const struct model *m)
 {
 	return m->state->ha && m->state->ha->disarmed;
 }
 
-bool model_ends_without_quorum(const struct model *m, const Gantry__Domain *d)
+bool model_stops_on_quorum_loss(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Host *h = *d->host ? model_host(m, d->host) : NULL;
 
 	/* A watchdog would reset the host with all of its domains. */
-	return h && d->ha && !model_disarmed(m) &&
-	       (d->policy->isolation != GANTRY__ISOLATION__ISOLATION_LEAVE || !model_empty(h->watchdog));
+	return h && d->ha && !model_is_ha_disarmed(m) &&
+	       (d->policy->isolation != GANTRY__ISOLATION__ISOLATION_LEAVE || !model_str_empty(h->watchdog));
 }
 
 int model__ha_arm(struct model_apply *a, const Gantry__CmdHaArm *c)
@@ -136,7 +136,7 @@ int model__ha_arm(struct model_apply *a, const Gantry__CmdHaArm *c)
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "cluster '%s': HA is disarmed for at least a moment and at most %d hours", name,
 				     HA_DISARM_MS_MAX / 3600000);
-	if (c->armed && !model_disarmed(a->m))
+	if (c->armed && !model_is_ha_disarmed(a->m))
 		return 0;
 	ha = model__ha_state(a);
 	ha->disarmed = !c->armed;
@@ -149,12 +149,13 @@ int model__ha_arm(struct model_apply *a, const Gantry__CmdHaArm *c)
 	ha->for_ms = c->armed ? 0 : c->for_ms;
 	pb_set_string(&ha->reason, c->armed ? "" : c->reason);
 	if (c->armed)
-		model__event(a, INFO, "cluster", name, "ha-armed", "automatic action is on again%s%s",
-			     *c->reason ? ": " : "", c->reason);
+		model__log_event(a, INFO, "cluster", name, "ha-armed", "automatic action is on again%s%s",
+				 *c->reason ? ": " : "", c->reason);
 	else
-		model__event(a, WARNING, "cluster", name, "ha-disarmed",
-			     "automatic action is off for %llu s: nothing is fenced, restarted or moved by itself%s%s",
-			     (unsigned long long)c->for_ms / 1000, *c->reason ? ": " : "", c->reason);
+		model__log_event(
+			a, WARNING, "cluster", name, "ha-disarmed",
+			"automatic action is off for %llu s: nothing is fenced, restarted or moved by itself%s%s",
+			(unsigned long long)c->for_ms / 1000, *c->reason ? ": " : "", c->reason);
 	return 0;
 }
 
@@ -168,10 +169,11 @@ int model__domain_evict(struct model_apply *a, const Gantry__CmdDomainEvict *c)
 
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'", c->uuid);
-	if (!*d->host || !model_is(d->host, c->host) || d->generation != c->generation || d->goal == GOAL(STOPPED))
+	if (!*d->host || !model_str_equal(d->host, c->host) || d->generation != c->generation ||
+	    d->goal == GOAL(STOPPED))
 		return model__refuse(a, STATUS(RETRY), "domain '%s': generation %llu on %s is not to be ended any more",
 				     d->spec->name, (unsigned long long)c->generation, c->host);
-	task = model_domain_held_by(a->m, d);
+	task = model_domain_blocking_task(a->m, d);
 	if (task && task->kind == KIND(MIGRATE))
 		return model__refuse(a, STATUS(RETRY), "domain '%s' is being migrated by task %llu", d->spec->name,
 				     (unsigned long long)task->id);
@@ -180,14 +182,14 @@ int model__domain_evict(struct model_apply *a, const Gantry__CmdDomainEvict *c)
 				     (unsigned long long)task->id);
 	pb_set_string(&d->stop_how, c->shutdown ? "shutdown" : "destroy");
 	/* It is already being evicted; this only makes it a destroy. */
-	if (!model_empty(d->evicted))
+	if (!model_str_empty(d->evicted))
 		return 0;
 	model__task_preempt(a, d);
-	why = *c->lost_pool ? WHY(a, POOL_LOST, d->host, c->lost_pool) : SAID(a, c->reason);
-	pb_set_string(&d->evicted, why->words);
-	model__domain_move(a, d, DOM(STOPPING), d->host, d->generation, why);
-	model__event(a, WARNING, "domain", d->spec->name, "domain-evicted", "%s on %s is ended: %s", d->spec->name,
-		     d->host, why->words);
+	why = *c->lost_pool ? WHY(a, POOL_LOST, d->host, c->lost_pool) : WHY_TEXT(a, c->reason);
+	pb_set_string(&d->evicted, why->text);
+	model__domain_transition(a, d, DOM(STOPPING), d->host, d->generation, why);
+	model__log_event(a, WARNING, "domain", d->spec->name, "domain-evicted", "%s on %s is ended: %s", d->spec->name,
+			 d->host, why->text);
 	return 0;
 }
 
@@ -214,29 +216,29 @@ int model__fence_run(struct model_apply *a, const Gantry__CmdFenceRun *c)
 			"host '%s' is the only one that is left: no other host could confirm that it is off; "
 			"shut it down there",
 			h->name);
-	const struct why *why = *c->reason ? SAID(a, c->reason) : WHY(a, FENCE_ASKED);
+	const struct why *why = *c->reason ? WHY_TEXT(a, c->reason) : WHY(a, FENCE_REQUESTED);
 
-	h->fence_asked = true;
+	h->fence_requested = true;
 	if (h->state != HOST(FENCING)) {
 		h->state = HOST(FENCING);
 		h->state_since_ms = a->cmd->time_ms;
 		KEEP_HOST_WHY(h, why);
 	}
-	model__event(a, WARNING, "host", h->name, "host-fencing", "%s is being fenced: %s", h->name, why->words);
+	model__log_event(a, WARNING, "host", h->name, "host-fencing", "%s is being fenced: %s", h->name, why->text);
 	return 0;
 }
 
 /* ---- domains that bring hosts down --------------------------------------------------- */
 
 /* Returns true if too many hosts in a row have died while running the domain. */
-bool model__death_counted(struct model_apply *a, Gantry__Domain *d)
+bool model__count_host_death(struct model_apply *a, Gantry__Domain *d)
 {
 	bool new_to_it = d->state == DOM(STARTING) || a->cmd->time_ms < d->state_since_ms + LIMIT_KILLER_RUN_MS;
 
 	if (!new_to_it)
-		model__deaths_forget(d);
+		model__reset_host_death_count(d);
 	for (size_t i = 0; i < d->n_deaths; i++)
-		if (model_is(d->deaths[i], d->host))
+		if (model_str_equal(d->deaths[i], d->host))
 			return false;
 	pb_array_insert(&d->deaths, &d->n_deaths, d->n_deaths, str_dup(d->host));
 	return d->n_deaths >= LIMIT_KILLER_HOSTS;

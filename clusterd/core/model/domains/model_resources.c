@@ -8,7 +8,7 @@
 
 #define WEIGHT_MAX 65535 /* as in Xen's credit scheduler */
 
-static Gantry__Domain *domain_of(struct model_apply *a, const char *key)
+static Gantry__Domain *find_domain(struct model_apply *a, const char *key)
 {
 	Gantry__Domain *d = model_domain(a->m, key);
 
@@ -20,7 +20,7 @@ static Gantry__Domain *domain_of(struct model_apply *a, const char *key)
 }
 
 /* Checks CPU numbers; only the host knows which node has which CPU. */
-static bool host_lacks_all(const Gantry__Host *h, const char *text)
+static bool host_lacks_all_cpus(const Gantry__Host *h, const char *text)
 {
 	struct cpu_host cpus = {.online = {.others = true}};
 
@@ -28,23 +28,23 @@ static bool host_lacks_all(const Gantry__Host *h, const char *text)
 		return false;
 	for (unsigned i = 0; i < h->cpus; i++)
 		cpu_mask_set(&cpus.online, i);
-	return cpu_mask_read(text, &cpus, NULL) != NULL;
+	return cpu_mask_parse(text, &cpus, NULL) != NULL;
 }
 
-static int check_pin(struct model_apply *a, const Gantry__Domain *d, const char *text, bool hard)
+static int check_cpu_pinning(struct model_apply *a, const Gantry__Domain *d, const char *text, bool hard)
 {
 	const Gantry__Host *h = model_host(a->m, d->host);
 	const char *mistake;
 
-	if (model_empty(text))
+	if (model_str_empty(text))
 		return 0;
 	if (strlen(text) > LIMIT_CPU_MASK_CHARS)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': a list of processors has at most %d characters",
 				     d->spec->name, LIMIT_CPU_MASK_CHARS);
-	mistake = cpu_mask_read(text, NULL, NULL);
+	mistake = cpu_mask_parse(text, NULL, NULL);
 	if (mistake)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': '%.60s': %s", d->spec->name, text, mistake);
-	if (hard && host_lacks_all(h, text))
+	if (hard && host_lacks_all_cpus(h, text))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': '%.60s': %s, where it runs, has only %u processors, from 0 on",
 				     d->spec->name, text, h->name, h->cpus);
@@ -52,8 +52,8 @@ static int check_pin(struct model_apply *a, const Gantry__Domain *d, const char 
 }
 
 /* Stores the shortest equivalent list: none for "all", one text for all vCPUs, or one for each. */
-static void pin(const Gantry__DomainSpec *spec, char ***texts, size_t *n, const Gantry__CmdDomainPin *c,
-		const char *text)
+static void store_cpu_pinning(const Gantry__DomainSpec *spec, char ***texts, size_t *n, const Gantry__CmdDomainPin *c,
+			      const char *text)
 {
 	uint32_t vcpus = spec->max_vcpus ? spec->max_vcpus : spec->vcpus;
 	char **pins = mem_alloc(vcpus * sizeof(*pins));
@@ -61,10 +61,10 @@ static void pin(const Gantry__DomainSpec *spec, char ***texts, size_t *n, const 
 
 	for (uint32_t i = 0; i < vcpus; i++) {
 		pins[i] = str_dup(c->all || c->vcpu == i ? text : cpu_mask_of_vcpu(*texts, *n, i));
-		if (!model_is(pins[i], pins[0]))
+		if (!model_str_equal(pins[i], pins[0]))
 			n_pins = vcpus;
 	}
-	if (n_pins == 1 && model_is(pins[0], "all"))
+	if (n_pins == 1 && model_str_equal(pins[0], "all"))
 		n_pins = 0;
 	for (size_t i = n_pins; i < vcpus; i++)
 		free(pins[i]);
@@ -81,7 +81,7 @@ static void pin(const Gantry__DomainSpec *spec, char ***texts, size_t *n, const 
 
 int model__domain_pin(struct model_apply *a, const Gantry__CmdDomainPin *c)
 {
-	Gantry__Domain *d = domain_of(a, c->domain);
+	Gantry__Domain *d = find_domain(a, c->domain);
 	char vcpu[32] = "each vCPU";
 	int rc;
 
@@ -90,27 +90,27 @@ int model__domain_pin(struct model_apply *a, const Gantry__CmdDomainPin *c)
 	if (!c->all && c->vcpu >= (d->spec->max_vcpus ? d->spec->max_vcpus : d->spec->vcpus))
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s' has no vCPU %u: they are 0 to %u", d->spec->name,
 				     c->vcpu, (d->spec->max_vcpus ? d->spec->max_vcpus : d->spec->vcpus) - 1);
-	rc = check_pin(a, d, c->hard, true);
+	rc = check_cpu_pinning(a, d, c->hard, true);
 	if (!rc)
-		rc = check_pin(a, d, c->soft, false);
+		rc = check_cpu_pinning(a, d, c->soft, false);
 	if (rc)
 		return rc;
-	if (!model_empty(c->hard))
-		pin(d->spec, &d->spec->cpus, &d->spec->n_cpus, c, c->hard);
-	if (!model_empty(c->soft))
-		pin(d->spec, &d->spec->cpus_soft, &d->spec->n_cpus_soft, c, c->soft);
+	if (!model_str_empty(c->hard))
+		store_cpu_pinning(d->spec, &d->spec->cpus, &d->spec->n_cpus, c, c->hard);
+	if (!model_str_empty(c->soft))
+		store_cpu_pinning(d->spec, &d->spec->cpus_soft, &d->spec->n_cpus_soft, c, c->soft);
 	if (!c->all)
 		snprintf(vcpu, sizeof(vcpu), "vCPU %u", c->vcpu);
-	model__event(a, INFO, "domain", d->spec->name, "domain-pinned", "%s of %s: processors %s, rather %s", vcpu,
-		     d->spec->name, cpu_mask_of_vcpu(d->spec->cpus, d->spec->n_cpus, c->vcpu),
-		     cpu_mask_of_vcpu(d->spec->cpus_soft, d->spec->n_cpus_soft, c->vcpu));
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-pinned", "%s of %s: processors %s, rather %s", vcpu,
+			 d->spec->name, cpu_mask_of_vcpu(d->spec->cpus, d->spec->n_cpus, c->vcpu),
+			 cpu_mask_of_vcpu(d->spec->cpus_soft, d->spec->n_cpus_soft, c->vcpu));
 	pb_set_string(&a->result->text, a->s->events[a->s->n_events - 1]->text);
 	return 0;
 }
 
 int model__domain_sched(struct model_apply *a, const Gantry__CmdDomainSched *c)
 {
-	Gantry__Domain *d = domain_of(a, c->domain);
+	Gantry__Domain *d = find_domain(a, c->domain);
 
 	if (!d)
 		return a->result->status;
@@ -124,7 +124,7 @@ int model__domain_sched(struct model_apply *a, const Gantry__CmdDomainSched *c)
 		d->spec->cpu_weight = c->weight;
 	if (c->set_cap)
 		d->spec->cap_percent = c->cap_percent;
-	model__event(a, INFO, "domain", d->spec->name, "domain-sched", "%s has weight %u and cap %u", d->spec->name,
-		     d->spec->cpu_weight, d->spec->cap_percent);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-sched", "%s has weight %u and cap %u", d->spec->name,
+			 d->spec->cpu_weight, d->spec->cap_percent);
 	return 0;
 }

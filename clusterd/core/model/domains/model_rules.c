@@ -13,27 +13,27 @@ static size_t rule_position(const Gantry__ClusterModel *s, const char *name)
 {
 	size_t i = 0;
 
-	while (i < s->n_rules && !model_is(s->rules[i]->name, name))
+	while (i < s->n_rules && !model_str_equal(s->rules[i]->name, name))
 		i++;
 	return i;
 }
 
 /* Returns whether the rule relates domains to each other, on any hosts. */
-static bool is_of_domains(const Gantry__PlacementRule *r)
+static bool is_inter_domain_rule(const Gantry__PlacementRule *r)
 {
 	return r->kind == RULE(APART) || r->kind == RULE(TOGETHER);
 }
 
 static bool lacks_domains(const Gantry__PlacementRule *r)
 {
-	return !r->n_who || (is_of_domains(r) && r->n_who == 1 && r->who[0][0] != '@');
+	return !r->n_who || (is_inter_domain_rule(r) && r->n_who == 1 && r->who[0][0] != '@');
 }
 
-static int check_who(struct model_apply *a, const Gantry__PlacementRule *r)
+static int check_selectors(struct model_apply *a, const Gantry__PlacementRule *r)
 {
 	if (lacks_domains(r))
 		return model__refuse(a, STATUS(BAD_DATA), "rule '%s' needs %s, or a label (@tier=db)", r->name,
-				     is_of_domains(r) ? "two domains or more" : "a domain");
+				     is_inter_domain_rule(r) ? "two domains or more" : "a domain");
 	for (size_t i = 0; i < r->n_who; i++)
 		if (r->who[i][0] != '@' && !model__domain_by_name(a->m, r->who[i]))
 			return model__refuse(a, STATUS(NO_SUCH), "rule '%s': no domain '%s'; see 'clusterctl list'",
@@ -43,9 +43,9 @@ static int check_who(struct model_apply *a, const Gantry__PlacementRule *r)
 
 static int check_hosts(struct model_apply *a, const Gantry__PlacementRule *r)
 {
-	if (is_of_domains(r) == (r->n_hosts > 0))
+	if (is_inter_domain_rule(r) == (r->n_hosts > 0))
 		return model__refuse(a, STATUS(BAD_DATA), "rule '%s' %s hosts", r->name,
-				     is_of_domains(r) ? "takes no" : "needs");
+				     is_inter_domain_rule(r) ? "takes no" : "needs");
 	if (*r->across && r->kind != RULE(APART))
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "rule '%s': only domains that are apart can be so across '%s'", r->name,
@@ -72,13 +72,13 @@ int model__rule_add(struct model_apply *a, const Gantry__CmdRuleAdd *c)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "rule '%s': the cluster has %d rules already, which is the limit", r->name,
 				     LIMIT_RULES);
-	rc = check_who(a, r);
+	rc = check_selectors(a, r);
 	if (!rc)
 		rc = check_hosts(a, r);
 	if (rc)
 		return rc;
 	PB_APPEND(a->s, rules, pb_clone(r));
-	model__event(a, INFO, "cluster", a->s->cluster_name, "rule-added", "rule %s holds from now on", r->name);
+	model__log_event(a, INFO, "cluster", a->s->cluster_name, "rule-added", "rule %s holds from now on", r->name);
 	return 0;
 }
 
@@ -89,59 +89,59 @@ int model__rule_delete(struct model_apply *a, const Gantry__CmdRuleDelete *c)
 	if (i == a->s->n_rules)
 		return model__refuse(a, STATUS(NO_SUCH), "no rule '%s'", c->name);
 	PB_REMOVE(a->s, rules, i);
-	model__event(a, INFO, "cluster", a->s->cluster_name, "rule-deleted", "rule %s holds no more", c->name);
+	model__log_event(a, INFO, "cluster", a->s->cluster_name, "rule-deleted", "rule %s holds no more", c->name);
 	return 0;
 }
 
 /* ---- renamed and deleted objects -------------------------------------------------- */
 
-static void rename_in(char **words, size_t n, const char *old, const char *name)
+static void rename_in_list(char **names, size_t n, const char *old, const char *name)
 {
 	for (size_t i = 0; i < n; i++)
-		if (model_is(words[i], old))
-			pb_set_string(&words[i], name);
+		if (model_str_equal(names[i], old))
+			pb_set_string(&names[i], name);
 }
 
 void model__rules_rename(struct model_apply *a, const char *old, const char *name)
 {
 	for (size_t i = 0; i < a->s->n_rules; i++)
-		rename_in(a->s->rules[i]->who, a->s->rules[i]->n_who, old, name);
+		rename_in_list(a->s->rules[i]->who, a->s->rules[i]->n_who, old, name);
 	for (size_t i = 0; i < a->s->n_settings; i++)
-		rename_in(a->s->settings[i]->words, a->s->settings[i]->n_words, old, name);
+		rename_in_list(a->s->settings[i]->names, a->s->settings[i]->n_names, old, name);
 	for (size_t i = 0; i < a->s->n_plans; i++)
-		rename_in(a->s->plans[i]->who, a->s->plans[i]->n_who, old, name);
+		rename_in_list(a->s->plans[i]->who, a->s->plans[i]->n_who, old, name);
 	model__objectives_rename(a, old, name);
 }
 
-static void remove_from(char **words, size_t *n, const char *word)
+static void remove_from_list(char **names, size_t *n, const char *name)
 {
 	for (size_t i = *n; i-- > 0;) {
-		if (!model_is(words[i], word))
+		if (!model_str_equal(names[i], name))
 			continue;
-		free(words[i]);
-		memmove(words + i, words + i + 1, (--*n - i) * sizeof(*words));
+		free(names[i]);
+		memmove(names + i, names + i + 1, (--*n - i) * sizeof(*names));
 	}
 }
 
 /* Returns whether the rule has no effect: one domain, or no hosts. */
 static bool has_no_effect(const Gantry__PlacementRule *r)
 {
-	return lacks_domains(r) || (!is_of_domains(r) && !r->n_hosts);
+	return lacks_domains(r) || (!is_inter_domain_rule(r) && !r->n_hosts);
 }
 
-void model__rules_forget(struct model_apply *a, const char *domain, const char *host)
+void model__remove_from_rules(struct model_apply *a, const char *domain, const char *host)
 {
 	for (size_t i = a->s->n_rules; i-- > 0;) {
 		Gantry__PlacementRule *r = a->s->rules[i];
 
 		if (domain)
-			remove_from(r->who, &r->n_who, domain);
+			remove_from_list(r->who, &r->n_who, domain);
 		if (host)
-			remove_from(r->hosts, &r->n_hosts, host);
+			remove_from_list(r->hosts, &r->n_hosts, host);
 		if (!has_no_effect(r))
 			continue;
-		model__event(a, WARNING, "cluster", a->s->cluster_name, "rule-deleted",
-			     "rule %s holds no more: without %s it says nothing", r->name, domain ? domain : host);
+		model__log_event(a, WARNING, "cluster", a->s->cluster_name, "rule-deleted",
+				 "rule %s holds no more: without %s it says nothing", r->name, domain ? domain : host);
 		PB_REMOVE(a->s, rules, i);
 	}
 }
@@ -195,6 +195,6 @@ int model__label_set(struct model_apply *a, const Gantry__CmdLabelSet *c)
 			set_label(&d->labels, &d->n_labels, c->labels[i]);
 		else
 			set_label(&h->labels, &h->n_labels, c->labels[i]);
-	model__firewall_touch(a);
+	model__firewall_mark_dirty(a);
 	return 0;
 }

@@ -6,7 +6,7 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "lib/base/cleanup.h"
 
-static Gantry__DomainData *data_of(Gantry__Domain *d)
+static Gantry__DomainData *ensure_xenstore_data(Gantry__Domain *d)
 {
 	if (!d->data)
 		d->data = PB_NEW(Gantry__DomainData, gantry__domain_data__init);
@@ -17,7 +17,7 @@ static Gantry__DomainData *data_of(Gantry__Domain *d)
 
 static int remove_key(struct model_apply *a, Gantry__Domain *d, const char *key)
 {
-	if (!d->data || !domain_data_drop(d->data, key))
+	if (!d->data || !domain_data_remove(d->data, key))
 		return model__refuse(a, STATUS(NO_SUCH), "domain '%s' has no key '%s'; see 'clusterctl show %s'",
 				     d->spec->name, key, d->spec->name);
 	return 0;
@@ -42,7 +42,7 @@ static int set_key(struct model_apply *a, Gantry__Domain *d, const char *key, co
 				     "set-data --remove %s KEY'",
 				     d->spec->name, LIMIT_DATA_NODES, LIMIT_DATA_BYTES >> 10, d->spec->name);
 	}
-	domain_data_put(data_of(d), node);
+	domain_data_put(ensure_xenstore_data(d), node);
 	return 0;
 }
 
@@ -50,13 +50,13 @@ int model__data_set(struct model_apply *a, const Gantry__CmdDataSet *c)
 {
 	Gantry__Domain *d = model_domain(a->m, c->domain);
 	_cleanup_free_ char *key = *c->key == '/' ? str_dup(c->key + 1) : str_printf("data/%s", c->key);
-	const char *fault = domain_data_key_fault(key);
+	const char *fault = domain_data_key_error(key);
 	int rc;
 
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
-	if (domain_data_is_guest_folder(key))
-		fault = "every guest has this folder; name a key in it";
+	if (domain_data_is_guest_directory(key))
+		fault = "every guest has this directory; name a key in it";
 	if (fault)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': '%s' cannot be a key: %s", d->spec->name,
 				     strlen(c->key) <= LIMIT_NAME_CHARS ? c->key : "...", fault);
@@ -76,7 +76,7 @@ static bool is_running(const Gantry__Domain *d, uint64_t generation)
 }
 
 /* A host that has lost the domain may send its last report, unless a later host has sent one before. */
-static bool report_counts(const Gantry__Domain *d, const Gantry__CmdDataReport *c)
+static bool is_report_valid(const Gantry__Domain *d, const Gantry__CmdDataReport *c)
 {
 	const Gantry__DomainData *known = d->data;
 
@@ -93,10 +93,10 @@ bool model__data_report_is_due(const struct model *m, const Gantry__CmdDataRepor
 {
 	const Gantry__Domain *d = model_domain_by_uuid(m, c->uuid);
 
-	if (!d || !report_counts(d, c))
+	if (!d || !is_report_valid(d, c))
 		return false;
 	/* The host that continues the guest waits for the last report, even if it has no news. */
-	return domain_data_is_news(d->data, c->data) ||
+	return domain_data_has_changed(d->data, c->data) ||
 	       (!is_running(d, c->generation) && (*d->host || model_image_saved(m, d)));
 }
 
@@ -107,7 +107,7 @@ int model__data_report(struct model_apply *a, const Gantry__CmdDataReport *c)
 
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'", c->uuid);
-	if (!report_counts(d, c))
+	if (!is_report_valid(d, c))
 		return model__refuse(a, STATUS(RETRY), "domain '%s': the report on its XenStore is outdated or invalid",
 				     d->spec->name);
 	data = domain_data_merge(d->data, c->data);
@@ -120,7 +120,7 @@ int model__data_report(struct model_apply *a, const Gantry__CmdDataReport *c)
 	return 0;
 }
 
-static bool request_counts(const Gantry__Domain *d, const Gantry__CmdDataRequest *c)
+static bool is_request_valid(const Gantry__Domain *d, const Gantry__CmdDataRequest *c)
 {
 	return d && is_running(d, c->generation) && d->state == DOM(RUNNING) && !d->task_id &&
 	       c->id != (d->data ? d->data->request_id : 0);
@@ -128,7 +128,7 @@ static bool request_counts(const Gantry__Domain *d, const Gantry__CmdDataRequest
 
 bool model__data_request_is_due(const struct model *m, const Gantry__CmdDataRequest *c)
 {
-	return request_counts(model_domain_by_uuid(m, c->uuid), c);
+	return is_request_valid(model_domain_by_uuid(m, c->uuid), c);
 }
 
 /* Nobody waits for the result, so a refusal goes into the history. */
@@ -137,9 +137,9 @@ int model__data_request(struct model_apply *a, const Gantry__CmdDataRequest *c)
 	Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
 	Gantry__CmdDomainChange change = GANTRY__CMD_DOMAIN_CHANGE__INIT;
 
-	if (!request_counts(d, c))
+	if (!is_request_valid(d, c))
 		return model__refuse(a, STATUS(RETRY), "domain '%s' cannot be changed through XenStore now", c->uuid);
-	data_of(d)->request_id = c->id;
+	ensure_xenstore_data(d)->request_id = c->id;
 	change.domain = c->uuid;
 	if (c->memory_bytes) {
 		change.what_case = GANTRY__CMD_DOMAIN_CHANGE__WHAT_MEMORY_BYTES;
@@ -150,8 +150,8 @@ int model__data_request(struct model_apply *a, const Gantry__CmdDataRequest *c)
 	}
 	if (model__domain_change(a, &change) == 0)
 		return 0;
-	model__event(a, WARNING, "domain", d->spec->name, "domain-change-failed",
-		     "a write to XenStore on %s has no effect: %s", d->host, a->result->text);
+	model__log_event(a, WARNING, "domain", d->spec->name, "domain-change-failed",
+			 "a write to XenStore on %s has no effect: %s", d->host, a->result->text);
 	a->result->status = STATUS(OK);
 	return 0;
 }

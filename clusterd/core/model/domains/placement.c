@@ -1,4 +1,4 @@
-/* Checks whether a host can run a domain: the host's state, the domain's needs, the room. The planner
+/* Checks whether a host can run a domain: the host's state, the domain's needs, the capacity. The planner
  * (clusterd/core/sched, called by clusterd/core/manager/planner.c) chooses among the possible hosts. Pure. */
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,7 +15,7 @@
 
 #define MIB(bytes) ((bytes) >> 20)
 
-uint64_t placement_size(const Gantry__Host *h, Gantry__HugePages pages)
+uint64_t placement_total_memory(const Gantry__Host *h, Gantry__HugePages pages)
 {
 	switch (pages) {
 	case GANTRY__HUGE_PAGES__HUGE_PAGES_2M:
@@ -27,13 +27,13 @@ uint64_t placement_size(const Gantry__Host *h, Gantry__HugePages pages)
 	}
 }
 
-void placement_room(const struct model *m, const Gantry__Host *h, Gantry__HugePages pages, uint64_t *ret_memory,
-		    uint32_t *ret_vcpus)
+void placement_free_capacity(const struct model *m, const Gantry__Host *h, Gantry__HugePages pages,
+			     uint64_t *ret_memory, uint32_t *ret_vcpus)
 {
 	uint32_t all = h->cpus * PLACEMENT_VCPUS_PER_CPU, vcpus = 0, domains = 0;
-	uint64_t memory = 0, size = placement_size(h, pages);
+	uint64_t memory = 0, size = placement_total_memory(h, pages);
 
-	model__host_use(m, h->name, pages, &memory, &vcpus, &domains);
+	model__host_allocation(m, h->name, pages, &memory, &vcpus, &domains);
 	*ret_memory = size > memory ? size - memory : 0;
 	*ret_vcpus = all > vcpus ? all - vcpus : 0;
 }
@@ -42,7 +42,7 @@ const char *placement_lost_pool(const struct model *m, const Gantry__Host *h, co
 {
 	for (size_t i = 0; i < h->n_lost_pools; i++)
 		for (size_t k = 0; k < spec->n_disks; k++)
-			if (model_is(spec->disks[k]->pool, h->lost_pools[i]) && !spec->disks[k]->cdrom)
+			if (model_str_equal(spec->disks[k]->pool, h->lost_pools[i]) && !spec->disks[k]->cdrom)
 				return h->lost_pools[i];
 	return NULL;
 }
@@ -51,7 +51,7 @@ const char *placement_lost_network(const Gantry__Host *h, const Gantry__DomainSp
 {
 	for (size_t i = 0; i < h->n_lost_networks; i++)
 		for (size_t k = 0; k < spec->n_nics; k++)
-			if (model_is(spec->nics[k]->bridge, h->lost_networks[i]))
+			if (model_str_equal(spec->nics[k]->bridge, h->lost_networks[i]))
 				return h->lost_networks[i];
 	return NULL;
 }
@@ -61,23 +61,23 @@ static bool needs_unaligned_ram(const char *accel, const char *qemu_version)
 	return tcg_needs_unaligned_ram(accel, (unsigned)strtoul(qemu_version, NULL, 10));
 }
 
-static const char *accel_on(const Gantry__Host *h, const Gantry__DomainSpec *spec)
+static const char *accel_on_host(const Gantry__Host *h, const Gantry__DomainSpec *spec)
 {
-	return model_is(spec->accel, "tcg") ? "tcg" : h->accel;
+	return model_str_equal(spec->accel, "tcg") ? "tcg" : h->accel;
 }
 
-const Gantry__Host *placement_awake(const Gantry__Host *h, Gantry__Host *room)
+const Gantry__Host *placement_host_if_awake(const Gantry__Host *h, Gantry__Host *scratch)
 {
 	if (!model_is_asleep(h))
 		return h;
-	*room = *h;
-	room->mode = GANTRY__HOST_MODE__HOST_MODE_ACTIVE;
-	room->state = HOST(ONLINE);
-	room->agent_connected = true;
-	return room;
+	*scratch = *h;
+	scratch->mode = GANTRY__HOST_MODE__HOST_MODE_ACTIVE;
+	scratch->state = HOST(ONLINE);
+	scratch->agent_connected = true;
+	return scratch;
 }
 
-const char *placement_host_hindrance(const Gantry__Host *h, char *buf, size_t size)
+const char *placement_host_blocker(const Gantry__Host *h, char *buf, size_t size)
 {
 	if (model_is_asleep(h))
 		snprintf(buf, size, "it is %s ('clusterctl host return %s' wakes it)", model_mode_string(h), h->name);
@@ -94,18 +94,18 @@ const char *placement_host_hindrance(const Gantry__Host *h, char *buf, size_t si
 }
 
 /* moves: the domain runs, so the secondary replicas of its volumes can go to the host. */
-static const char *hindrance_of(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
-				bool moves, char *buf, size_t size)
+static const char *find_incompatibility(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
+					bool moves, char *buf, size_t size)
 {
-	const Gantry__Volume *elsewhere = model__volume_elsewhere(m, spec, h->name);
-	const Gantry__Volume *grows = model__volume_resizing(m, spec);
+	const Gantry__Volume *elsewhere = model__find_host_local_volume(m, spec, h->name);
+	const Gantry__Volume *grows = model__find_resizing_disk(m, spec);
 	const char *lost = placement_lost_pool(m, h, spec);
 
-	if (placement_host_hindrance(h, buf, size))
+	if (placement_host_blocker(h, buf, size))
 		return buf;
-	if (model_is(spec->accel, "kvm") && !model_is(h->accel, "kvm"))
+	if (model_str_equal(spec->accel, "kvm") && !model_str_equal(h->accel, "kvm"))
 		snprintf(buf, size, "the domain wants KVM, which does not work there");
-	else if (spec->huge_pages && needs_unaligned_ram(accel_on(h, spec), h->qemu_version))
+	else if (spec->huge_pages && needs_unaligned_ram(accel_on_host(h, spec), h->qemu_version))
 		snprintf(buf, size,
 			 "huge pages need KVM, or QEMU %d there instead of %s (or set the domain's gantry_hugepages to "
 			 "0)",
@@ -114,38 +114,38 @@ static const char *hindrance_of(const struct model *m, const Gantry__Host *h, co
 		return buf;
 	else if (grows)
 		snprintf(buf, size, "its volume %s/%s is being resized by %s", grows->pool, grows->name, grows->host);
-	else if (elsewhere && moves && model__volume_stays(m, spec, h, buf, size))
+	else if (elsewhere && moves && model__find_unmovable_volume(m, spec, h, buf, size))
 		return buf;
-	else if (elsewhere && !moves && model__async_replica_say_why_not(m, spec, h->name, buf, size))
+	else if (elsewhere && !moves && model__async_replica_blocker(m, spec, h->name, buf, size))
 		return buf;
 	else if (elsewhere && !moves)
-		model__volume_say_where(elsewhere, h->name, buf, size);
+		model__describe_volume_location(elsewhere, h->name, buf, size);
 	else if (lost)
 		snprintf(buf, size, "it cannot reach pool %s", lost);
 	else if (placement_lost_network(h, spec))
 		snprintf(buf, size, "it has no network %s now ('clusterctl net show %s' says why)",
 			 placement_lost_network(h, spec), placement_lost_network(h, spec));
 	else
-		return devices_hindrance(m, h, spec, buf, size);
+		return devices_unsupported_reason(m, h, spec, buf, size);
 	return buf;
 }
 
-const char *placement_hindrance(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf,
-				size_t size)
+const char *placement_incompatibility(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
+				      char *buf, size_t size)
 {
-	return hindrance_of(m, h, spec, false, buf, size);
+	return find_incompatibility(m, h, spec, false, buf, size);
 }
 
-const char *placement_move_hindrance(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
-				     char *buf, size_t size)
+const char *placement_migration_blocker(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
+					char *buf, size_t size)
 {
-	return hindrance_of(m, h, spec, true, buf, size);
+	return find_incompatibility(m, h, spec, true, buf, size);
 }
 
-void placement_say_memory(const Gantry__Host *h, const Gantry__DomainSpec *spec, uint64_t free_bytes, char *buf,
-			  size_t size)
+void placement_describe_memory(const Gantry__Host *h, const Gantry__DomainSpec *spec, uint64_t free_bytes, char *buf,
+			       size_t size)
 {
-	uint64_t page = huge_page_bytes(spec->huge_pages), all = placement_size(h, spec->huge_pages);
+	uint64_t page = huge_page_bytes(spec->huge_pages), all = placement_total_memory(h, spec->huge_pages);
 	int n = snprintf(buf, size, "needs %" PRIu64 " MiB%s, %" PRIu64 " of %" PRIu64 " MiB are free",
 			 MIB(spec->memory_bytes),
 			 !page		  ? ""
@@ -163,23 +163,23 @@ void placement_say_memory(const Gantry__Host *h, const Gantry__DomainSpec *spec,
 const char *placement_obstacle(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf,
 			       size_t size)
 {
-	const char *hindrance = placement_hindrance(m, h, spec, buf, size);
+	const char *hindrance = placement_incompatibility(m, h, spec, buf, size);
 	uint32_t all = h->cpus * PLACEMENT_VCPUS_PER_CPU, vcpus;
 	uint64_t memory;
 
 	if (hindrance)
 		return hindrance;
-	placement_room(m, h, spec->huge_pages, &memory, &vcpus);
+	placement_free_capacity(m, h, spec->huge_pages, &memory, &vcpus);
 	if (spec->memory_bytes > memory)
-		placement_say_memory(h, spec, memory, buf, size);
+		placement_describe_memory(h, spec, memory, buf, size);
 	else if (spec->vcpus > vcpus)
 		snprintf(buf, size, "needs %u vCPUs, %u of %u are taken", spec->vcpus, all - vcpus, all);
 	else
-		return devices_obstacle(m, h, spec, buf, size);
+		return devices_unavailable_reason(m, h, spec, buf, size);
 	return buf;
 }
 
-bool placement_possible(const struct model *m, const Gantry__DomainSpec *spec, const struct placement_ask *ask,
+bool placement_possible(const struct model *m, const Gantry__DomainSpec *spec, const struct placement_request *request,
 			struct buf *ret_why)
 {
 	struct buf why = {0};
@@ -187,19 +187,19 @@ bool placement_possible(const struct model *m, const Gantry__DomainSpec *spec, c
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		/* An asleep host is woken for it. */
 		Gantry__Host awake;
-		const Gantry__Host *h = placement_awake(m->state->hosts[i], &awake);
+		const Gantry__Host *h = placement_host_if_awake(m->state->hosts[i], &awake);
 		const char *obstacle = NULL;
 		char text[256];
 
-		if (!model_empty(ask->host) && !model_is(h->name, ask->host))
+		if (!model_str_empty(request->host) && !model_str_equal(h->name, request->host))
 			continue;
-		if (!ask->to_cordoned)
-			obstacle = placement_cordon(h, text, sizeof(text));
+		if (!request->to_cordoned)
+			obstacle = placement_cordon_reason(h, text, sizeof(text));
 		if (!obstacle)
-			obstacle = ask->disks_only ? placement_hindrance(m, h, spec, text, sizeof(text))
-						   : placement_obstacle(m, h, spec, text, sizeof(text));
-		if (!obstacle && ask->image)
-			obstacle = placement_image_obstacle(m, ask->image, spec, h, text, sizeof(text));
+			obstacle = request->disks_only ? placement_incompatibility(m, h, spec, text, sizeof(text))
+						       : placement_obstacle(m, h, spec, text, sizeof(text));
+		if (!obstacle && request->image)
+			obstacle = placement_image_obstacle(m, request->image, spec, h, text, sizeof(text));
 		if (!obstacle) {
 			buf_free(&why);
 			return true;
@@ -211,11 +211,12 @@ bool placement_possible(const struct model *m, const Gantry__DomainSpec *spec, c
 	return false;
 }
 
-const char *placement_cordon(const Gantry__Host *h, char *buf, size_t size)
+const char *placement_cordon_reason(const Gantry__Host *h, char *buf, size_t size)
 {
 	if (!model_is_cordoned(h))
 		return NULL;
-	snprintf(buf, size, "it is %s ('clusterctl host %s %s')", model_mode_string(h), model_mode_end(h), h->name);
+	snprintf(buf, size, "it is %s ('clusterctl host %s %s')", model_mode_string(h), model_mode_exit_command(h),
+		 h->name);
 	return buf;
 }
 
@@ -227,7 +228,7 @@ unsigned placement_qemu_release(const char *version)
 	return (unsigned)(major * 100 + minor);
 }
 
-bool placement_other_memory(const Gantry__DomainSpec *spec, const char *accel, const char *from, const char *to)
+bool placement_ram_size_differs(const Gantry__DomainSpec *spec, const char *accel, const char *from, const char *to)
 {
 	unsigned a = placement_qemu_release(from), b = placement_qemu_release(to);
 
@@ -238,26 +239,26 @@ bool placement_other_memory(const Gantry__DomainSpec *spec, const char *accel, c
 const char *placement_image_obstacle(const struct model *m, const Gantry__SavedImage *image,
 				     const Gantry__DomainSpec *spec, const Gantry__Host *h, char *buf, size_t size)
 {
-	const char *accel = accel_on(h, spec);
+	const char *accel = accel_on_host(h, spec);
 
-	if (!model__image_is_shared(m, image) && !model_is(image->host, h->name)) {
+	if (!model__image_is_shared(m, image) && !model_str_equal(image->host, h->name)) {
 		snprintf(buf, size, "the image %s is only on %s", image->place, image->host);
 		return buf;
 	}
 	for (size_t i = 0; i < h->n_lost_pools; i++) {
-		if (*image->pool && model_is(h->lost_pools[i], image->pool)) {
+		if (*image->pool && model_str_equal(h->lost_pools[i], image->pool)) {
 			snprintf(buf, size, "it cannot reach pool %s, where the image is", image->pool);
 			return buf;
 		}
 	}
-	if (!model_empty(image->accel) && !model_is(image->accel, accel))
+	if (!model_str_empty(image->accel) && !model_str_equal(image->accel, accel))
 		snprintf(buf, size, "the image was saved under %s, it runs domains by %s", image->accel,
 			 *accel ? accel : "nothing known");
 	else if (placement_qemu_release(h->qemu_version) <
 		 placement_qemu_release(image->qemu_version)) /* a newer one can read it */
 		snprintf(buf, size, "its QEMU %s is older than the one that wrote the image (%s)", h->qemu_version,
 			 image->qemu_version);
-	else if (placement_other_memory(spec, accel, image->qemu_version, h->qemu_version))
+	else if (placement_ram_size_differs(spec, accel, image->qemu_version, h->qemu_version))
 		snprintf(buf, size, "without KVM its QEMU %s cannot read what one before 9.0 wrote (%s)",
 			 h->qemu_version, image->qemu_version);
 	else

@@ -4,7 +4,7 @@
 
 #include "clusterd/core/model/model_internal.h"
 
-static bool is_meant(const Gantry__CpuModel *c, const char *name)
+static bool cpu_model_matches(const Gantry__CpuModel *c, const char *name)
 {
 	size_t len;
 
@@ -12,56 +12,56 @@ static bool is_meant(const Gantry__CpuModel *c, const char *name)
 	if (*c->name != *name && *c->alias != *name)
 		return false;
 	len = strlen(name);
-	return model_is(c->name, name) || (*c->alias && model_is(c->alias, name)) ||
-	       (!strncmp(c->name, name, len) && model_is(c->name + len, "-v1"));
+	return model_str_equal(c->name, name) || (*c->alias && model_str_equal(c->alias, name)) ||
+	       (!strncmp(c->name, name, len) && model_str_equal(c->name + len, "-v1"));
 }
 
 /* Returns n_cpu_models if there is none. */
-static size_t place_of(const Gantry__HostFacts *facts, const char *name)
+static size_t cpu_model_index(const Gantry__HostFacts *facts, const char *name)
 {
 	size_t i = 0;
 
-	while (i < facts->n_cpu_models && !is_meant(facts->cpu_models[i], name))
+	while (i < facts->n_cpu_models && !cpu_model_matches(facts->cpu_models[i], name))
 		i++;
 	return i;
 }
 
-static const Gantry__CpuModel *find(const Gantry__Host *h, const char *name)
+static const Gantry__CpuModel *find_cpu_model(const Gantry__Host *h, const char *name)
 {
-	size_t at = h->facts ? place_of(h->facts, name) : 0;
+	size_t at = h->facts ? cpu_model_index(h->facts, name) : 0;
 
 	return h->facts && at < h->facts->n_cpu_models ? h->facts->cpu_models[at] : NULL;
 }
 
-bool cpu_baseline_knows(const Gantry__Host *h, const char *name)
+bool cpu_baseline_has_model(const Gantry__Host *h, const char *name)
 {
-	return model_is(name, "host") || model_is(name, "max") || find(h, name);
+	return model_str_equal(name, "host") || model_str_equal(name, "max") || find_cpu_model(h, name);
 }
 
-static bool richer(const Gantry__CpuModel *a, const Gantry__CpuModel *b)
+static bool has_more_features(const Gantry__CpuModel *a, const Gantry__CpuModel *b)
 {
 	if (!b || a->features != b->features)
 		return !b || a->features > b->features;
 	return strcmp(a->name, b->name) > 0;
 }
 
-static bool counts(const Gantry__Host *h, const char *accel)
+static bool is_baseline_host(const Gantry__Host *h, const char *accel)
 {
-	return h->facts && model_is(h->accel, accel);
+	return h->facts && model_str_equal(h->accel, accel);
 }
 
 /* Hosts with the same QEMU list the same processors, so each is first asked at the place that the previous one had. */
-static bool runs_everywhere(const struct model *m, const char *accel, const char *name)
+static bool is_supported_by_all_hosts(const struct model *m, const char *accel, const char *name)
 {
 	size_t at = 0;
 
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__HostFacts *facts = m->state->hosts[i]->facts;
 
-		if (!counts(m->state->hosts[i], accel))
+		if (!is_baseline_host(m->state->hosts[i], accel))
 			continue;
-		if (at >= facts->n_cpu_models || !model_is(facts->cpu_models[at]->name, name))
-			at = place_of(facts, name);
+		if (at >= facts->n_cpu_models || !model_str_equal(facts->cpu_models[at]->name, name))
+			at = cpu_model_index(facts, name);
 		if (at == facts->n_cpu_models || *facts->cpu_models[at]->missing)
 			return false;
 	}
@@ -69,35 +69,35 @@ static bool runs_everywhere(const struct model *m, const char *accel, const char
 }
 
 /* Returns the host's best processor that is poorer than `limit` (NULL: any), or `best` if that is better. */
-static const Gantry__CpuModel *richest_of(const Gantry__Host *h, const Gantry__CpuModel *limit,
-					  const Gantry__CpuModel *best)
+static const Gantry__CpuModel *best_host_cpu_model(const Gantry__Host *h, const Gantry__CpuModel *limit,
+						   const Gantry__CpuModel *best)
 {
 	for (size_t k = 0; k < h->facts->n_cpu_models; k++) {
 		const Gantry__CpuModel *c = h->facts->cpu_models[k];
 
-		if (!*c->missing && richer(c, best) && (!limit || richer(limit, c)))
+		if (!*c->missing && has_more_features(c, best) && (!limit || has_more_features(limit, c)))
 			best = c;
 	}
 	return best;
 }
 
 /* everywhere: only processors that all hosts support; otherwise the best of any host. */
-static const Gantry__CpuModel *richest(const struct model *m, const char *accel, bool everywhere)
+static const Gantry__CpuModel *best_cpu_model(const struct model *m, const char *accel, bool everywhere)
 {
 	const Gantry__CpuModel *best = NULL;
 
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (!counts(h, accel))
+		if (!is_baseline_host(h, accel))
 			continue;
-		best = richest_of(h, NULL, best);
+		best = best_host_cpu_model(h, NULL, best);
 		if (!everywhere)
 			continue;
 		/* A processor that all hosts support is in each host's list. The best ones are tried first, because
 		 * each try asks all hosts. */
-		while (best && !runs_everywhere(m, accel, best->name))
-			best = richest_of(h, best, NULL);
+		while (best && !is_supported_by_all_hosts(m, accel, best->name))
+			best = best_host_cpu_model(h, best, NULL);
 		break;
 	}
 	return best;
@@ -105,7 +105,7 @@ static const Gantry__CpuModel *richest(const struct model *m, const char *accel,
 
 const Gantry__CpuModel *cpu_baseline_choose(const struct model *m, const char *accel)
 {
-	return richest(m, accel, true);
+	return best_cpu_model(m, accel, true);
 }
 
 const char *cpu_baseline_obstacle(const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf, size_t size)
@@ -114,9 +114,9 @@ const char *cpu_baseline_obstacle(const Gantry__Host *h, const Gantry__DomainSpe
 
 	/* Unknown: the emulator on a host with KVM, and features that the user listed, which only QEMU can check. */
 	if (!*spec->cpu_model || strchr(spec->cpu_model, ',') ||
-	    (model_is(spec->accel, "tcg") && !model_is(h->accel, "tcg")))
+	    (model_str_equal(spec->accel, "tcg") && !model_str_equal(h->accel, "tcg")))
 		return NULL;
-	c = find(h, spec->cpu_model);
+	c = find_cpu_model(h, spec->cpu_model);
 	if (!c || !*c->missing)
 		return NULL;
 	snprintf(buf, size, "it lacks %s for the domain's processor %s", c->missing, spec->cpu_model);
@@ -126,7 +126,7 @@ const char *cpu_baseline_obstacle(const Gantry__Host *h, const Gantry__DomainSpe
 static Gantry__CpuBaselineHost *baseline_host(const Gantry__Host *h, const Gantry__CpuModel *top)
 {
 	Gantry__CpuBaselineHost *v = PB_NEW(Gantry__CpuBaselineHost, gantry__cpu_baseline_host__init);
-	const Gantry__CpuModel *there = top ? find(h, top->name) : NULL;
+	const Gantry__CpuModel *there = top ? find_cpu_model(h, top->name) : NULL;
 
 	pb_set_string(&v->name, h->name);
 	v->known = h->facts != NULL;
@@ -143,14 +143,15 @@ Gantry__CtlCpuBaselineIs *cpu_baseline_view(const struct model *m)
 	Gantry__CtlCpuBaselineIs *view = PB_NEW(Gantry__CtlCpuBaselineIs, gantry__ctl_cpu_baseline_is__init);
 
 	for (size_t i = 0; i < sizeof(accels) / sizeof(*accels); i++) {
-		const Gantry__CpuModel *common = richest(m, accels[i], true), *top = richest(m, accels[i], false);
+		const Gantry__CpuModel *common = best_cpu_model(m, accels[i], true),
+				       *top = best_cpu_model(m, accels[i], false);
 		Gantry__CpuBaseline *b = PB_NEW(Gantry__CpuBaseline, gantry__cpu_baseline__init);
 
 		pb_set_string(&b->accel, accels[i]);
 		pb_set_string(&b->model, common ? common->name : "");
 		pb_set_string(&b->best, top ? top->name : "");
 		for (size_t k = 0; k < m->state->n_hosts; k++)
-			if (model_is(m->state->hosts[k]->accel, accels[i]))
+			if (model_str_equal(m->state->hosts[k]->accel, accels[i]))
 				PB_APPEND(b, hosts, baseline_host(m->state->hosts[k], top));
 		if (b->n_hosts)
 			PB_APPEND(view, baselines, b);
@@ -160,9 +161,9 @@ Gantry__CtlCpuBaselineIs *cpu_baseline_view(const struct model *m)
 	return view;
 }
 
-void cpu_baseline_fix(const struct model *m, Gantry__Domain *d, const Gantry__Host *h)
+void cpu_baseline_assign(const struct model *m, Gantry__Domain *d, const Gantry__Host *h)
 {
-	const char *accel = model_is(d->spec->accel, "tcg") ? "tcg" : h->accel;
+	const char *accel = model_str_equal(d->spec->accel, "tcg") ? "tcg" : h->accel;
 	const Gantry__CpuModel *c = *d->spec->cpu_model ? NULL : cpu_baseline_choose(m, accel);
 
 	if (!c)

@@ -12,7 +12,7 @@
  * valid until the model changes. */
 const Gantry__CpuModel *cpu_baseline_choose(const struct model *m, const char *accel);
 /* Returns whether the host's QEMU knows a processor of this name; all know `host` and `max`. */
-bool cpu_baseline_knows(const Gantry__Host *h, const char *name);
+bool cpu_baseline_has_model(const Gantry__Host *h, const char *name);
 /* Returns why the host cannot provide the specification's processor: "it lacks pcid for Haswell-v1"; NULL: it can, or
  * it is unknown. */
 const char *cpu_baseline_obstacle(const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf, size_t size);
@@ -21,6 +21,6 @@ Gantry__CtlCpuBaselineIs *cpu_baseline_view(const struct model *m);
 
 /* Sets the processor of a domain that does not name one to the baseline, for as long as it runs. Call it when the
  * domain gets a host. */
-void cpu_baseline_fix(const struct model *m, Gantry__Domain *d, const Gantry__Host *h);
+void cpu_baseline_assign(const struct model *m, Gantry__Domain *d, const Gantry__Host *h);
 /* Clears the chosen processor after the domain has stopped. */
 void cpu_baseline_release(Gantry__Domain *d);

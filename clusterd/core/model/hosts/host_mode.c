@@ -1,6 +1,6 @@
 /* The modes of hosts (HostMode). An administrator sets them. They are in the model, so all parts that choose a host
  * respect them, and they survive a reboot of the host and a new leader. The cluster itself only cordons hosts that must
- * boot before they are reliable (model__host_must_boot()), and lets hosts sleep.
+ * boot before they are reliable (model__cordon_until_reboot()), and lets hosts sleep.
  *
  *   ACTIVE --> CORDONED --> DRAINING --the leader: it is empty--> MAINTENANCE
  *     ^           |            |                                      |
@@ -18,20 +18,20 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 
-void model__host_starts(struct model_apply *a, const Gantry__Host *h)
+void model__host_autostart(struct model_apply *a, const Gantry__Host *h)
 {
 	for (size_t i = 0; !model_is_cordoned(h) && i < a->s->n_domains; i++)
 		model__autostart(a, a->s->domains[i], h);
 }
 
-void model__host_starts_end(struct model_apply *a, const Gantry__Host *h)
+void model__host_cancel_autostart(struct model_apply *a, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
 		Gantry__Task *task = model_domain_task(a->m, d);
 
-		if (model__start_may_be_dropped(d, task) && model_is(d->last_host, h->name))
-			model__start_drop(a, d, task, WHY(a, HOST_AWAY_AGAIN, h->name));
+		if (model__can_cancel_start(d, task) && model_str_equal(d->last_host, h->name))
+			model__cancel_start(a, d, task, WHY(a, HOST_AWAY_AGAIN, h->name));
 	}
 }
 
@@ -40,13 +40,13 @@ void model__host_starts_end(struct model_apply *a, const Gantry__Host *h)
 /* A queued migration can be removed; the leader aborts the others. */
 static void cancel_move(struct model_apply *a, Gantry__Task *task, const struct why *why)
 {
-	if (!model__migration_waits(task)) {
+	if (!model__migration_is_queued(task)) {
 		task->cancel_requested = true;
-		model__touch(a);
+		model__mark_host_dirty(a);
 		return;
 	}
-	model__event(a, INFO, "domain", task->domain_name, "migration-cancelled", "task %llu, %s to %s: %s",
-		     (unsigned long long)task->id, task->source, task->destination, why->words);
+	model__log_event(a, INFO, "domain", task->domain_name, "migration-cancelled", "task %llu, %s to %s: %s",
+			 (unsigned long long)task->id, task->source, task->destination, why->text);
 	model__task_end(a, task, TASK(CANCELLED), why);
 }
 
@@ -57,7 +57,7 @@ static void stop_drain(struct model_apply *a, const Gantry__Host *h, const struc
 		Gantry__Task *task = a->s->tasks[i];
 		const Gantry__SavedImage *image;
 
-		if (task->state != TASK(RUNNING) || !model_is(task->source, h->name) ||
+		if (task->state != TASK(RUNNING) || !model_str_equal(task->source, h->name) ||
 		    task->id < h->drain->first_task_id)
 			continue;
 		image = task->kind == KIND(SAVE) ? model_image_named(a->m, task->volume) : NULL;
@@ -79,7 +79,7 @@ static void leave_mode(struct model_apply *a, Gantry__Host *h, const struct why 
 
 /* ---- cordoned ------------------------------------------------------------------------ */
 
-static void cordon(struct model_apply *a, Gantry__Host *h, const Gantry__CmdHostMode *c)
+static void cordon_host(struct model_apply *a, Gantry__Host *h, const Gantry__CmdHostMode *c)
 {
 	bool was = h->mode != MODE(ACTIVE);
 
@@ -91,27 +91,27 @@ static void cordon(struct model_apply *a, Gantry__Host *h, const Gantry__CmdHost
 	h->mode = MODE(CORDONED);
 	h->mode_until_boot = c->until_boot;
 	pb_set_string(&h->mode_reason, c->reason);
-	model__host_starts_end(a, h);
-	model__event(a, WARNING, "host", h->name, "host-cordoned", "%s gets nothing new until %s%s%s", h->name,
-		     c->until_boot ? "it has booted again" : "somebody uncordons it", *c->reason ? ": " : "",
-		     c->reason);
+	model__host_cancel_autostart(a, h);
+	model__log_event(a, WARNING, "host", h->name, "host-cordoned", "%s gets nothing new until %s%s%s", h->name,
+			 c->until_boot ? "it has booted again" : "somebody uncordons it", *c->reason ? ": " : "",
+			 c->reason);
 }
 
-void model__host_must_boot(struct model_apply *a, Gantry__Host *h, char *reason)
+void model__cordon_until_reboot(struct model_apply *a, Gantry__Host *h, char *reason)
 {
 	Gantry__CmdHostMode c = GANTRY__CMD_HOST_MODE__INIT;
 
 	c.until_boot = true;
 	c.reason = reason;
-	cordon(a, h, &c);
+	cordon_host(a, h, &c);
 }
 
 /* ---- active --------------------------------------------------------------------------- */
 
-void model__home_forget(struct model_apply *a, const char *host)
+void model__clear_home_host(struct model_apply *a, const char *host)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++)
-		if (!model_empty(a->s->domains[i]->home) && model_is(a->s->domains[i]->home, host))
+		if (!model_str_empty(a->s->domains[i]->home) && model_str_equal(a->s->domains[i]->home, host))
 			pb_set_string(&a->s->domains[i]->home, NULL);
 }
 
@@ -119,15 +119,15 @@ int model__domain_settle(struct model_apply *a, const Gantry__CmdDomainSettle *c
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
 
-	if (!d || model_empty(d->home))
+	if (!d || model_str_empty(d->home))
 		return model__refuse(a, STATUS(RETRY), "domain '%s' has left no host for a time", c->uuid);
-	model__event(a, INFO, "domain", d->spec->name, "domain-settled",
-		     "%s stays on %s, and is not moved back to %s: %s", d->spec->name, d->host, d->home, c->reason);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-settled",
+			 "%s stays on %s, and is not moved back to %s: %s", d->spec->name, d->host, d->home, c->reason);
 	pb_set_string(&d->home, NULL);
 	return 0;
 }
 
-static void activate(struct model_apply *a, Gantry__Host *h, const char *why, bool stay)
+static void activate_host(struct model_apply *a, Gantry__Host *h, const char *why, bool stay)
 {
 	bool was_asleep = model_is_asleep(h);
 
@@ -135,20 +135,20 @@ static void activate(struct model_apply *a, Gantry__Host *h, const char *why, bo
 		return;
 	h->waking = false;
 	if (stay)
-		model__home_forget(a, h->name);
+		model__clear_home_host(a, h->name);
 	leave_mode(a, h, WHY(a, HOST_ACTIVE));
 	h->mode = MODE(ACTIVE);
 	h->mode_until_boot = false;
 	pb_set_string(&h->mode_reason, NULL);
 	if (!was_asleep)
-		model__event(a, INFO, "host", h->name, "host-uncordoned", "%s gets domains again%s%s", h->name,
-			     *why ? ": " : "", why);
+		model__log_event(a, INFO, "host", h->name, "host-uncordoned", "%s gets domains again%s%s", h->name,
+				 *why ? ": " : "", why);
 	if (h->state != HOST(ONLINE))
 		return;
-	model__host_starts(a, h);
+	model__host_autostart(a, h);
 	/* A guest that is shutting down cannot be stopped from it; it starts again afterwards. */
 	for (size_t i = 0; i < a->s->n_domains; i++)
-		if (a->s->domains[i]->ended_by_host && model_is(a->s->domains[i]->host, h->name)) {
+		if (a->s->domains[i]->ended_by_host && model_str_equal(a->s->domains[i]->host, h->name)) {
 			pb_set_string(&a->s->domains[i]->home, h->name);
 			model__index_domain_changed(a->m, a->s->domains[i]);
 		}
@@ -166,7 +166,7 @@ static int check_drain(struct model_apply *a, const Gantry__Host *h, const Gantr
 	if (*request->destination && !model_host(a->m, request->destination))
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'",
 				     request->destination);
-	if (model_is(request->destination, h->name))
+	if (model_str_equal(request->destination, h->name))
 		return model__refuse(a, STATUS(BAD_DATA), "host '%s' cannot be the destination of its own drain",
 				     h->name);
 	if (!request->migration)
@@ -179,14 +179,14 @@ static int check_drain(struct model_apply *a, const Gantry__Host *h, const Gantr
 }
 
 /* Cancels migrations to this host. */
-static void refuse_arrivals(struct model_apply *a, const Gantry__Host *h)
+static void cancel_incoming_migrations(struct model_apply *a, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < a->s->n_tasks; i++)
-		if (model__migration_waits(a->s->tasks[i]) && model_is(a->s->tasks[i]->destination, h->name))
+		if (model__migration_is_queued(a->s->tasks[i]) && model_str_equal(a->s->tasks[i]->destination, h->name))
 			cancel_move(a, a->s->tasks[i], WHY(a, DESTINATION_DRAINED));
 }
 
-static int drain(struct model_apply *a, Gantry__Host *h, const Gantry__CmdHostMode *c)
+static int begin_drain(struct model_apply *a, Gantry__Host *h, const Gantry__CmdHostMode *c)
 {
 	int rc = check_drain(a, h, c->drain);
 	uint32_t vcpus;
@@ -206,34 +206,34 @@ static int drain(struct model_apply *a, Gantry__Host *h, const Gantry__CmdHostMo
 	if (h->drain)
 		gantry__host_drain__free_unpacked(h->drain, NULL);
 	h->drain = c->drain ? pb_clone(c->drain) : PB_NEW(Gantry__HostDrain, gantry__host_drain__init);
-	model__host_use(a->m, h->name, GANTRY__HUGE_PAGES__HUGE_PAGES_NONE, &memory, &vcpus, &h->drain->domains);
+	model__host_allocation(a->m, h->name, GANTRY__HUGE_PAGES__HUGE_PAGES_NONE, &memory, &vcpus, &h->drain->domains);
 	h->drain->first_task_id = a->s->next_task_id;
-	model__host_starts_end(a, h);
-	refuse_arrivals(a, h);
+	model__host_cancel_autostart(a, h);
+	cancel_incoming_migrations(a, h);
 	if (h->mode != MODE(DRAINING))
-		model__event(a, WARNING, "host", h->name, "host-draining", "%s is being drained of %u domain%s%s%s",
-			     h->name, h->drain->domains, h->drain->domains == 1 ? "" : "s", *c->reason ? ": " : "",
-			     c->reason);
+		model__log_event(a, WARNING, "host", h->name, "host-draining", "%s is being drained of %u domain%s%s%s",
+				 h->name, h->drain->domains, h->drain->domains == 1 ? "" : "s", *c->reason ? ": " : "",
+				 c->reason);
 	h->mode = MODE(DRAINING);
 	return 0;
 }
 
 bool model_is_drained(const struct model *m, const Gantry__Host *h)
 {
-	if (model_next_on(m, h->name, 0) != SIZE_MAX)
+	if (model_next_domain_on_host(m, h->name, 0) != SIZE_MAX)
 		return false;
 	/* Memory of a guest may still be there or arriving. */
 	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
 		const Gantry__Task *task = m->state->tasks[i];
 
 		if (task->state == TASK(RUNNING) && task->kind == KIND(MIGRATE) &&
-		    (model_is(task->source, h->name) || model_is(task->destination, h->name)))
+		    (model_str_equal(task->source, h->name) || model_str_equal(task->destination, h->name)))
 			return false;
 	}
 	return !h->leftovers;
 }
 
-static int maintain(struct model_apply *a, Gantry__Host *h)
+static int enter_maintenance(struct model_apply *a, Gantry__Host *h)
 {
 	struct buf halved = {0};
 
@@ -243,59 +243,60 @@ static int maintain(struct model_apply *a, Gantry__Host *h)
 		return model__refuse(a, STATUS(RETRY), "host '%s' is not empty: 'clusterctl host drain %s' empties it",
 				     h->name, h->name);
 	h->mode = MODE(MAINTENANCE);
-	(void)model_replicas_with(a->m, h->name, &halved);
-	model__event(a, INFO, "host", h->name, "host-drained",
-		     "nothing runs on %s any more: it may be switched off%s%s", h->name,
-		     halved.len ? "; until it is back, the disks of these domains are on one host alone: " : "",
-		     buf_str(&halved));
+	(void)model_count_host_replicas(a->m, h->name, &halved);
+	model__log_event(a, INFO, "host", h->name, "host-drained",
+			 "nothing runs on %s any more: it may be switched off%s%s", h->name,
+			 halved.len ? "; until it is back, the disks of these domains are on one host alone: " : "",
+			 buf_str(&halved));
 	buf_free(&halved);
 	return 0;
 }
 
 /* ---- asleep ----------------------------------------------------------------------------- */
 
-static int fall_asleep(struct model_apply *a, Gantry__Host *h, const char *reason)
+static int enter_standby(struct model_apply *a, Gantry__Host *h, const char *reason)
 {
 	if (h->mode != MODE(ACTIVE) || h->state != HOST(ONLINE) || (!model_is_drained(a->m, h) && !MUTANT(sleeps_full)))
 		return model__refuse(a, STATUS(RETRY), "host '%s' is needed: it is not switched off", h->name);
 	h->mode = MODE(ASLEEP);
 	h->waking = false;
 	pb_set_string(&h->mode_reason, reason);
-	model__event(a, INFO, "host", h->name, "host-falls-asleep", "%s is switched off to save power: %s", h->name,
-		     reason);
+	model__log_event(a, INFO, "host", h->name, "host-falls-asleep", "%s is switched off to save power: %s", h->name,
+			 reason);
 	return 0;
 }
 
 /* Marks the host to be woken. It is active when it has joined again; until then it may still be switching off. */
-static void wake(struct model_apply *a, Gantry__Host *h, const char *reason)
+static void request_wake(struct model_apply *a, Gantry__Host *h, const char *reason)
 {
 	if (h->waking)
 		return;
 	h->waking = true;
 	pb_set_string(&h->mode_reason, reason);
-	model__event(a, INFO, "host", h->name, "host-waking", "%s is switched on again%s%s", h->name,
-		     *reason ? ": " : "", reason);
+	model__log_event(a, INFO, "host", h->name, "host-waking", "%s is switched on again%s%s", h->name,
+			 *reason ? ": " : "", reason);
 }
 
 /* The host could not be switched off or on, so it becomes active. */
-static void give_up(struct model_apply *a, Gantry__Host *h, const char *reason)
+static void abort_standby(struct model_apply *a, Gantry__Host *h, const char *reason)
 {
 	if (!model_is_asleep(h))
 		return;
 	if (h->state == HOST(ONLINE)) {
-		model__event(a, INFO, "host", h->name, "host-stays-on", "%s is not switched off: %s", h->name, reason);
+		model__log_event(a, INFO, "host", h->name, "host-stays-on", "%s is not switched off: %s", h->name,
+				 reason);
 	} else {
-		model__event(a, ERROR, "host", h->name, "host-sleeps-on",
-			     "%s does not wake up: %s; switch it on by hand", h->name, reason);
+		model__log_event(a, ERROR, "host", h->name, "host-sleeps-on",
+				 "%s does not wake up: %s; switch it on by hand", h->name, reason);
 		KEEP_HOST_WHY(h, WHY(a, HOST_SLEEPS_ON, reason));
 	}
-	activate(a, h, reason, false);
+	activate_host(a, h, reason, false);
 }
 
 void model__host_awake(struct model_apply *a, Gantry__Host *h)
 {
 	if (model_is_asleep(h))
-		activate(a, h, "it is awake", false);
+		activate_host(a, h, "it is awake", false);
 }
 
 /* Handles a mode that an administrator sets for a sleeping host. */
@@ -318,22 +319,22 @@ int model__host_mode(struct model_apply *a, const Gantry__CmdHostMode *c)
 		return refuse_asleep(a, h, c);
 	switch (c->mode) {
 	case MODE(ASLEEP):
-		return fall_asleep(a, h, c->reason);
+		return enter_standby(a, h, c->reason);
 	case MODE(ACTIVE):
 		if (c->gives_up)
-			give_up(a, h, c->reason);
+			abort_standby(a, h, c->reason);
 		else if (model_is_asleep(h))
-			wake(a, h, c->reason);
+			request_wake(a, h, c->reason);
 		else
-			activate(a, h, c->reason, c->stay);
+			activate_host(a, h, c->reason, c->stay);
 		return 0;
 	case MODE(CORDONED):
-		cordon(a, h, c);
+		cordon_host(a, h, c);
 		return 0;
 	case MODE(DRAINING):
-		return drain(a, h, c);
+		return begin_drain(a, h, c);
 	case MODE(MAINTENANCE):
-		return maintain(a, h);
+		return enter_maintenance(a, h);
 	default:
 		return model__refuse(a, STATUS(BAD_DATA), "host '%s': an unknown mode (%d)", h->name, c->mode);
 	}
@@ -341,13 +342,13 @@ int model__host_mode(struct model_apply *a, const Gantry__CmdHostMode *c)
 
 void model__host_booted(struct model_apply *a, Gantry__Host *h, const char *boot)
 {
-	bool again = !model_empty(h->boot) && !model_empty(boot) && !model_is(h->boot, boot);
+	bool again = !model_str_empty(h->boot) && !model_str_empty(boot) && !model_str_equal(h->boot, boot);
 
-	if (model_empty(boot))
+	if (model_str_empty(boot))
 		return;
 	pb_set_string(&h->boot, boot);
 	if (again && (h->mode_until_boot || model_is_asleep(h)))
-		activate(a, h, "it has booted again", false);
+		activate_host(a, h, "it has booted again", false);
 }
 
 void model__autostart(struct model_apply *a, Gantry__Domain *d, const Gantry__Host *h)
@@ -355,14 +356,14 @@ void model__autostart(struct model_apply *a, Gantry__Domain *d, const Gantry__Ho
 	Gantry__SavedImage *image = model_image_saved(a->m, d);
 
 	if (!d->ended_by_host || (!d->spec->autostart && !d->ha && !image) || d->state != DOM(STOPPED) || d->task_id ||
-	    !model_empty(d->half_reverted) || !model_is(d->last_host, h->name) || model_is_cordoned(h))
+	    !model_str_empty(d->half_reverted) || !model_str_equal(d->last_host, h->name) || model_is_cordoned(h))
 		return;
-	model__event(a, INFO, "domain", d->spec->name, "domain-autostart", "%s %s %s %s", d->spec->name,
-		     image ? "goes on" : "starts", h->state == HOST(ONLINE) ? "with its host" : "elsewhere than on",
-		     h->name);
+	model__log_event(a, INFO, "domain", d->spec->name, "domain-autostart", "%s %s %s %s", d->spec->name,
+			 image ? "goes on" : "starts", h->state == HOST(ONLINE) ? "with its host" : "elsewhere than on",
+			 h->name);
 	if (image)
-		model__image_go_on(a, d, image, h);
+		model__resume_saved_domain(a, d, image, h);
 	else
-		model__domain_begin(a, d, KIND(START), h->name);
+		model__domain_begin_start(a, d, KIND(START), h->name);
 	model_domain_task(a->m, d)->with_host = true;
 }

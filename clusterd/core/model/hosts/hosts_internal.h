@@ -7,22 +7,22 @@
 /* Starts a domain on its returned host if it was stopped or saved with that host and should start again. */
 void model__autostart(struct model_apply *a, Gantry__Domain *d, const Gantry__Host *h);
 /* Cordons the host until it has booted again, unless it accepts no new domains already. */
-void model__host_must_boot(struct model_apply *a, Gantry__Host *h, char *reason);
+void model__cordon_until_reboot(struct model_apply *a, Gantry__Host *h, char *reason);
 /* Processes the identifier of the host's present boot. */
 void model__host_booted(struct model_apply *a, Gantry__Host *h, const char *boot);
 /* Starts the domains that wait for this host. */
-void model__host_starts(struct model_apply *a, const Gantry__Host *h);
+void model__host_autostart(struct model_apply *a, const Gantry__Host *h);
 /* The host has left again: starts that had not begun are cancelled and the domains wait for it as before. */
-void model__host_starts_end(struct model_apply *a, const Gantry__Host *h);
+void model__host_cancel_autostart(struct model_apply *a, const Gantry__Host *h);
 /* Returns whether no guest, nor the memory of one, is on the host or on its way there. */
 bool model_is_drained(const struct model *m, const Gantry__Host *h);
 /* Ends the mode ASLEEP after the host has joined again, or was never off. */
 void model__host_awake(struct model_apply *a, Gantry__Host *h);
 /* Removes the host as the home to which domains are to be moved back. */
-void model__home_forget(struct model_apply *a, const char *host);
+void model__clear_home_host(struct model_apply *a, const char *host);
 
 /* ---- model_host_role.c */
-bool model__members_are_full(const struct model_apply *a);
+bool model__is_at_member_limit(const struct model_apply *a);
 
 /* ---- model_hosts.c */
 /* Releases everything that a host used after its death is confirmed. */
@@ -30,10 +30,10 @@ void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode
 
 /* ---- model_disk_fence.c */
 /* Returns a host that is fenced by the disks of this pool, or NULL. */
-const Gantry__Host *model__host_fenced_by(const struct model *m, const char *pool);
+const Gantry__Host *model__host_fenced_by_pool(const struct model *m, const char *pool);
 /* Returns whether the disks of its pools keep the host out. They would accept its writes again without the fence
  * device. */
-bool model__is_held_by_disk(const Gantry__Host *h);
+bool model__is_disk_fenced(const Gantry__Host *h);
 /* Checks the pools of a fence device that fences by disk. STATUS_BAD_DATA: it names none; STATUS_NO_SUCH: one is
  * unknown; STATUS_CONSTRAINT: one is not on iSCSI. */
 int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const Gantry__FenceDevice *d);
@@ -50,23 +50,23 @@ static inline bool model_is_asleep(const Gantry__Host *h)
 	return h->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP;
 }
 /* Returns the command of clusterctl that ends the mode: "uncordon", "return". */
-static inline const char *model_mode_end(const Gantry__Host *h)
+static inline const char *model_mode_exit_command(const Gantry__Host *h)
 {
 	return h->mode == GANTRY__HOST_MODE__HOST_MODE_CORDONED ? "uncordon" : "return";
 }
 
 /* ---- model_roll.c */
 /* Returns whether a roll is in progress or paused. */
-bool model_roll_goes_on(const struct model *m);
+bool model_roll_is_active(const struct model *m);
 /* Returns the i-th host in hand, or NULL if it was removed, there are fewer, or the roll has ended. */
 Gantry__Host *model_roll_host(const struct model *m, size_t i);
 /* Writes their names, as far as they fit, and returns buf. */
 #define ROLL_NAMES_MAX 256
-const char *model_roll_names(const Gantry__Roll *roll, char *buf, size_t size);
+const char *model_roll_host_names(const Gantry__Roll *roll, char *buf, size_t size);
 /* Returns whether the i-th host has rebooted for the roll, or was removed. */
-bool model_roll_booted(const struct model *m, size_t i);
+bool model_roll_has_rebooted(const struct model *m, size_t i);
 /* Returns whether the host is missing because a roll reboots it. */
-bool model_roll_boots(const struct model *m, const Gantry__Host *h);
+bool model_roll_is_rebooting(const struct model *m, const Gantry__Host *h);
 /* Returns the work of the roll on this host, or NULL. The caller owns the message, the model its contents. */
 Gantry__MaintenanceGoal *model__maintenance_goal(const struct model *m, const char *host);
 /* Returns the command that the agent's report requires, or NULL. reported: may be NULL. The caller owns it. */
@@ -82,15 +82,15 @@ struct model_use {
 	} host[LIMIT_HOSTS]; /* in the order of state->hosts */
 };
 
-/* ---- host_use.c */
+/* ---- host_allocation.c */
 /* Discards the sums after the hosts have changed. They are counted again when needed. */
-void model__use_forget(const struct model *m);
-/* Updates the sums when a host gets or loses a domain (owned) or the room for a migration. */
-void model__use_add(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned);
-void model__use_remove(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned);
+void model__allocation_invalidate(const struct model *m);
+/* Updates the sums when a host gets or loses a domain (owned) or the capacity for a migration. */
+void model__allocation_add(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned);
+void model__allocation_remove(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned);
 /* Memory: only of domains with this page size. */
-void model__host_use(const struct model *m, const char *host, Gantry__HugePages pages, uint64_t *ret_memory,
-		     uint32_t *ret_vcpus, uint32_t *ret_domains);
+void model__host_allocation(const struct model *m, const char *host, Gantry__HugePages pages, uint64_t *ret_memory,
+			    uint32_t *ret_vcpus, uint32_t *ret_domains);
 
 /* ---- model.c */
-struct model_use *model__use_new(void);
+struct model_use *model__allocation_new(void);

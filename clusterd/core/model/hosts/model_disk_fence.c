@@ -7,11 +7,11 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "lib/base/buf.h"
 
-static const char *pools_of(const Gantry__FenceDevice *d)
+static const char *fence_pool_names(const Gantry__FenceDevice *d)
 {
-	if (model_is(d->agent, MODEL_DISK_DEVICE))
+	if (model_str_equal(d->agent, MODEL_DISK_DEVICE))
 		for (size_t i = 0; i < d->n_params; i++)
-			if (model_is(d->params[i]->key, "pool"))
+			if (model_str_equal(d->params[i]->key, "pool"))
 				return d->params[i]->value;
 	return "";
 }
@@ -27,25 +27,25 @@ static bool has_name(const char *names, const char *name)
 	return false;
 }
 
-const Gantry__Host *model__host_fenced_by(const struct model *m, const char *pool)
+const Gantry__Host *model__host_fenced_by_pool(const struct model *m, const char *pool)
 {
 	for (size_t i = 0; i < m->state->n_hosts; i++)
 		for (size_t j = 0; j < m->state->hosts[i]->n_fence; j++)
-			if (has_name(pools_of(m->state->hosts[i]->fence[j]), pool))
+			if (has_name(fence_pool_names(m->state->hosts[i]->fence[j]), pool))
 				return m->state->hosts[i];
 	return NULL;
 }
 
-bool model__is_held_by_disk(const Gantry__Host *h)
+bool model__is_disk_fenced(const Gantry__Host *h)
 {
 	return h->state == HOST(DEAD) && h->confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_DISKS;
 }
 
 int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const Gantry__FenceDevice *d)
 {
-	const char *at = pools_of(d);
+	const char *at = fence_pool_names(d);
 
-	if (!model_is(d->agent, MODEL_DISK_DEVICE))
+	if (!model_str_equal(d->agent, MODEL_DISK_DEVICE))
 		return 0;
 	if (!*at)
 		return model__refuse(a, STATUS(BAD_DATA), "host '%s': " MODEL_DISK_DEVICE " needs pool=NAME", h->name);
@@ -58,7 +58,7 @@ int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const 
 		p = model_pool(a->m, name);
 		if (!p)
 			return model__refuse(a, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'", name);
-		if (model_empty(p->lun))
+		if (model_str_empty(p->lun))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "pool '%s' cannot refuse a single host: only one that was added as "
 					     "iscsi://... can",
@@ -70,43 +70,44 @@ int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const 
 /* ---- storage that the confirmation does not cover ---- */
 
 /* Returns whether the pool is not covered. Only storage that other hosts reach, too, matters. */
-static bool is_open(const struct model *m, const char *pool, const char *covered)
+static bool is_pool_unfenced(const struct model *m, const char *pool, const char *covered)
 {
 	const Gantry__Pool *p = model_pool(m, pool);
 
 	return p && p->shared && !has_name(covered, pool);
 }
 
-static char *domain_writes(const struct model *m, const Gantry__Domain *d, const char *covered)
+static char *domain_writes_unfenced(const struct model *m, const Gantry__Domain *d, const char *covered)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
 
-		if (!derived_is_written(disk))
+		if (!derived_is_disk_writable(disk))
 			continue;
-		if (model_empty(disk->pool))
+		if (model_str_empty(disk->pool))
 			return str_printf("domain %s writes to %s, which is in no pool", d->spec->name, disk->path);
-		if (is_open(m, disk->pool, covered))
+		if (is_pool_unfenced(m, disk->pool, covered))
 			return str_printf("domain %s writes to %s/%s", d->spec->name, disk->pool, disk->volume);
 	}
 	return NULL;
 }
 
-char *model_writes_elsewhere(const struct model *m, const char *host, const Gantry__FenceDevice *d)
+char *model_find_unfenced_storage(const struct model *m, const char *host, const Gantry__FenceDevice *d)
 {
 	const Gantry__Host *h = model_host(m, host);
-	const char *covered = pools_of(d);
+	const char *covered = fence_pool_names(d);
 	char *text = NULL;
 
 	if (h && h->leftovers)
 		return str_printf("%s runs what the cluster knows nothing of", host);
 	for (size_t i = 0; i < m->state->n_domains && !text; i++)
-		if (model_is(m->state->domains[i]->host, host))
-			text = domain_writes(m, m->state->domains[i], covered);
+		if (model_str_equal(m->state->domains[i]->host, host))
+			text = domain_writes_unfenced(m, m->state->domains[i], covered);
 	for (size_t i = 0; i < m->state->n_volumes && !text; i++) {
 		const Gantry__Volume *v = m->state->volumes[i];
 
-		if (v->state == VOL(CREATING) && model_is(v->host, host) && is_open(m, v->pool, covered))
+		if (v->state == VOL(CREATING) && model_str_equal(v->host, host) &&
+		    is_pool_unfenced(m, v->pool, covered))
 			text = str_printf("%s is writing the volume %s/%s", host, v->pool, v->name);
 	}
 	return text;
@@ -117,7 +118,7 @@ char *model_writes_elsewhere(const struct model *m, const char *host, const Gant
 void model__goals_of_disk_fences(const struct model *m, Gantry__AgentGoals *goals)
 {
 	for (size_t i = 0; i < m->state->n_pools; i++)
-		if (model__host_fenced_by(m, m->state->pools[i]->name))
+		if (model__host_fenced_by_pool(m, m->state->pools[i]->name))
 			PB_APPEND(goals, disk_fences, m->state->pools[i]->name);
 	for (size_t i = 0; goals->n_disk_fences && i < m->state->n_hosts; i++)
 		goals->disk_reserved |= m->state->hosts[i]->state == HOST(DEAD);

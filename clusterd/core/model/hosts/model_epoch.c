@@ -4,7 +4,7 @@
 
 /* Handles voters that the EpochStart omits: they are confirmed dead (clog_sync.c). Everything that they used is
  * released in the same step, whoever leads next. */
-static void left_out(struct model_apply *a, const Gantry__CmdEpochStart *c)
+static void mark_omitted_voters_dead(struct model_apply *a, const Gantry__CmdEpochStart *c)
 {
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
 		Gantry__Host *h = a->s->hosts[i];
@@ -19,7 +19,7 @@ static void left_out(struct model_apply *a, const Gantry__CmdEpochStart *c)
 }
 
 /* Synced members are alive, even if their state does not show their return yet. */
-static void note_members(struct model_apply *a, const Gantry__CmdEpochStart *c)
+static void record_synced_members(struct model_apply *a, const Gantry__CmdEpochStart *c)
 {
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
 		Gantry__Host *h = a->s->hosts[i];
@@ -36,21 +36,21 @@ int model__epoch_start(struct model_apply *a, const Gantry__CmdEpochStart *c)
 	const Gantry__Host *h = model_host_by_node(a->m, c->leader);
 	bool changed = a->s->leader != c->leader;
 
-	note_members(a, c);
+	record_synced_members(a, c);
 	a->s->leader = c->leader;
 	if (changed && h)
-		model__event(a, INFO, "host", h->name, "leader-changed", "%s leads from epoch %llu on", h->name,
-			     (unsigned long long)a->epoch);
+		model__log_event(a, INFO, "host", h->name, "leader-changed", "%s leads from epoch %llu on", h->name,
+				 (unsigned long long)a->epoch);
 	if (!c->n_voters)
 		return 0;
 	if (c->recovery_ms) {
-		model__recovered(a, c);
+		model__apply_recovery(a, c);
 		return 0;
 	}
 	if (h)
-		model__event(a, WARNING, "host", h->name, "quorum-alone",
-			     "%zu of %zu voters continue alone: the others are confirmed dead", c->n_voters,
-			     a->s->n_voters);
-	left_out(a, c);
+		model__log_event(a, WARNING, "host", h->name, "quorum-alone",
+				 "%zu of %zu voters continue alone: the others are confirmed dead", c->n_voters,
+				 a->s->n_voters);
+	mark_omitted_voters_dead(a, c);
 	return 0;
 }

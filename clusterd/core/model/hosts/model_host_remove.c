@@ -9,33 +9,34 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
 #define SNAP(x) GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_##x
-#define NAMES_SAID 5
+#define MAX_NAMES_SHOWN 5
 
 /* ---- what only this host has ----------------------------------------------------- */
 
 /* pool "": a file of the host. */
-static bool is_alone(const struct model *m, const char *pool, const char *owner, const char *host)
+static bool is_local_storage(const struct model *m, const char *pool, const char *owner, const char *host)
 {
 	const Gantry__Pool *p = *pool ? model_pool(m, pool) : NULL;
 
-	return model_is(owner, host) && !(p && p->shared);
+	return model_str_equal(owner, host) && !(p && p->shared);
 }
 
 /* Returns whether no other host has the present content of the volume. */
-static bool is_volume_alone(const struct model *m, const Gantry__Volume *v, const char *host)
+static bool is_volume_only_on_host(const struct model *m, const Gantry__Volume *v, const char *host)
 {
-	return is_alone(m, v->pool, v->host, host) && !(v->replica && v->replica->state == SECONDARY(CURRENT));
+	return is_local_storage(m, v->pool, v->host, host) && !(v->replica && v->replica->state == SECONDARY(CURRENT));
 }
 
 /* cdrom: search ISO images instead of disks. Returns NULL if there is none. */
-static Gantry__Disk *disk_alone(const struct model *m, const Gantry__DomainSpec *spec, const char *host, bool cdrom)
+static Gantry__Disk *find_host_only_disk(const struct model *m, const Gantry__DomainSpec *spec, const char *host,
+					 bool cdrom)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
 		const Gantry__Volume *v =
 			*disk->volume && disk->cdrom == cdrom ? model_volume(m, disk->pool, disk->volume) : NULL;
 
-		if (v && is_volume_alone(m, v, host))
+		if (v && is_volume_only_on_host(m, v, host))
 			return spec->disks[i];
 	}
 	return NULL;
@@ -46,34 +47,34 @@ static void add_name(struct buf *out, size_t n, const char *what, const char *po
 {
 	if (!n)
 		buf_printf(out, "%s%s ", out->len ? "; " : "", what);
-	if (n < NAMES_SAID)
+	if (n < MAX_NAMES_SHOWN)
 		buf_printf(out, "%s%s%s%s", n ? ", " : "", pool, *pool ? "/" : "", name);
 }
 
-static void add_rest(struct buf *out, size_t n)
+static void append_remaining_count(struct buf *out, size_t n)
 {
-	if (n > NAMES_SAID)
-		buf_printf(out, " and %zu more", n - NAMES_SAID);
+	if (n > MAX_NAMES_SHOWN)
+		buf_printf(out, " and %zu more", n - MAX_NAMES_SHOWN);
 }
 
-bool model_host_has_alone(const struct model *m, const char *host, struct buf *out)
+bool model_host_has_unique_data(const struct model *m, const char *host, struct buf *out)
 {
 	const Gantry__ClusterModel *s = m->state;
 	size_t volumes = 0, images = 0, domains = 0;
 
 	for (size_t i = 0; i < s->n_volumes; i++)
-		if (is_volume_alone(m, s->volumes[i], host))
+		if (is_volume_only_on_host(m, s->volumes[i], host))
 			add_name(out, volumes++, "volumes", s->volumes[i]->pool, s->volumes[i]->name);
-	add_rest(out, volumes);
+	append_remaining_count(out, volumes);
 	for (size_t i = 0; i < s->n_images; i++)
 		if (s->images[i]->state != GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING &&
-		    is_alone(m, s->images[i]->pool, s->images[i]->host, host))
+		    is_local_storage(m, s->images[i]->pool, s->images[i]->host, host))
 			add_name(out, images++, "saved images", "", s->images[i]->place);
-	add_rest(out, images);
+	append_remaining_count(out, images);
 	for (size_t i = 0; i < s->n_domains; i++)
-		if (disk_alone(m, s->domains[i]->spec, host, false))
+		if (find_host_only_disk(m, s->domains[i]->spec, host, false))
 			add_name(out, domains++, "disks of the domains", "", s->domains[i]->spec->name);
-	add_rest(out, domains);
+	append_remaining_count(out, domains);
 	return volumes || images;
 }
 
@@ -84,21 +85,22 @@ static bool needs_host(const struct model_apply *a, const Gantry__Task *j, const
 {
 	const Gantry__Volume *v = NULL;
 
-	if (j->state != TASK(RUNNING) || (!model_is(j->source, h->name) && !model_is(j->destination, h->name)))
+	if (j->state != TASK(RUNNING) ||
+	    (!model_str_equal(j->source, h->name) && !model_str_equal(j->destination, h->name)))
 		return false;
 	if (j->kind == KIND(MIGRATE))
 		return true;
 	for (size_t i = 0; i < a->s->n_volumes; i++)
 		if (a->s->volumes[i]->task_id == j->id)
 			v = a->s->volumes[i];
-	return v && !(h->state == HOST(DEAD) && is_volume_alone(a->m, v, h->name));
+	return v && !(h->state == HOST(DEAD) && is_volume_only_on_host(a->m, v, h->name));
 }
 
 /* Refuses if a running task needs the host. */
 static int check_tasks(struct model_apply *a, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++)
-		if (model_is(a->s->domains[i]->host, h->name))
+		if (model_str_equal(a->s->domains[i]->host, h->name))
 			return model__refuse(
 				a, STATUS(CONSTRAINT),
 				"host '%s' runs domain '%s': migrate or stop its domains first%s", h->name,
@@ -117,12 +119,12 @@ static int check_tasks(struct model_apply *a, const Gantry__Host *h)
 	return 0;
 }
 
-static int check_alone(struct model_apply *a, const Gantry__Host *h, bool lost)
+static int check_unique_data(struct model_apply *a, const Gantry__Host *h, bool lost)
 {
 	struct buf things = {0};
 	int rc = 0;
 
-	if (!model_host_has_alone(a->m, h->name, &things))
+	if (!model_host_has_unique_data(a->m, h->name, &things))
 		rc = 0;
 	else if (h->state == HOST(ONLINE))
 		rc = model__refuse(
@@ -146,7 +148,7 @@ static int check_alone(struct model_apply *a, const Gantry__Host *h, bool lost)
 /* ---- removal ------------------------------------------------------------------------- */
 
 /* Stops the domain until it has a disk again, or the disk is detached. */
-static void disk_lost(struct model_apply *a, Gantry__Domain *d, const Gantry__Disk *disk, const char *host)
+static void on_disk_lost(struct model_apply *a, Gantry__Domain *d, const Gantry__Disk *disk, const char *host)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 	const Gantry__Volume *v = model_volume(a->m, disk->pool, disk->volume);
@@ -162,63 +164,63 @@ static void disk_lost(struct model_apply *a, Gantry__Domain *d, const Gantry__Di
 	/* The snapshot for finishing the revert lacks this disk. */
 	pb_set_string(&d->half_reverted, NULL);
 	if (d->state == DOM(WAITING))
-		model__domain_move(a, d, DOM(FAILED), "", d->generation, why);
+		model__domain_transition(a, d, DOM(FAILED), "", d->generation, why);
 	else
 		KEEP_WHY(d, why);
-	model__event(a, ERROR, "domain", d->spec->name, "disk-lost", "%s stays down: %s", d->spec->name, why->words);
+	model__log_event(a, ERROR, "domain", d->spec->name, "disk-lost", "%s stays down: %s", d->spec->name, why->text);
 }
 
 /* Empties drives, which the domain does not need to start. */
-static void discs_lost(const struct model *m, Gantry__DomainSpec *spec, const char *host)
+static void eject_lost_cdroms(const struct model *m, Gantry__DomainSpec *spec, const char *host)
 {
-	Gantry__Disk *disc;
+	Gantry__Disk *cdrom;
 
-	while ((disc = disk_alone(m, spec, host, true))) {
-		disc->empty = true;
-		disc->format = GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
-		pb_set_string(&disc->pool, NULL);
-		pb_set_string(&disc->volume, NULL);
+	while ((cdrom = find_host_only_disk(m, spec, host, true))) {
+		cdrom->empty = true;
+		cdrom->format = GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
+		pb_set_string(&cdrom->pool, NULL);
+		pb_set_string(&cdrom->volume, NULL);
 	}
 }
 
-static void snapshot_lost(struct model_apply *a, Gantry__Snapshot *s, const Gantry__Disk *disk, const char *host)
+static void on_snapshot_lost(struct model_apply *a, Gantry__Snapshot *s, const Gantry__Disk *disk, const char *host)
 {
 	s->state = SNAP(INCOMPLETE);
 	KEEP_WHY(s, WHY(a, DISK_OF_SNAPSHOT_LOST, disk->vdev, disk->pool, disk->volume, host));
 }
 
-static void image_lost(struct model_apply *a, const Gantry__SavedImage *image, const char *host)
+static void on_image_lost(struct model_apply *a, const Gantry__SavedImage *image, const char *host)
 {
 	/* Snapshots that only contain other disks stay valid. */
 	for (size_t i = 0; i < a->s->n_snapshots; i++)
-		if (model_is(a->s->snapshots[i]->image, image->place))
+		if (model_str_equal(a->s->snapshots[i]->image, image->place))
 			pb_set_string(&a->s->snapshots[i]->image, NULL);
 	if (image->state != GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING)
-		model__event(a, WARNING, "domain", image->domain_name, "image-lost",
-			     "the memory of %s in %s was lost with %s", image->domain_name, image->place, host);
+		model__log_event(a, WARNING, "domain", image->domain_name, "image-lost",
+				 "the memory of %s in %s was lost with %s", image->domain_name, image->place, host);
 }
 
-static void storage_lost(struct model_apply *a, const char *host)
+static void on_storage_lost(struct model_apply *a, const char *host)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
-		const Gantry__Disk *disk = disk_alone(a->m, d->spec, host, false);
+		const Gantry__Disk *disk = find_host_only_disk(a->m, d->spec, host, false);
 
-		discs_lost(a->m, d->spec, host);
+		eject_lost_cdroms(a->m, d->spec, host);
 		if (disk)
-			disk_lost(a, d, disk, host);
+			on_disk_lost(a, d, disk, host);
 	}
 	for (size_t i = 0; i < a->s->n_snapshots; i++) {
-		const Gantry__Disk *disk = disk_alone(a->m, a->s->snapshots[i]->spec, host, false);
+		const Gantry__Disk *disk = find_host_only_disk(a->m, a->s->snapshots[i]->spec, host, false);
 
-		discs_lost(a->m, a->s->snapshots[i]->spec, host);
+		eject_lost_cdroms(a->m, a->s->snapshots[i]->spec, host);
 		if (disk)
-			snapshot_lost(a, a->s->snapshots[i], disk, host);
+			on_snapshot_lost(a, a->s->snapshots[i], disk, host);
 	}
 	for (size_t i = a->s->n_images; i-- > 0;) {
-		if (!is_alone(a->m, a->s->images[i]->pool, a->s->images[i]->host, host))
+		if (!is_local_storage(a->m, a->s->images[i]->pool, a->s->images[i]->host, host))
 			continue;
-		image_lost(a, a->s->images[i], host);
+		on_image_lost(a, a->s->images[i], host);
 		PB_REMOVE(a->s, images, i);
 	}
 	for (size_t i = a->s->n_volumes; i-- > 0;) {
@@ -226,32 +228,32 @@ static void storage_lost(struct model_apply *a, const char *host)
 		Gantry__Task *task;
 
 		/* The domain may do with the old content. */
-		if (!is_volume_alone(a->m, v, host) || (v->replica && v->replica->state == SECONDARY(OLD)))
+		if (!is_volume_only_on_host(a->m, v, host) || (v->replica && v->replica->state == SECONDARY(OLD)))
 			continue;
 		/* The end of a move leaves the deletion of the new volume as a further task. */
 		while ((task = model_task(a->m, v->task_id)) && task->state == TASK(RUNNING))
 			model__task_end(a, task, TASK(DONE), WHY(a, HOST_REMOVED));
-		model__replica_leave(a, a->s->volumes[i]);
+		model__drop_secondary(a, a->s->volumes[i]);
 		PB_REMOVE(a->s, volumes, i);
 		model__index_volumes_shifted(a->m, i, false);
 	}
-	model__replicas_without(a, host);
+	model__replicas_drop_host(a, host);
 }
 
 /* No domain needs to wait for this host any longer. */
-static void awaited_no_more(struct model_apply *a, const Gantry__Host *h)
+static void stop_waiting_for_host(struct model_apply *a, const Gantry__Host *h)
 {
-	model__home_forget(a, h->name);
+	model__clear_home_host(a, h->name);
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
 		Gantry__Task *task;
 
 		if (d->ha)
 			model__autostart(a, d, h);
-		if (model_is(d->next_host, h->name))
+		if (model_str_equal(d->next_host, h->name))
 			pb_set_string(&d->next_host, NULL);
 		task = *d->host ? NULL : model_domain_task(a->m, d);
-		if (task && model_is(task->destination, h->name))
+		if (task && model_str_equal(task->destination, h->name))
 			pb_set_string(&task->destination, NULL);
 	}
 }
@@ -272,23 +274,23 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 	if (!rc)
 		rc = model__async_replica_check_remove(a, h->name);
 	if (!rc)
-		rc = check_alone(a, h, c->lost);
+		rc = check_unique_data(a, h, c->lost);
 	if (rc)
 		return rc;
-	model__event(a, INFO, "host", h->name, "host-removed", "%s is not a member any more", h->name);
+	model__log_event(a, INFO, "host", h->name, "host-removed", "%s is not a member any more", h->name);
 	h->state = HOST(DEAD); /* for those that are notified now */
-	model__async_replica_without(a, h->name);
+	model__async_replica_drop_host(a, h->name);
 	model__replicas_fall_back(a, h->name);
-	storage_lost(a, h->name);
-	awaited_no_more(a, h);
-	model__rules_forget(a, NULL, h->name);
+	on_storage_lost(a, h->name);
+	stop_waiting_for_host(a, h);
+	model__remove_from_rules(a, NULL, h->name);
 	if (a->s->removed_node_id < h->node_id)
 		a->s->removed_node_id = h->node_id;
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
 		if (a->s->hosts[i] == h) {
 			PB_REMOVE(a->s, hosts, i);
-			model__use_forget(a->m);
-			model__index_forget(a->m);
+			model__allocation_invalidate(a->m);
+			model__index_invalidate(a->m);
 			break;
 		}
 	}

@@ -1,9 +1,9 @@
 /* Makes members workers and workers members. A user only states the wish. The leader changes the voters, one at a time
- * (node_lead.c), and the host changes its mode when it sees its new role (docs/internals/workers.md). */
+ * (node_leader.c), and the host changes its mode when it sees its new role (docs/internals/workers.md). */
 #include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 
-bool model__members_are_full(const struct model_apply *a)
+bool model__is_at_member_limit(const struct model_apply *a)
 {
 	size_t members = 0;
 
@@ -23,7 +23,7 @@ static bool another_voter_stays(const struct model_apply *a, const Gantry__Host 
 	return false;
 }
 
-static int demote(struct model_apply *a, Gantry__Host *h)
+static int demote_to_worker(struct model_apply *a, Gantry__Host *h)
 {
 	if (h->worker || h->demoting)
 		return 0;
@@ -48,15 +48,15 @@ static int demote(struct model_apply *a, Gantry__Host *h)
 				     h->name);
 	h->demoting = true;
 	h->state_index = a->index;
-	model__event(a, INFO, "host", h->name, "host-demoting", "%s is to become a worker", h->name);
+	model__log_event(a, INFO, "host", h->name, "host-demoting", "%s is to become a worker", h->name);
 	return 0;
 }
 
-static int promote(struct model_apply *a, Gantry__Host *h)
+static int promote_to_member(struct model_apply *a, Gantry__Host *h)
 {
 	if (!h->worker && !h->demoting)
 		return 0;
-	if (h->worker && model__members_are_full(a))
+	if (h->worker && model__is_at_member_limit(a))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "host '%s': the cluster has %d members already, the most it can have: demote one "
 				     "first ('clusterctl host demote')",
@@ -66,8 +66,8 @@ static int promote(struct model_apply *a, Gantry__Host *h)
 		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' is %s: only an online worker can be promoted",
 				     h->name, model_host_state_string(h->state));
 	h->worker = h->demoting = false;
-	model__event(a, INFO, "host", h->name, "host-promoted", "%s is to be a member, and votes once it has the log",
-		     h->name);
+	model__log_event(a, INFO, "host", h->name, "host-promoted",
+			 "%s is to be a member, and votes once it has the log", h->name);
 	return 0;
 }
 
@@ -79,7 +79,7 @@ int model__host_role(struct model_apply *a, const Gantry__CmdHostRole *c)
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'", c->name);
 	if (h->given_up)
 		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' was given up: it has to join again", h->name);
-	return c->worker ? demote(a, h) : promote(a, h);
+	return c->worker ? demote_to_worker(a, h) : promote_to_member(a, h);
 }
 
 int model__host_demote(struct model_apply *a, const Gantry__CmdHostDemote *c)
@@ -94,7 +94,7 @@ int model__host_demote(struct model_apply *a, const Gantry__CmdHostDemote *c)
 		return 0;
 	h->demoting = false;
 	h->worker = true;
-	model__event(a, INFO, "host", h->name, "host-demoted", "%s is a worker: it has no vote and keeps no log",
-		     h->name);
+	model__log_event(a, INFO, "host", h->name, "host-demoted", "%s is a worker: it has no vote and keeps no log",
+			 h->name);
 	return 0;
 }

@@ -45,7 +45,7 @@ static bool voters_without(const uint32_t *old, size_t n_old, uint32_t node, uin
 	return true;
 }
 
-static bool varint(const uint8_t **p, const uint8_t *end, uint64_t *ret)
+static bool read_varint(const uint8_t **p, const uint8_t *end, uint64_t *ret)
 {
 	*ret = 0;
 	for (unsigned shift = 0; *p < end && shift < 64; shift += 7) {
@@ -67,7 +67,7 @@ static bool may_change_voters(const uint8_t *p, size_t len)
 	uint64_t tag, value;
 
 	while (p < end) {
-		if (!varint(&p, end, &tag))
+		if (!read_varint(&p, end, &tag))
 			return true;
 		switch (tag >> 3) {
 		case GANTRY__COMMAND__BODY_EPOCH_START:
@@ -81,7 +81,7 @@ static bool may_change_voters(const uint8_t *p, size_t len)
 		}
 		if ((tag & 7) != 0 && (tag & 7) != 2)
 			return true;
-		if (!varint(&p, end, &value))
+		if (!read_varint(&p, end, &value))
 			return true;
 		if ((tag & 7) == 2) {
 			if (value > (uint64_t)(end - p))
@@ -92,8 +92,8 @@ static bool may_change_voters(const uint8_t *p, size_t len)
 	return false;
 }
 
-bool model_voters_of(const uint8_t *command, size_t len, const uint32_t *old, size_t n_old, uint32_t **ret,
-		     size_t *ret_n)
+bool model_voters_after_command(const uint8_t *command, size_t len, const uint32_t *old, size_t n_old, uint32_t **ret,
+				size_t *ret_n)
 {
 	Gantry__Command *c = may_change_voters(command, len) ? gantry__command__unpack(NULL, len, command) : NULL;
 	bool changed = false;
@@ -120,7 +120,7 @@ bool model_voters_of(const uint8_t *command, size_t len, const uint32_t *old, si
 	return changed;
 }
 
-uint32_t model_free_node_id(const struct model *m)
+uint32_t model_next_node_id(const struct model *m)
 {
 	uint32_t highest = m->state->removed_node_id;
 
@@ -141,32 +141,32 @@ static void host_insert(struct model_apply *a, const Gantry__Host *given)
 	h->state = HOST(JOINING);
 	h->state_since_ms = a->cmd->time_ms;
 	h->incarnation = 0;
-	h->agent_connected = h->fence_asked = h->demoting = false;
+	h->agent_connected = h->fence_requested = h->demoting = false;
 	h->mode = GANTRY__HOST_MODE__HOST_MODE_ACTIVE;
 	if (h->drain)
 		gantry__host_drain__free_unpacked(h->drain, NULL);
 	h->drain = NULL;
-	h->unguarded = model_disarmed(a->m);
+	h->unguarded = model_is_ha_disarmed(a->m);
 	pb_set_string(&h->confirmation, NULL);
 	KEEP_HOST_WHY(h, WHY(a, HOST_NOT_SEEN));
 	while (i < a->s->n_hosts && a->s->hosts[i]->node_id < h->node_id)
 		i++;
 	PB_INSERT(a->s, hosts, i, h);
-	model__use_forget(a->m);
-	model__index_forget(a->m);
+	model__allocation_invalidate(a->m);
+	model__index_invalidate(a->m);
 }
 
 static int host_check_new(struct model_apply *a, const Gantry__Host *h)
 {
 	const Gantry__Host *other;
 
-	if (!h || !h->node_id || !model__name_ok(h->name) || model_empty(h->address))
+	if (!h || !h->node_id || !model__name_ok(h->name) || model_str_empty(h->address))
 		return model__refuse(a, STATUS(BAD_DATA), "a host needs a node id, a name and an address");
 	if (a->s->n_hosts >= LIMIT_HOSTS)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "host '%s': the cluster has %d hosts already, the most it can have", h->name,
 				     LIMIT_HOSTS);
-	if (!h->worker && model__members_are_full(a))
+	if (!h->worker && model__is_at_member_limit(a))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "host '%s': the cluster has %d members already, the most it can have: join with "
 				     "--worker",
@@ -188,7 +188,7 @@ static int host_check_new(struct model_apply *a, const Gantry__Host *h)
 		return model__refuse(a, STATUS(EXISTS),
 				     "host '%s' is a member already: remove it first, or take another name", h->name);
 	for (size_t i = 0; i < a->s->n_hosts; i++)
-		if (model_is(a->s->hosts[i]->address, h->address))
+		if (model_str_equal(a->s->hosts[i]->address, h->address))
 			return model__refuse(a, STATUS(EXISTS), "host '%s': address %s is that of '%s'", h->name,
 					     h->address, a->s->hosts[i]->name);
 	return 0;
@@ -200,7 +200,7 @@ int model__cluster_init(struct model_apply *a, const Gantry__CmdClusterInit *c)
 
 	if (a->s->n_hosts)
 		return model__refuse(a, STATUS(EXISTS), "this host is in cluster '%s' already", a->s->cluster_name);
-	if (!model__name_ok(c->name) || model_empty(c->uuid))
+	if (!model__name_ok(c->name) || model_str_empty(c->uuid))
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "a cluster needs a name (letters, digits, . _ - + : @) and a uuid");
 	rc = host_check_new(a, c->host);
@@ -215,25 +215,25 @@ int model__cluster_init(struct model_apply *a, const Gantry__CmdClusterInit *c)
 	pb_set_string(&a->s->cluster_uuid, c->uuid);
 	host_insert(a, c->host);
 	pb_set_string(&a->result->uuid, c->uuid);
-	model__event(a, INFO, "cluster", c->name, "cluster-created", "cluster %s was made on %s", c->name,
-		     c->host->name);
+	model__log_event(a, INFO, "cluster", c->name, "cluster-created", "cluster %s was made on %s", c->name,
+			 c->host->name);
 	return 0;
 }
 
 int model__level_raise(struct model_apply *a, const Gantry__CmdLevelRaise *c)
 {
-	uint32_t was = model_level(a->m);
+	uint32_t was = model_feature_level(a->m);
 
 	if (c->level <= was)
 		return model__refuse(a, STATUS(EXISTS), "the cluster is at level %u (%s) already", was,
-				     level_release(was));
+				     feature_level_first_release(was));
 	a->s->format = c->level;
 	for (size_t i = 0; i < a->s->n_hosts; i++)
 		a->s->hosts[i]->level =
 			c->level; /* Each host supports the level, otherwise it would not have been raised. */
-	model__event(a, INFO, "cluster", a->s->cluster_name, "level-raised",
-		     "every host has %s: its features can be used now, and no host can go back to %s",
-		     level_release(c->level), level_release(was));
+	model__log_event(a, INFO, "cluster", a->s->cluster_name, "level-raised",
+			 "every host has %s: its features can be used now, and no host can go back to %s",
+			 feature_level_first_release(c->level), feature_level_first_release(was));
 	return 0;
 }
 
@@ -246,8 +246,8 @@ int model__host_admit(struct model_apply *a, const Gantry__CmdHostAdmit *c)
 	if (rc)
 		return rc;
 	host_insert(a, c->host);
-	model__event(a, INFO, "host", c->host->name, "host-admitted", "%s (%s) may join%s", c->host->name,
-		     c->host->address, c->host->worker ? " as a worker" : "");
+	model__log_event(a, INFO, "host", c->host->name, "host-admitted", "%s (%s) may join%s", c->host->name,
+			 c->host->address, c->host->worker ? " as a worker" : "");
 	return 0;
 }
 
@@ -256,7 +256,7 @@ int model__host_add(struct model_apply *a, const Gantry__CmdHostAdd *c)
 	const Gantry__Host *h = c->host ? model_host_by_node(a->m, c->host->node_id) : NULL;
 	int rc;
 
-	if (h && !model_is(h->name, c->host->name))
+	if (h && !model_str_equal(h->name, c->host->name))
 		return model__refuse(a, STATUS(EXISTS), "host '%s': node id %u is that of '%s'", c->host->name,
 				     h->node_id, h->name);
 	if (!h) {
@@ -267,15 +267,15 @@ int model__host_add(struct model_apply *a, const Gantry__CmdHostAdd *c)
 	}
 	if (model_is_voter(a->s, c->host->node_id))
 		return 0;
-	model__event(a, INFO, "host", c->host->name, "host-added", "%s is a member; its disk counts for the quorum",
-		     c->host->name);
+	model__log_event(a, INFO, "host", c->host->name, "host-added", "%s is a member; its disk counts for the quorum",
+			 c->host->name);
 	return 0;
 }
 
 /* ---- states ---------------------------------------------------------------- */
 
 /* The possible transitions. DEAD only follows FENCING, because it needs a confirmation. */
-static bool host_may_move(Gantry__HostState from, Gantry__HostState to)
+static bool is_valid_host_transition(Gantry__HostState from, Gantry__HostState to)
 {
 	switch (to) {
 	case HOST(ONLINE):
@@ -292,62 +292,62 @@ static bool host_may_move(Gantry__HostState from, Gantry__HostState to)
 }
 
 /* A host that was switched off to save power does not become LOST first. */
-static bool falls_asleep(const Gantry__Host *h, Gantry__HostState to)
+static bool is_entering_standby(const Gantry__Host *h, Gantry__HostState to)
 {
 	return model_is_asleep(h) && h->state == HOST(ONLINE) && to == HOST(DEAD);
 }
 
 static void host_set_state(struct model_apply *a, Gantry__Host *h, Gantry__HostState to, const char *reason)
 {
-	model__incident_host(a, h, to);
+	model__incident_host_changed(a, h, to);
 	h->state = to;
 	h->state_index = h->worker || h->demoting ? a->index : 0;
 	h->state_since_ms = a->cmd->time_ms;
-	KEEP_HOST_WHY(h, SAID(a, reason));
+	KEEP_HOST_WHY(h, WHY_TEXT(a, reason));
 }
 
 /* Releases everything that the host used in the same command that records the fence confirmation. */
 void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode code, const char *confirmation)
 {
-	const struct why *why = model__why(
+	const struct why *why = model__reason_new(
 		a, NULL, code, (const char *const[]){h->name, code == REASON(HOST_DEAD) ? confirmation : NULL, NULL});
 
 	host_set_state(a, h, HOST(DEAD), confirmation);
 	pb_set_string(&h->confirmation, confirmation);
-	h->agent_connected = h->fence_asked = false;
+	h->agent_connected = h->fence_requested = false;
 	pb_strings_set(&h->lost_pools, &h->n_lost_pools, NULL, 0);
 	pb_strings_set(&h->lost_networks, &h->n_lost_networks, NULL, 0);
 	pb_strings_set(&h->full_pools, &h->n_full_pools, NULL, 0);
 	if (model_is_asleep(h))
-		model__event(a, INFO, "host", h->name, "host-asleep",
-			     "%s is switched off to save power, and on again when it is needed: %s", h->name,
-			     confirmation);
+		model__log_event(a, INFO, "host", h->name, "host-asleep",
+				 "%s is switched off to save power, and on again when it is needed: %s", h->name,
+				 confirmation);
 	else
-		model__event(a, WARNING, "host", h->name, "host-dead", "%s is confirmed dead: %s", h->name,
-			     confirmation);
+		model__log_event(a, WARNING, "host", h->name, "host-dead", "%s is confirmed dead: %s", h->name,
+				 confirmation);
 	/* The host may still run. dlm has given its locks away, and dlm and LVM need a reboot to recover. */
-	if (model__is_held_by_disk(h))
-		model__host_must_boot(a, h, "it was fenced by its disks, and has lost its locks there");
+	if (model__is_disk_fenced(h))
+		model__cordon_until_reboot(a, h, "it was fenced by its disks, and has lost its locks there");
 	model__tasks_host_died(a, h->name);
 	MODEL_EACH_ON (i, a->m, h->name)
 		if (i || !MUTANT(failover_forgets_domain))
 			model__domain_host_died(a, a->s->domains[i], why);
 }
 
-static void host_online(struct model_apply *a, Gantry__Host *h, const char *reason)
+static void set_host_online(struct model_apply *a, Gantry__Host *h, const char *reason)
 {
 	Gantry__HostState from = h->state;
 
 	model__host_awake(a, h);
 	h->incarnation++;
 	h->online_index = a->index;
-	h->fence_asked = false;
+	h->fence_requested = false;
 	h->confirmed_by = 0;
 	h->leftovers = 0;
 	host_set_state(a, h, HOST(ONLINE), reason);
-	model__event(a, INFO, "host", h->name, "host-online", "%s is online%s", h->name,
-		     from == HOST(JOINING) ? "" : " again");
-	model__host_starts(a, h);
+	model__log_event(a, INFO, "host", h->name, "host-online", "%s is online%s", h->name,
+			 from == HOST(JOINING) ? "" : " again");
+	model__host_autostart(a, h);
 }
 
 int model__host_state(struct model_apply *a, const Gantry__CmdHostState *c)
@@ -357,7 +357,7 @@ int model__host_state(struct model_apply *a, const Gantry__CmdHostState *c)
 
 	if (!h)
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%s'", c->name);
-	if (!host_may_move(h->state, c->state) && !falls_asleep(h, c->state))
+	if (!is_valid_host_transition(h->state, c->state) && !is_entering_standby(h, c->state))
 		return model__refuse(a, STATUS(RETRY), "host '%s' is %s and cannot become %s from there", h->name,
 				     model_host_state_string(h->state), model_host_state_string(c->state));
 	/* Refuses decisions about an earlier incarnation of the host. */
@@ -366,23 +366,24 @@ int model__host_state(struct model_apply *a, const Gantry__CmdHostState *c)
 		return model__refuse(a, STATUS(RETRY),
 				     "host '%s': the decision is for incarnation %llu instead of %llu", h->name,
 				     (unsigned long long)c->incarnation, (unsigned long long)expected);
-	if (c->state == HOST(DEAD) && model_empty(c->confirmation))
+	if (c->state == HOST(DEAD) && model_str_empty(c->confirmation))
 		return model__refuse(a, STATUS(BAD_DATA), "host '%s' cannot be dead without a fence confirmation",
 				     h->name);
 	switch (c->state) {
 	case HOST(ONLINE):
-		host_online(a, h, c->reason);
+		set_host_online(a, h, c->reason);
 		break;
 	case HOST(LOST):
 		host_set_state(a, h, HOST(LOST), c->reason);
 		/* No epoch ends with a worker. */
 		h->in_step = h->in_step && !h->worker;
-		model__host_starts_end(a, h);
-		model__event(a, WARNING, "host", h->name, "host-lost", "%s is lost: %s", h->name, c->reason);
+		model__host_cancel_autostart(a, h);
+		model__log_event(a, WARNING, "host", h->name, "host-lost", "%s is lost: %s", h->name, c->reason);
 		break;
 	case HOST(FENCING):
 		host_set_state(a, h, HOST(FENCING), c->reason);
-		model__event(a, WARNING, "host", h->name, "host-fencing", "%s is being fenced: %s", h->name, c->reason);
+		model__log_event(a, WARNING, "host", h->name, "host-fencing", "%s is being fenced: %s", h->name,
+				 c->reason);
 		break;
 	default:
 		h->confirmed_by = c->confirmed_by;
@@ -417,58 +418,59 @@ int model__fence_confirm(struct model_apply *a, const Gantry__CmdFenceConfirm *c
 
 /* Returns whether another host has reported the shared pool as full. Only the first and the last report cause an
  * event. */
-static bool others_see_it_full(const struct model_apply *a, const Gantry__Host *h, const char *pool)
+static bool is_pool_full_elsewhere(const struct model_apply *a, const Gantry__Host *h, const char *pool)
 {
 	const Gantry__Pool *p = model_pool(a->m, pool);
 
 	for (size_t i = 0; p && p->shared && i < a->s->n_hosts; i++)
 		if (a->s->hosts[i] != h &&
-		    pb_string_among(a->s->hosts[i]->full_pools, a->s->hosts[i]->n_full_pools, pool))
+		    pb_strings_contain(a->s->hosts[i]->full_pools, a->s->hosts[i]->n_full_pools, pool))
 			return true;
 	return false;
 }
 
-static void info_of_room(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
+static void update_full_pools(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
 {
 	for (size_t i = 0; i < reported->n_full_pools; i++)
-		if (!pb_string_among(h->full_pools, h->n_full_pools, reported->full_pools[i]) &&
-		    !others_see_it_full(a, h, reported->full_pools[i]))
-			model__event(a, WARNING, "pool", reported->full_pools[i], "pool-full",
-				     "%s sees less than a tenth of pool %s free: a guest that finds no room waits",
-				     h->name, reported->full_pools[i]);
+		if (!pb_strings_contain(h->full_pools, h->n_full_pools, reported->full_pools[i]) &&
+		    !is_pool_full_elsewhere(a, h, reported->full_pools[i]))
+			model__log_event(
+				a, WARNING, "pool", reported->full_pools[i], "pool-full",
+				"%s sees less than a tenth of pool %s free: a guest that finds no capacity waits",
+				h->name, reported->full_pools[i]);
 	for (size_t i = 0; i < h->n_full_pools; i++)
-		if (!pb_string_among(reported->full_pools, reported->n_full_pools, h->full_pools[i]) &&
-		    !others_see_it_full(a, h, h->full_pools[i]))
-			model__event(a, INFO, "pool", h->full_pools[i], "pool-has-room", "pool %s has room again",
-				     h->full_pools[i]);
+		if (!pb_strings_contain(reported->full_pools, reported->n_full_pools, h->full_pools[i]) &&
+		    !is_pool_full_elsewhere(a, h, h->full_pools[i]))
+			model__log_event(a, INFO, "pool", h->full_pools[i], "pool-has-capacity",
+					 "pool %s has capacity again", h->full_pools[i]);
 	pb_strings_set(&h->full_pools, &h->n_full_pools, reported->full_pools, reported->n_full_pools);
 }
 
-static void info_of_pools(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
+static void update_lost_pools(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
 {
 	for (size_t i = 0; i < reported->n_lost_pools; i++)
-		if (!pb_string_among(h->lost_pools, h->n_lost_pools, reported->lost_pools[i]))
-			model__event(a, WARNING, "host", h->name, "pool-lost",
-				     "%s cannot reach pool %s ('clusterctl pool list' says why)", h->name,
-				     reported->lost_pools[i]);
+		if (!pb_strings_contain(h->lost_pools, h->n_lost_pools, reported->lost_pools[i]))
+			model__log_event(a, WARNING, "host", h->name, "pool-lost",
+					 "%s cannot reach pool %s ('clusterctl pool list' says why)", h->name,
+					 reported->lost_pools[i]);
 	for (size_t i = 0; i < h->n_lost_pools; i++)
-		if (!pb_string_among(reported->lost_pools, reported->n_lost_pools, h->lost_pools[i]))
-			model__event(a, INFO, "host", h->name, "pool-back", "%s reaches pool %s again", h->name,
-				     h->lost_pools[i]);
+		if (!pb_strings_contain(reported->lost_pools, reported->n_lost_pools, h->lost_pools[i]))
+			model__log_event(a, INFO, "host", h->name, "pool-back", "%s reaches pool %s again", h->name,
+					 h->lost_pools[i]);
 	pb_strings_set(&h->lost_pools, &h->n_lost_pools, reported->lost_pools, reported->n_lost_pools);
 }
 
-static void info_of_networks(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
+static void update_lost_networks(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
 {
 	for (size_t i = 0; i < reported->n_lost_networks; i++)
-		if (!pb_string_among(h->lost_networks, h->n_lost_networks, reported->lost_networks[i]))
-			model__event(a, WARNING, "host", h->name, "network-lost",
-				     "%s has no network %s ('clusterctl net show %s' says why)", h->name,
-				     reported->lost_networks[i], reported->lost_networks[i]);
+		if (!pb_strings_contain(h->lost_networks, h->n_lost_networks, reported->lost_networks[i]))
+			model__log_event(a, WARNING, "host", h->name, "network-lost",
+					 "%s has no network %s ('clusterctl net show %s' says why)", h->name,
+					 reported->lost_networks[i], reported->lost_networks[i]);
 	for (size_t i = 0; i < h->n_lost_networks; i++)
-		if (!pb_string_among(reported->lost_networks, reported->n_lost_networks, h->lost_networks[i]))
-			model__event(a, INFO, "host", h->name, "network-back", "%s has network %s again", h->name,
-				     h->lost_networks[i]);
+		if (!pb_strings_contain(reported->lost_networks, reported->n_lost_networks, h->lost_networks[i]))
+			model__log_event(a, INFO, "host", h->name, "network-back", "%s has network %s again", h->name,
+					 h->lost_networks[i]);
 	pb_strings_set(&h->lost_networks, &h->n_lost_networks, reported->lost_networks, reported->n_lost_networks);
 }
 
@@ -479,11 +481,11 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 	if (!h)
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%s'", c->host ? c->host->name : "");
 	if (h->agent_connected != c->host->agent_connected)
-		model__event(a, c->host->agent_connected ? INFO : WARNING, "host", h->name,
-			     c->host->agent_connected ? "agent-connected" : "agent-disconnected",
-			     c->host->agent_connected ? "the agent of %s is connected"
-						      : "%s gets no new domains: its clusterd or its agent is away",
-			     h->name);
+		model__log_event(a, c->host->agent_connected ? INFO : WARNING, "host", h->name,
+				 c->host->agent_connected ? "agent-connected" : "agent-disconnected",
+				 c->host->agent_connected ? "the agent of %s is connected"
+							  : "%s gets no new domains: its clusterd or its agent is away",
+				 h->name);
 	h->agent_connected = c->host->agent_connected;
 	/* Without its agent, clusterd does not know the host's figures: keeps the previous ones. */
 	if (!c->host->memory_bytes)
@@ -506,16 +508,16 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 	}
 	h->level = c->host->level;
 	h->runs_dlm = c->host->runs_dlm;
-	info_of_room(a, h, c->host);
+	update_full_pools(a, h, c->host);
 	model__host_booted(a, h, c->host->boot);
-	info_of_pools(a, h, c->host);
-	info_of_networks(a, h, c->host);
+	update_lost_pools(a, h, c->host);
+	update_lost_networks(a, h, c->host);
 	if (c->host->leftovers && c->host->leftovers != h->leftovers)
-		model__event(a, WARNING, "host", h->name, "host-leftovers",
-			     "%s still runs %u QEMU%s of an earlier time: it gets nothing until they have ended",
-			     h->name, c->host->leftovers, c->host->leftovers == 1 ? "" : "s");
+		model__log_event(a, WARNING, "host", h->name, "host-leftovers",
+				 "%s still runs %u QEMU%s of an earlier time: it gets nothing until they have ended",
+				 h->name, c->host->leftovers, c->host->leftovers == 1 ? "" : "s");
 	h->leftovers = c->host->leftovers;
-	if (!c->host->unguarded && !model_disarmed(a->m))
+	if (!c->host->unguarded && !model_is_ha_disarmed(a->m))
 		h->unguarded = false;
 	return 0;
 }
@@ -526,7 +528,7 @@ int model__fence_set(struct model_apply *a, const Gantry__CmdFenceSet *c)
 
 	if (!h)
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'", c->host);
-	if (model__is_held_by_disk(h))
+	if (model__is_disk_fenced(h))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "host '%s' is held off its disks alone, and may still run: its fence devices can "
 				     "be changed when it is back",
@@ -537,12 +539,12 @@ int model__fence_set(struct model_apply *a, const Gantry__CmdFenceSet *c)
 	for (size_t i = 0; i < c->n_devices; i++) {
 		const char *agent = c->devices[i]->agent;
 
-		if (!model_is(agent, MODEL_WATCHDOG_DEVICE) &&
+		if (!model_str_equal(agent, MODEL_WATCHDOG_DEVICE) &&
 		    (strncmp(agent, "fence_", 6) != 0 || !model__name_ok(agent)))
 			return model__refuse(a, STATUS(BAD_DATA),
 					     "host '%s': '%s' is not the name of a fence agent (fence_... or watchdog)",
 					     h->name, agent);
-		if (model_is(agent, MODEL_WATCHDOG_DEVICE) && model_empty(h->watchdog))
+		if (model_str_equal(agent, MODEL_WATCHDOG_DEVICE) && model_str_empty(h->watchdog))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "host '%s': its agent has no watchdog: name one in its host.yaml "
 					     "('watchdog: /dev/watchdog') and restart gantry-agent there",
@@ -562,7 +564,8 @@ int model__fence_set(struct model_apply *a, const Gantry__CmdFenceSet *c)
 		PB_INSERT(h, fence, at, (Gantry__FenceDevice *)pb_clone(c->devices[i]));
 	}
 	/* Parameters may be secret, so events contain only the agents. */
-	model__event(a, INFO, "host", h->name, "fence-set", "%s has %zu fence device%s%s%s", h->name, h->n_fence,
-		     h->n_fence == 1 ? "" : "s", h->n_fence ? ", first " : "", h->n_fence ? h->fence[0]->agent : "");
+	model__log_event(a, INFO, "host", h->name, "fence-set", "%s has %zu fence device%s%s%s", h->name, h->n_fence,
+			 h->n_fence == 1 ? "" : "s", h->n_fence ? ", first " : "",
+			 h->n_fence ? h->fence[0]->agent : "");
 	return 0;
 }

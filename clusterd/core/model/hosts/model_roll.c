@@ -6,7 +6,7 @@
  *                \---- no reboot requested ---^
  *
  * Hosts in hand take each step together. If the roll is paused while they are being drained, they become active again,
- * so that guests have all of the room. Later they are empty and remain in maintenance. */
+ * so that guests have all of the capacity. Later they are empty and remain in maintenance. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -16,7 +16,7 @@
 #define STEP(x) GANTRY__ROLL_STEP__ROLL_STEP_##x
 #define VERB(x) GANTRY__ROLL_VERB__ROLL_VERB_##x
 
-bool model_roll_goes_on(const struct model *m)
+bool model_roll_is_active(const struct model *m)
 {
 	const Gantry__Roll *roll = m->state->roll;
 
@@ -27,41 +27,42 @@ Gantry__Host *model_roll_host(const struct model *m, size_t i)
 {
 	const Gantry__Roll *roll = m->state->roll;
 
-	return model_roll_goes_on(m) && i < derived_in_hand(roll) ? model_host(m, roll->hosts[roll->at + i]) : NULL;
+	return model_roll_is_active(m) && i < derived_roll_batch_size(roll) ? model_host(m, roll->hosts[roll->at + i])
+									    : NULL;
 }
 
 /* Returns the host's position among those in hand, or LIMIT_HOSTS. */
-static size_t place_of(const struct model *m, const char *host)
+static size_t batch_position(const struct model *m, const char *host)
 {
-	size_t i = 0, n = model_roll_goes_on(m) ? derived_in_hand(m->state->roll) : 0;
+	size_t i = 0, n = model_roll_is_active(m) ? derived_roll_batch_size(m->state->roll) : 0;
 
-	while (i < n && !model_is(m->state->roll->hosts[m->state->roll->at + i], host))
+	while (i < n && !model_str_equal(m->state->roll->hosts[m->state->roll->at + i], host))
 		i++;
 	return i < n && model_host(m, host) ? i : LIMIT_HOSTS;
 }
 
-bool model_roll_booted(const struct model *m, size_t i)
+bool model_roll_has_rebooted(const struct model *m, size_t i)
 {
 	const Gantry__Roll *roll = m->state->roll;
 	const Gantry__Host *h = model_roll_host(m, i);
 
-	return !h || i >= roll->n_boots || !model_is(h->boot, roll->boots[i]);
+	return !h || i >= roll->n_boots || !model_str_equal(h->boot, roll->boots[i]);
 }
 
-bool model_roll_boots(const struct model *m, const Gantry__Host *h)
+bool model_roll_is_rebooting(const struct model *m, const Gantry__Host *h)
 {
-	size_t i = place_of(m, h->name);
+	size_t i = batch_position(m, h->name);
 
 	return i < LIMIT_HOSTS && m->state->roll->step == STEP(REBOOT) && !m->state->roll->paused &&
-	       !model_roll_booted(m, i);
+	       !model_roll_has_rebooted(m, i);
 }
 
-const char *model_roll_names(const Gantry__Roll *roll, char *buf, size_t size)
+const char *model_roll_host_names(const Gantry__Roll *roll, char *buf, size_t size)
 {
 	size_t length = 0;
 
 	buf[0] = '\0';
-	for (size_t i = 0; i < derived_in_hand(roll) && length < size; i++)
+	for (size_t i = 0; i < derived_roll_batch_size(roll) && length < size; i++)
 		length +=
 			(size_t)snprintf(buf + length, size - length, "%s%s", i ? ", " : "", roll->hosts[roll->at + i]);
 	return buf;
@@ -70,8 +71,8 @@ const char *model_roll_names(const Gantry__Roll *roll, char *buf, size_t size)
 /* Returns whether the administrator's steps have ended on the host. */
 static bool has_reported(const Gantry__Roll *roll, const char *host)
 {
-	return pb_string_among(roll->worked, roll->n_worked, host) ||
-	       pb_string_among(roll->failed, roll->n_failed, host);
+	return pb_strings_contain(roll->worked, roll->n_worked, host) ||
+	       pb_strings_contain(roll->failed, roll->n_failed, host);
 }
 
 static void set_mode(struct model_apply *a, const Gantry__Host *h, Gantry__HostMode mode, const char *reason)
@@ -89,13 +90,13 @@ static void set_mode(struct model_apply *a, const Gantry__Host *h, Gantry__HostM
 
 /* ---- the steps ------------------------------------------------------------------------------ */
 
-static void forget(char ***words, size_t *n)
+static void clear_names(char ***names, size_t *n)
 {
 	while (*n)
-		free((*words)[--*n]);
+		free((*names)[--*n]);
 }
 
-static void begin(struct model_apply *a, Gantry__RollStep step, const Gantry__Host *h)
+static void begin_host_step(struct model_apply *a, Gantry__RollStep step, const Gantry__Host *h)
 {
 	const Gantry__Roll *roll = a->s->roll;
 
@@ -105,7 +106,7 @@ static void begin(struct model_apply *a, Gantry__RollStep step, const Gantry__Ho
 		set_mode(a, h, MODE(ACTIVE), "it is maintained");
 }
 
-static void enter(struct model_apply *a, Gantry__RollStep step)
+static void enter_step(struct model_apply *a, Gantry__RollStep step)
 {
 	Gantry__Roll *roll = a->s->roll;
 
@@ -114,25 +115,25 @@ static void enter(struct model_apply *a, Gantry__RollStep step)
 		roll->at++;
 	roll->step = roll->at < roll->n_hosts ? step : STEP(DONE);
 	roll->step_index = a->index;
-	forget(&roll->failed, &roll->n_failed);
+	clear_names(&roll->failed, &roll->n_failed);
 	if (roll->step == STEP(DONE)) {
-		model__event(a, INFO, "cluster", a->s->cluster_name, "roll-done", "the roll is over: %zu host%s %s",
-			     roll->n_hosts, roll->n_hosts == 1 ? "" : "s",
-			     roll->n_hosts == 1 ? "was maintained" : "were maintained");
+		model__log_event(a, INFO, "cluster", a->s->cluster_name, "roll-done", "the roll is over: %zu host%s %s",
+				 roll->n_hosts, roll->n_hosts == 1 ? "" : "s",
+				 roll->n_hosts == 1 ? "was maintained" : "were maintained");
 		return;
 	}
 	/* When a step is repeated, hosts that had completed it do not repeat it. */
 	if (step == STEP(DRAIN)) {
-		forget(&roll->worked, &roll->n_worked);
-		forget(&roll->boots, &roll->n_boots);
+		clear_names(&roll->worked, &roll->n_worked);
+		clear_names(&roll->boots, &roll->n_boots);
 	}
-	for (size_t i = 0; i < derived_in_hand(roll); i++) {
+	for (size_t i = 0; i < derived_roll_batch_size(roll); i++) {
 		const Gantry__Host *h = model_roll_host(a->m, i);
 
 		if (step == STEP(REBOOT) && roll->n_boots == i)
 			pb_string_append(&roll->boots, &roll->n_boots, h ? h->boot : "");
 		if (h)
-			begin(a, step, h);
+			begin_host_step(a, step, h);
 	}
 }
 
@@ -140,24 +141,24 @@ int model__roll_step(struct model_apply *a, const Gantry__CmdRollStep *c)
 {
 	Gantry__Roll *roll = a->s->roll;
 
-	if (!model_roll_goes_on(a->m) || roll->paused || roll->step_index != c->step_index)
+	if (!model_roll_is_active(a->m) || roll->paused || roll->step_index != c->step_index)
 		return model__refuse(a, STATUS(RETRY),
 				     "the rolling maintenance has ended, or continued with another step");
 	if (c->next < STEP(DRAIN) || c->next > STEP(RETURN))
 		return model__refuse(a, STATUS(BAD_DATA), "a roll has no such step (%d)", c->next);
 	if (roll->step == STEP(RETURN) && c->next == STEP(DRAIN)) {
-		roll->at += (uint32_t)derived_in_hand(roll);
+		roll->at += (uint32_t)derived_roll_batch_size(roll);
 		roll->in_hand = c->in_hand;
 	}
-	enter(a, c->next);
+	enter_step(a, c->next);
 	return 0;
 }
 
-static bool all_have_worked(const struct model *m)
+static bool is_batch_work_done(const struct model *m)
 {
-	for (size_t i = 0; i < derived_in_hand(m->state->roll); i++)
+	for (size_t i = 0; i < derived_roll_batch_size(m->state->roll); i++)
 		if (model_roll_host(m, i) &&
-		    !pb_string_among(m->state->roll->worked, m->state->roll->n_worked, model_roll_host(m, i)->name))
+		    !pb_strings_contain(m->state->roll->worked, m->state->roll->n_worked, model_roll_host(m, i)->name))
 			return false;
 	return true;
 }
@@ -166,23 +167,23 @@ int model__roll_report(struct model_apply *a, const Gantry__CmdRollReport *c)
 {
 	Gantry__Roll *roll = a->s->roll;
 
-	if (place_of(a->m, c->host) == LIMIT_HOSTS ||
+	if (batch_position(a->m, c->host) == LIMIT_HOSTS ||
 	    !(roll->step == STEP(WORK) || (roll->step == STEP(REBOOT) && !c->ok)) ||
 	    roll->step_index != c->step_index || (roll->step == STEP(WORK) && has_reported(roll, c->host)) ||
-	    pb_string_among(roll->failed, roll->n_failed, c->host))
+	    pb_strings_contain(roll->failed, roll->n_failed, c->host))
 		return model__refuse(a, STATUS(RETRY), "host '%s': no roll waits for its maintenance steps", c->host);
 	if (!c->ok) {
 		pb_string_append(&roll->failed, &roll->n_failed, c->host);
 		roll->paused = true;
 		pb_set_string(&roll->why_paused, c->text);
-		model__event(a, ERROR, "host", c->host, "roll-paused",
-			     "the roll is paused, and %s stays in maintenance: %s", c->host, c->text);
+		model__log_event(a, ERROR, "host", c->host, "roll-paused",
+				 "the roll is paused, and %s stays in maintenance: %s", c->host, c->text);
 		return 0;
 	}
-	model__event(a, INFO, "host", c->host, "host-maintained", "%s", c->text);
+	model__log_event(a, INFO, "host", c->host, "host-maintained", "%s", c->text);
 	pb_string_append(&roll->worked, &roll->n_worked, c->host);
-	if (all_have_worked(a->m))
-		enter(a, roll->reboot ? STEP(REBOOT) : STEP(HEALTH));
+	if (is_batch_work_done(a->m))
+		enter_step(a, roll->reboot ? STEP(REBOOT) : STEP(HEALTH));
 	return 0;
 }
 
@@ -197,12 +198,12 @@ static int check_host(struct model_apply *a, const char *name)
 	if (h->mode != MODE(ACTIVE))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "host '%s' is %s: 'clusterctl host %s %s' first, or leave it out with --hosts",
-				     name, model_mode_string(h), model_mode_end(h), name);
+				     name, model_mode_string(h), model_mode_exit_command(h), name);
 	return 0;
 }
 
 /* Refuses if a host is missing already, because another one could be too many. */
-static int check_others(struct model_apply *a)
+static int check_no_host_missing(struct model_apply *a)
 {
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
 		const Gantry__Host *h = a->s->hosts[i];
@@ -220,20 +221,20 @@ static int check_start(struct model_apply *a, const Gantry__CmdRollStart *c)
 {
 	int rc = 0;
 
-	if (model_roll_goes_on(a->m))
+	if (model_roll_is_active(a->m))
 		return model__refuse(a, STATUS(EXISTS),
 				     "a roll is under way already: see 'clusterctl cluster roll status'");
 	if (c->at_once > LIMIT_HOSTS || c->in_hand > LIMIT_HOSTS)
 		return model__refuse(a, STATUS(BAD_DATA), "a cluster has at most %d hosts", LIMIT_HOSTS);
 	for (size_t i = 0; !rc && i < c->n_hosts; i++) {
 		for (size_t k = 0; k < i; k++)
-			if (model_is(c->hosts[i], c->hosts[k]))
+			if (model_str_equal(c->hosts[i], c->hosts[k]))
 				return model__refuse(a, STATUS(BAD_DATA), "host '%s' is named twice", c->hosts[i]);
 		rc = check_host(a, c->hosts[i]);
 	}
 	for (size_t i = 0; !rc && !c->n_hosts && i < a->s->n_hosts; i++)
 		rc = check_host(a, a->s->hosts[i]->name);
-	return rc ? rc : check_others(a);
+	return rc ? rc : check_no_host_missing(a);
 }
 
 int model__roll_start(struct model_apply *a, const Gantry__CmdRollStart *c)
@@ -258,17 +259,18 @@ int model__roll_start(struct model_apply *a, const Gantry__CmdRollStart *c)
 	pb_set_string(&roll->reason, c->reason);
 	if (c->at_once > 1)
 		snprintf(how, sizeof(how), "up to %u at the same time", c->at_once);
-	model__event(a, WARNING, "cluster", a->s->cluster_name, "roll-started", "%zu host%s will be maintained, %s%s%s",
-		     roll->n_hosts, roll->n_hosts == 1 ? "" : "s", how, *c->reason ? ": " : "", c->reason);
-	enter(a, STEP(DRAIN));
+	model__log_event(a, WARNING, "cluster", a->s->cluster_name, "roll-started",
+			 "%zu host%s will be maintained, %s%s%s", roll->n_hosts, roll->n_hosts == 1 ? "" : "s", how,
+			 *c->reason ? ": " : "", c->reason);
+	enter_step(a, STEP(DRAIN));
 	return 0;
 }
 
 /* ---- pause, resume, abort ----------------------------------------------------------------------- */
 
-static void give_back(struct model_apply *a, const char *reason)
+static void return_hosts_to_service(struct model_apply *a, const char *reason)
 {
-	for (size_t i = 0; a->s->roll->step == STEP(DRAIN) && i < derived_in_hand(a->s->roll); i++) {
+	for (size_t i = 0; a->s->roll->step == STEP(DRAIN) && i < derived_roll_batch_size(a->s->roll); i++) {
 		const Gantry__Host *h = model_roll_host(a->m, i);
 
 		if (h && h->mode != MODE(ACTIVE))
@@ -283,12 +285,12 @@ static void pause_roll(struct model_apply *a, const char *reason)
 
 	if (roll->paused)
 		return;
-	give_back(a, "the roll is paused");
+	return_hosts_to_service(a, "the roll is paused");
 	roll->paused = true;
 	pb_set_string(&roll->why_paused, *reason ? reason : "somebody has paused it");
-	model__event(a, WARNING, "cluster", a->s->cluster_name, "roll-paused",
-		     "the roll is paused at %s: %s; 'clusterctl cluster roll resume' continues it",
-		     model_roll_names(roll, names, sizeof(names)), roll->why_paused);
+	model__log_event(a, WARNING, "cluster", a->s->cluster_name, "roll-paused",
+			 "the roll is paused at %s: %s; 'clusterctl cluster roll resume' continues it",
+			 model_roll_host_names(roll, names, sizeof(names)), roll->why_paused);
 }
 
 /* Returns whether any host in hand is in maintenance; ret_all: whether all are. */
@@ -297,7 +299,7 @@ static bool in_maintenance(const struct model *m, bool *ret_all)
 	bool any = false;
 
 	*ret_all = true;
-	for (size_t i = 0; i < derived_in_hand(m->state->roll); i++) {
+	for (size_t i = 0; i < derived_roll_batch_size(m->state->roll); i++) {
 		const Gantry__Host *h = model_roll_host(m, i);
 
 		any = any || (h && h->mode == MODE(MAINTENANCE));
@@ -306,7 +308,7 @@ static bool in_maintenance(const struct model *m, bool *ret_all)
 	return any;
 }
 
-static void resume(struct model_apply *a)
+static void resume_roll(struct model_apply *a)
 {
 	Gantry__Roll *roll = a->s->roll;
 	char names[ROLL_NAMES_MAX];
@@ -316,16 +318,16 @@ static void resume(struct model_apply *a)
 		return;
 	roll->paused = false;
 	pb_set_string(&roll->why_paused, NULL);
-	model__event(a, INFO, "cluster", a->s->cluster_name, "roll-resumed", "the roll continues at %s",
-		     model_roll_names(roll, names, sizeof(names)));
+	model__log_event(a, INFO, "cluster", a->s->cluster_name, "roll-resumed", "the roll continues at %s",
+			 model_roll_host_names(roll, names, sizeof(names)));
 	if (roll->step == STEP(RETURN))
 		return;
 	/* The hosts may have been used meanwhile. Steps that are still running continue. */
 	in_maintenance(a->m, &all);
 	if (!all)
-		enter(a, STEP(DRAIN));
+		enter_step(a, STEP(DRAIN));
 	else if (roll->step != STEP(WORK) || roll->n_failed)
-		enter(a, roll->step);
+		enter_step(a, roll->step);
 }
 
 static void abort_roll(struct model_apply *a, const char *reason)
@@ -334,24 +336,24 @@ static void abort_roll(struct model_apply *a, const char *reason)
 	char names[ROLL_NAMES_MAX];
 	bool all, left;
 
-	give_back(a, "the roll was aborted");
+	return_hosts_to_service(a, "the roll was aborted");
 	left = in_maintenance(a->m, &all);
-	model_roll_names(roll, names, sizeof(names));
+	model_roll_host_names(roll, names, sizeof(names));
 	roll->step = STEP(ABORTED);
 	roll->paused = false;
 	if (left)
-		model__event(a, WARNING, "cluster", a->s->cluster_name, "roll-aborted",
-			     "the roll was aborted%s%s; %s stay%s in maintenance until 'clusterctl host return %s'",
-			     *reason ? ": " : "", reason, names, roll->in_hand > 1 ? "" : "s",
-			     roll->in_hand > 1 ? "HOST" : names);
+		model__log_event(a, WARNING, "cluster", a->s->cluster_name, "roll-aborted",
+				 "the roll was aborted%s%s; %s stay%s in maintenance until 'clusterctl host return %s'",
+				 *reason ? ": " : "", reason, names, roll->in_hand > 1 ? "" : "s",
+				 roll->in_hand > 1 ? "HOST" : names);
 	else
-		model__event(a, WARNING, "cluster", a->s->cluster_name, "roll-aborted", "the roll was aborted%s%s",
-			     *reason ? ": " : "", reason);
+		model__log_event(a, WARNING, "cluster", a->s->cluster_name, "roll-aborted", "the roll was aborted%s%s",
+				 *reason ? ": " : "", reason);
 }
 
 int model__roll_control(struct model_apply *a, const Gantry__CmdRollControl *c)
 {
-	if (!model_roll_goes_on(a->m))
+	if (!model_roll_is_active(a->m))
 		return model__refuse(a, STATUS(NO_SUCH), "no roll is under way: 'clusterctl cluster roll' begins one");
 	if (c->step_index && c->step_index != a->s->roll->step_index)
 		return model__refuse(a, STATUS(RETRY),
@@ -361,7 +363,7 @@ int model__roll_control(struct model_apply *a, const Gantry__CmdRollControl *c)
 		pause_roll(a, c->reason);
 		return 0;
 	case VERB(RESUME):
-		resume(a);
+		resume_roll(a);
 		return 0;
 	case VERB(ABORT):
 		abort_roll(a, c->reason);
@@ -376,11 +378,11 @@ int model__roll_control(struct model_apply *a, const Gantry__CmdRollControl *c)
 Gantry__MaintenanceGoal *model__maintenance_goal(const struct model *m, const char *host)
 {
 	const Gantry__Roll *roll = m->state->roll;
-	size_t i = place_of(m, host);
+	size_t i = batch_position(m, host);
 	Gantry__MaintenanceGoal *goal;
 
-	if (i == LIMIT_HOSTS || pb_string_among(roll->failed, roll->n_failed, host) ||
-	    (roll->step == STEP(WORK) ? has_reported(roll, host) : !model_roll_boots(m, model_host(m, host))))
+	if (i == LIMIT_HOSTS || pb_strings_contain(roll->failed, roll->n_failed, host) ||
+	    (roll->step == STEP(WORK) ? has_reported(roll, host) : !model_roll_is_rebooting(m, model_host(m, host))))
 		return NULL;
 	goal = PB_NEW(Gantry__MaintenanceGoal, gantry__maintenance_goal__init);
 	goal->id = roll->step_index;

@@ -4,7 +4,7 @@
 #include "clusterd/core/model/model_internal.h"
 
 /* ---- saved_images.c */
-void model__image_forget(struct model_apply *a, const Gantry__SavedImage *image);
+void model__image_unregister(struct model_apply *a, const Gantry__SavedImage *image);
 /* Returns the saved memory of a stopped domain, or NULL. */
 Gantry__SavedImage *model_image_saved(const struct model *m, const Gantry__Domain *d);
 /* Returns the image that the domain's host should write now, or NULL. */
@@ -15,10 +15,10 @@ bool model__image_is_shared(const struct model *m, const Gantry__SavedImage *ima
 void model__image_drop(struct model_apply *a, Gantry__SavedImage *image);
 /* Refuses with STATUS_CONSTRAINT if the image belongs to a snapshot, whose memory is useless without its disks, and
  * names the alternative (`verb`). */
-int model__image_is_no_snapshots(struct model_apply *a, const Gantry__SavedImage *image, const char *verb);
+int model__refuse_snapshot_image(struct model_apply *a, const Gantry__SavedImage *image, const char *verb);
 bool model__image_is_removed_by(const struct model *m, const Gantry__SavedImage *image, const char *host);
 /* Returns the image with which the task's domain begins, or NULL. */
-Gantry__SavedImage *model__image_read_by(const struct model *m, const Gantry__Task *task);
+Gantry__SavedImage *model__task_restore_image(const struct model *m, const Gantry__Task *task);
 /* Returns the image at this place, or NULL. */
 Gantry__SavedImage *model_image_named(const struct model *m, const char *place);
 /* Deletes the image as soon as possible. place "": nothing. */
@@ -44,13 +44,14 @@ void model__commands_for_images(const struct model *m, const char *host, const G
 
 /* ---- model_restore.c */
 /* Lets the domain's task start from this image, regardless of what happened since it was written. */
-void model__image_wanted(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const char *place);
+void model__set_restore_image(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const char *place);
 /* Starts a saved domain from its image, or without it. STATUS_NO_SUCH: the host is unknown; STATUS_CONSTRAINT: no host
  * can restore it now. */
 int model__start_saved(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image, const char *host);
 void model__images_discard(struct model_apply *a, const Gantry__Domain *d);
 /* Continues a saved domain after its host has returned. */
-void model__image_go_on(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image, const Gantry__Host *h);
+void model__resume_saved_domain(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image,
+				const Gantry__Host *h);
 void model__image_placed(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 /* Updates the images of a domain that has started, from an image or not. */
 void model__image_started(struct model_apply *a, Gantry__Domain *d);
@@ -60,14 +61,14 @@ void model__image_started(struct model_apply *a, Gantry__Domain *d);
  * otherwise. */
 void model__firmware_drop(struct model_apply *a, const Gantry__Domain *d);
 /* Deletes only the store in this pool, on this host, when the domain has another one elsewhere. */
-void model__firmware_drop_in(struct model_apply *a, const Gantry__Domain *d, const char *pool, const char *host);
+void model__firmware_drop_in_pool(struct model_apply *a, const Gantry__Domain *d, const char *pool, const char *host);
 bool model__firmware_is_dropped(const struct model_apply *a, const Gantry__Domain *d, const char *pool);
 void model__firmware_keep(struct model_apply *a, const char *uuid);
 /* Deletes the copy of the store that belongs to the snapshot. */
 void model__firmware_drop_snapshot(struct model_apply *a, const Gantry__Snapshot *s);
 /* Gives a new domain the TPM key of an earlier one with its uuid, if the store or a saved image of that still exists.
  */
-void model__tpm_key_keep(const struct model *m, Gantry__DomainSpec *spec);
+void model__tpm_key_reuse(const struct model *m, Gantry__DomainSpec *spec);
 /* Refuses, with STATUS_CONSTRAINT, a specification whose TPM would lose its state. self: the domain that it changes, or
  * NULL. */
 int model__tpm_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
@@ -75,23 +76,23 @@ int model__tpm_check(struct model_apply *a, const Gantry__DomainSpec *spec, cons
 /* ---- model_snapshot.c */
 /* For all tasks that work on a domain's disks. Finds a domain on which no task works. STATUS_NO_SUCH: there is no such
  * domain; STATUS_RETRY: it is busy; STATUS_CONSTRAINT: it is a template. */
-int model__disk_work_find(struct model_apply *a, const char *key, Gantry__Domain **ret);
+int model__find_idle_domain(struct model_apply *a, const char *key, Gantry__Domain **ret);
 /* Checks that the domain's host, or for a stopped domain some host, can work on its disks now. STATUS_RETRY: the
  * domain, its host or a volume is not ready; STATUS_CONSTRAINT: no host can do it. Also fails like
  * model__volumes_check(). */
-int model__disk_work_check(struct model_apply *a, const Gantry__Domain *d);
+int model__disk_task_check(struct model_apply *a, const Gantry__Domain *d);
 /* Creates the task. It runs on the domain's host, or on one that the leader chooses for it. */
-Gantry__Task *model__disk_work_begin(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind);
+Gantry__Task *model__disk_task_begin(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind);
 /* Releases a stopped domain from its host, which only had it for work on its disks. */
-void model__disk_work_release(struct model_apply *a, Gantry__Domain *d);
+void model__disk_task_release(struct model_apply *a, Gantry__Domain *d);
 /* Returns what the domain's host should do to its disks now; *ret_tag: the snapshot's tag, borrowed. */
-Gantry__SnapshotWork model__snapshot_work(const struct model *m, const Gantry__Domain *d, char **ret_tag);
+Gantry__SnapshotWork model__pending_snapshot_op(const struct model *m, const Gantry__Domain *d, char **ret_tag);
 /* Removes the snapshots of a domain that is being undefined; returns their number. */
-size_t model__snapshots_forget(struct model_apply *a, const Gantry__Domain *d);
+size_t model__snapshots_unregister(struct model_apply *a, const Gantry__Domain *d);
 void model__snapshot_placed(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 void model__snapshot_stopped(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 void model__snapshot_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 /* Cancels the task of a snapshot. STATUS_CONSTRAINT: it cannot be cancelled, or not any more. */
 int model__snapshot_cancel(struct model_apply *a, Gantry__Task *task);
 /* The domain starts, or its disks change: the last backups no longer have all of it. */
-void model__backups_outdated(const Gantry__Domain *d);
+void model__mark_backups_outdated(const Gantry__Domain *d);

@@ -13,7 +13,7 @@
 static bool has_image(const struct model_apply *a, const char *uuid)
 {
 	for (size_t i = 0; i < a->s->n_images; i++)
-		if (model_is(a->s->images[i]->domain_uuid, uuid) &&
+		if (model_str_equal(a->s->images[i]->domain_uuid, uuid) &&
 		    a->s->images[i]->state != GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING)
 			return true;
 	return false;
@@ -26,7 +26,7 @@ static void drop_file(struct model_apply *a, const Gantry__Domain *d, const char
 	char *place, *path;
 
 	/* A domain that never ran has none. */
-	if (model_empty(d->last_host) || !model_host(a->m, host) || a->s->n_images >= LIMIT_IMAGES)
+	if (model_str_empty(d->last_host) || !model_host(a->m, host) || a->s->n_images >= LIMIT_IMAGES)
 		return;
 	store = PB_NEW(Gantry__SavedImage, gantry__saved_image__init);
 	path = str_printf(PATH_UEFI "/%s", name);
@@ -46,10 +46,10 @@ static void drop_file(struct model_apply *a, const Gantry__Domain *d, const char
 	store->task_id = a->index;
 	store->state = GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING;
 	model__image_insert(a, store);
-	model__touch(a);
+	model__mark_host_dirty(a);
 }
 
-void model__firmware_drop_in(struct model_apply *a, const Gantry__Domain *d, const char *pool, const char *host)
+void model__firmware_drop_in_pool(struct model_apply *a, const Gantry__Domain *d, const char *pool, const char *host)
 {
 	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, d->spec->uuid);
 
@@ -68,23 +68,25 @@ void model__firmware_drop_snapshot(struct model_apply *a, const Gantry__Snapshot
 }
 
 /* Returns whether it is the store itself that is being deleted, and not the copy of a snapshot. */
-static bool is_store_of(const Gantry__SavedImage *image, const char *uuid)
+static bool is_domain_firmware_store(const Gantry__SavedImage *image, const char *uuid)
 {
 	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, uuid);
 
-	return image->firmware && model_is(image->domain_uuid, uuid) && (!*image->pool || model_is(image->name, name));
+	return image->firmware && model_str_equal(image->domain_uuid, uuid) &&
+	       (!*image->pool || model_str_equal(image->name, name));
 }
 
 void model__firmware_drop(struct model_apply *a, const Gantry__Domain *d)
 {
 	if (!has_image(a, d->spec->uuid))
-		model__firmware_drop_in(a, d, firmware_store_pool(d->spec), d->last_host);
+		model__firmware_drop_in_pool(a, d, firmware_store_pool(d->spec), d->last_host);
 }
 
 bool model__firmware_is_dropped(const struct model_apply *a, const Gantry__Domain *d, const char *pool)
 {
 	for (size_t i = 0; i < a->s->n_images; i++)
-		if (is_store_of(a->s->images[i], d->spec->uuid) && model_is(a->s->images[i]->pool, pool))
+		if (is_domain_firmware_store(a->s->images[i], d->spec->uuid) &&
+		    model_str_equal(a->s->images[i]->pool, pool))
 			return true;
 	return false;
 }
@@ -92,16 +94,16 @@ bool model__firmware_is_dropped(const struct model_apply *a, const Gantry__Domai
 void model__firmware_keep(struct model_apply *a, const char *uuid)
 {
 	for (size_t i = a->s->n_images; i-- > 0;)
-		if (is_store_of(a->s->images[i], uuid))
+		if (is_domain_firmware_store(a->s->images[i], uuid))
 			PB_REMOVE(a->s, images, i);
 }
 
-void model__tpm_key_keep(const struct model *m, Gantry__DomainSpec *spec)
+void model__tpm_key_reuse(const struct model *m, Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < m->state->n_images; i++) {
 		const Gantry__SavedImage *image = m->state->images[i];
 
-		if (image->tpm_key.len && model_is(image->domain_uuid, spec->uuid))
+		if (image->tpm_key.len && model_str_equal(image->domain_uuid, spec->uuid))
 			pb_set_bytes(&spec->tpm_key, image->tpm_key.data, image->tpm_key.len);
 	}
 }
@@ -128,7 +130,7 @@ int model__tpm_check(struct model_apply *a, const Gantry__DomainSpec *spec, cons
 				     "domain '%s': pool '%s' would have the state of its TPM on only one host: list a "
 				     "volume of a shared pool as its first disk, or set tpm = 0",
 				     spec->name, pool);
-	if (*was && self->spec->tpm && !model_empty(self->last_host) && !model_is(pool, was))
+	if (*was && self->spec->tpm && !model_str_empty(self->last_host) && !model_str_equal(pool, was))
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
 			"domain '%s' would lose its TPM, whose state is in pool '%s': keep a volume of that "

@@ -12,7 +12,7 @@
 static int restore_check_image(struct model_apply *a, const Gantry__SavedImage *image, const Gantry__Domain *d,
 			       bool force)
 {
-	if (d && model__image_is_no_snapshots(a, image, "revert"))
+	if (d && model__refuse_snapshot_image(a, image, "revert"))
 		return a->result->status;
 	if (image->state == IMAGE(WRITING) || image->state == IMAGE(REMOVING))
 		return model__refuse(a, STATUS(RETRY), "image '%s' is being %s", image->place,
@@ -38,18 +38,18 @@ static int restore_check_domain(struct model_apply *a, const Gantry__Domain *d)
 	const Gantry__Task *task = model_domain_task(a->m, d);
 
 	if (task)
-		return model__in_hand(a, d, task);
-	if (*d->host || model_domain_wants_place(d))
+		return model__refuse_busy(a, d, task);
+	if (*d->host || model_domain_needs_placement(d))
 		return model__refuse(a, STATUS(EXISTS),
 				     "domain '%s' is %s%s%s: end it before it is restored ('clusterctl destroy %s')",
 				     d->spec->name, model__domain_state_string(d->state), *d->host ? " on " : "",
 				     d->host, d->spec->name);
-	return model__no_template(a, d) || model__half_reverted(a, d) ? (int)a->result->status
-								      : model__volumes_check(a, d->spec);
+	return model__refuse_template(a, d) || model__refuse_partial_revert(a, d) ? (int)a->result->status
+										  : model__volumes_check(a, d->spec);
 }
 
-static int restore_check_place(struct model_apply *a, const Gantry__SavedImage *image, const Gantry__DomainSpec *spec,
-			       const char *host)
+static int restore_check_placement(struct model_apply *a, const Gantry__SavedImage *image,
+				   const Gantry__DomainSpec *spec, const char *host)
 {
 	struct buf reason = {0};
 	int rc = 0;
@@ -57,7 +57,7 @@ static int restore_check_place(struct model_apply *a, const Gantry__SavedImage *
 	if (*host && !model_host(a->m, host))
 		return model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'; see 'clusterctl host list'",
 				     spec->name, host);
-	if (!placement_possible(a->m, spec, &(struct placement_ask){.host = host, .image = image}, &reason))
+	if (!placement_possible(a->m, spec, &(struct placement_request){.host = host, .image = image}, &reason))
 		rc = model__refuse(a, STATUS(CONSTRAINT),
 				   "domain '%s' can be restored nowhere now ('clusterctl start --discard %s' boots it "
 				   "instead): %s",
@@ -66,12 +66,12 @@ static int restore_check_place(struct model_apply *a, const Gantry__SavedImage *
 	return rc;
 }
 
-void model__image_wanted(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const char *place)
+void model__set_restore_image(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const char *place)
 {
 	Gantry__SavedImage *image = model_image_named(a->m, place);
 
 	pb_set_string(&task->volume, place);
-	if (!model_empty(image->cpu_model)) {
+	if (!model_str_empty(image->cpu_model)) {
 		pb_set_string(&d->spec->cpu_model, image->cpu_model);
 		d->cpu_by_cluster = true;
 	}
@@ -87,29 +87,30 @@ void model__image_wanted(struct model_apply *a, Gantry__Domain *d, Gantry__Task 
 
 static void restore_begin(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image, const char *host)
 {
-	Gantry__Task *task = model__domain_begin(a, d, KIND(RESTORE), host);
+	Gantry__Task *task = model__domain_begin_start(a, d, KIND(RESTORE), host);
 
-	model__image_wanted(a, d, task, image->place);
-	model__event(a, INFO, "domain", d->spec->name, "restore-started", "task %llu restores %s from %s",
-		     (unsigned long long)task->id, d->spec->name, image->place);
+	model__set_restore_image(a, d, task, image->place);
+	model__log_event(a, INFO, "domain", d->spec->name, "restore-started", "task %llu restores %s from %s",
+			 (unsigned long long)task->id, d->spec->name, image->place);
 }
 
 int model__start_saved(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image, const char *host)
 {
-	int rc = restore_check_place(a, image, d->spec, host);
+	int rc = restore_check_placement(a, image, d->spec, host);
 	Gantry__Task *task = model_domain_task(a->m, d);
 
 	if (rc == 0) {
 		/* The domain was only waiting for its host. */
 		if (task)
-			model__start_drop(a, d, task, NULL);
+			model__cancel_start(a, d, task, NULL);
 		image->keep = false;
 		restore_begin(a, d, image, host);
 	}
 	return rc;
 }
 
-void model__image_go_on(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image, const Gantry__Host *h)
+void model__resume_saved_domain(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image,
+				const Gantry__Host *h)
 {
 	char text[256];
 
@@ -128,11 +129,11 @@ static int restore_domain(struct model_apply *a, const Gantry__CmdDomainRestore 
 	const char *host = *c->host || !*d ? c->host : (*d)->next_host;
 	int rc = *d ? restore_check_domain(a, *d) : 0;
 
-	if (!spec || !model_is(spec->uuid, image->domain_uuid))
+	if (!spec || !model_str_equal(spec->uuid, image->domain_uuid))
 		return model__refuse(a, STATUS(BAD_DATA), "image '%s': nothing says what its domain is like",
 				     image->place);
 	if (!rc)
-		rc = restore_check_place(a, image, spec, host);
+		rc = restore_check_placement(a, image, spec, host);
 	if (rc || *d)
 		return rc;
 	create.spec = c->spec;
@@ -142,17 +143,17 @@ static int restore_domain(struct model_apply *a, const Gantry__CmdDomainRestore 
 	*d = model_domain_by_uuid(a->m, spec->uuid);
 	/* The leases of its volumes have its previous generation. */
 	(*d)->generation = image->generation;
-	model__generation_lift(a, *d);
+	model__raise_generation(a, *d);
 	return 0;
 }
 
 /* Creates the description of a file that the client found and the cluster does not know. */
-static Gantry__SavedImage *image_found(const Gantry__CmdDomainRestore *c)
+static Gantry__SavedImage *describe_external_image(const Gantry__CmdDomainRestore *c)
 {
 	const Gantry__SavedImage *found = c->found;
 	Gantry__SavedImage *image;
 
-	if (!found || model_empty(found->place) || model_empty(found->domain_uuid) ||
+	if (!found || model_str_empty(found->place) || model_str_empty(found->domain_uuid) ||
 	    (*found->pool ? !model__name_ok(found->name) : *found->path != '/'))
 		return NULL;
 	image = pb_clone(found);
@@ -175,7 +176,7 @@ int model__domain_restore(struct model_apply *a, const Gantry__CmdDomainRestore 
 	if (!known && d)
 		known = model_image_saved(a->m, d);
 	if (!known && !d)
-		found = image_found(c);
+		found = describe_external_image(c);
 	image = known ? known : found;
 	if (!image)
 		return d ? model__refuse(a, STATUS(NO_SUCH),
@@ -203,12 +204,13 @@ int model__domain_restore(struct model_apply *a, const Gantry__CmdDomainRestore 
 }
 
 /* Marks images as used, because the domain now writes to its disks. Domains without writable disks keep them. */
-static void images_used(struct model_apply *a, const Gantry__Domain *d)
+static void mark_images_used(struct model_apply *a, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < a->s->n_images; i++) {
 		Gantry__SavedImage *image = a->s->images[i];
 
-		if (model_is(image->domain_uuid, d->spec->uuid) && image->state == IMAGE(READY) && !image->disks_safe)
+		if (model_str_equal(image->domain_uuid, d->spec->uuid) && image->state == IMAGE(READY) &&
+		    !image->disks_safe)
 			image->state = IMAGE(USED);
 	}
 }
@@ -219,10 +221,10 @@ void model__images_discard(struct model_apply *a, const Gantry__Domain *d)
 
 	if (image) {
 		model__image_drop(a, image);
-		model__event(a, WARNING, "domain", d->spec->name, "image-discarded",
-			     "the memory of %s that was saved in %s is thrown away", d->spec->name, image->place);
+		model__log_event(a, WARNING, "domain", d->spec->name, "image-discarded",
+				 "the memory of %s that was saved in %s is thrown away", d->spec->name, image->place);
 	}
-	images_used(a, d);
+	mark_images_used(a, d);
 }
 
 int model__image_use(struct model_apply *a, const Gantry__CmdImageUse *c)
@@ -231,11 +233,11 @@ int model__image_use(struct model_apply *a, const Gantry__CmdImageUse *c)
 	Gantry__Domain *d = task ? model_domain_by_uuid(a->m, task->domain_uuid) : NULL;
 	Gantry__SavedImage *image = d && d->task_id == c->task_id ? model_image_to_restore(a->m, d) : NULL;
 
-	if (!image || !model_is(d->host, c->host) || d->generation != c->generation || d->state != DOM(STARTING))
+	if (!image || !model_str_equal(d->host, c->host) || d->generation != c->generation || d->state != DOM(STARTING))
 		return model__refuse(a, STATUS(RETRY), "task %llu does not restore a domain on %s (any more)",
 				     (unsigned long long)c->task_id, c->host);
 	image->used_generation = d->generation;
-	images_used(a, d);
+	mark_images_used(a, d);
 	return 0;
 }
 
@@ -246,23 +248,23 @@ void model__image_placed(struct model_apply *a, Gantry__Task *task, Gantry__Doma
 	/* For users who watch the progress. */
 	pb_set_string(&task->source, d->host);
 	if (!model_image_to_restore(a->m, d))
-		model__event(a, WARNING, "domain", d->spec->name, "restore-lost",
-			     "%s had begun to continue from %s when its host was lost: it boots", d->spec->name,
-			     task->volume);
+		model__log_event(a, WARNING, "domain", d->spec->name, "restore-lost",
+				 "%s had begun to continue from %s when its host was lost: it boots", d->spec->name,
+				 task->volume);
 }
 
 void model__image_started(struct model_apply *a, Gantry__Domain *d)
 {
-	Gantry__SavedImage *image = model__image_read_by(a->m, model_domain_task(a->m, d));
+	Gantry__SavedImage *image = model__task_restore_image(a->m, model_domain_task(a->m, d));
 
 	pb_set_string(&d->next_host, NULL);
 	/* Also if the domain did not start from an image. */
-	images_used(a, d);
+	mark_images_used(a, d);
 	if (!image)
 		return;
 	if (image->used_generation == d->generation)
-		model__event(a, INFO, "domain", d->spec->name, "domain-restored", "%s continues on %s from %s",
-			     d->spec->name, d->host, image->place);
+		model__log_event(a, INFO, "domain", d->spec->name, "domain-restored", "%s continues on %s from %s",
+				 d->spec->name, d->host, image->place);
 	if (!image->keep)
 		model__image_drop(a, image);
 }

@@ -20,23 +20,23 @@
 
 static int save_check_domain(struct model_apply *a, const Gantry__CmdDomainSave *c, const Gantry__Domain *d)
 {
-	const Gantry__Task *task = model_domain_held_by(a->m, d);
-	const Gantry__Disk *disk = derived_written_disk(d->spec);
+	const Gantry__Task *task = model_domain_blocking_task(a->m, d);
+	const Gantry__Disk *disk = derived_first_writable_disk(d->spec);
 
 	if (task)
-		return model__in_hand(a, d, task);
+		return model__refuse_busy(a, d, task);
 	if (!*d->host)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' is %s: there is no memory to save",
 				     d->spec->name, model__domain_state_string(d->state));
 	if (d->state != DOM(RUNNING) && d->state != DOM(PAUSED))
 		return model__refuse(a, STATUS(RETRY), "domain '%s' is %s on %s: try again when it runs", d->spec->name,
 				     model__domain_state_string(d->state), d->host);
-	if (!model_can_work(model_host(a->m, d->host)))
+	if (!model_is_host_ready(model_host(a->m, d->host)))
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s': its host %s cannot save it now: see 'clusterctl host show %s'",
 				     d->spec->name, d->host, d->host);
-	if (model__devices_keep_memory(a, d) || model__volumes_at_rest(a, d->spec) ||
-	    model__volume_is_filled(a, model__volume_filling(a->m, d->spec)))
+	if (model__devices_check_save(a, d) || model__volumes_check_idle(a, d->spec) ||
+	    model__volume_check_restored(a, model__find_restoring_disk(a->m, d->spec)))
 		return (int)a->result->status;
 	if (c->stays && disk)
 		return model__refuse(
@@ -56,8 +56,8 @@ static const char *pool_of_first_volume(const Gantry__DomainSpec *spec)
 }
 
 /* Chooses where the image is stored. */
-static int save_choose_place(struct model_apply *a, const Gantry__CmdDomainSave *c, const Gantry__Domain *d,
-			     Gantry__SavedImage *image)
+static int save_choose_location(struct model_apply *a, const Gantry__CmdDomainSave *c, const Gantry__Domain *d,
+				Gantry__SavedImage *image)
 {
 	const char *pool = *c->pool ? c->pool : pool_of_first_volume(d->spec),
 		   *name = *c->name ? c->name : d->spec->name;
@@ -130,7 +130,7 @@ int model__image_of_snapshot(struct model_apply *a, const Gantry__Domain *d, con
 	int rc;
 
 	where.name = name;
-	rc = save_choose_place(a, &where, d, image);
+	rc = save_choose_location(a, &where, d, image);
 	free(name);
 	if (rc) {
 		gantry__saved_image__free_unpacked(image, NULL);
@@ -155,7 +155,7 @@ int model__domain_save(struct model_apply *a, const Gantry__CmdDomainSave *c)
 	if (rc)
 		return rc;
 	image = PB_NEW(Gantry__SavedImage, gantry__saved_image__init);
-	rc = save_choose_place(a, c, d, image);
+	rc = save_choose_location(a, c, d, image);
 	if (rc) {
 		gantry__saved_image__free_unpacked(image, NULL);
 		return rc;
@@ -163,27 +163,27 @@ int model__domain_save(struct model_apply *a, const Gantry__CmdDomainSave *c)
 	image->domain_stays = c->stays;
 	image->host_stops = c->host_stops && !c->stays;
 	image->stays_paused = c->stays && c->stays_paused;
-	image->disks_safe = !derived_written_disk(d->spec);
+	image->disks_safe = !derived_first_writable_disk(d->spec);
 	model__task_preempt(a, d);
 	task = model__task_new(a, KIND(SAVE), d);
 	model__image_begin(a, d, task, image);
 	a->result->task_id = task->id;
 	pb_set_string(&a->result->uuid, d->spec->uuid);
-	model__event(a, INFO, "domain", d->spec->name, "save-started", "task %llu saves %s in %s",
-		     (unsigned long long)task->id, d->spec->name, image->place);
+	model__log_event(a, INFO, "domain", d->spec->name, "save-started", "task %llu saves %s in %s",
+			 (unsigned long long)task->id, d->spec->name, image->place);
 	return 0;
 }
 
-static void saved(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, Gantry__SavedImage *image)
+static void on_domain_saved(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, Gantry__SavedImage *image)
 {
 	const Gantry__Host *h = model_host(a->m, d->host);
 
 	image->state = IMAGE(READY);
 	pb_set_string(&image->qemu_version, h->qemu_version);
-	pb_set_string(&image->accel, model_is(d->spec->accel, "tcg") ? "tcg" : h->accel);
-	if (model_empty(image->snapshot))
-		model__event(a, INFO, "domain", d->spec->name, "domain-saved", "%s is saved in %s%s", d->spec->name,
-			     image->place, image->domain_stays ? "; it stays" : "");
+	pb_set_string(&image->accel, model_str_equal(d->spec->accel, "tcg") ? "tcg" : h->accel);
+	if (model_str_empty(image->snapshot))
+		model__log_event(a, INFO, "domain", d->spec->name, "domain-saved", "%s is saved in %s%s", d->spec->name,
+				 image->place, image->domain_stays ? "; it stays" : "");
 	if (image->domain_stays) {
 		if (image->stays_paused)
 			d->goal = GOAL(PAUSED);
@@ -195,7 +195,7 @@ static void saved(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, 
 	d->ended_by_host = image->host_stops;
 	pb_set_string(&d->evicted, NULL);
 	pb_set_string(&d->stop_how, "destroy");
-	model__domain_move(a, d, DOM(STOPPING), d->host, d->generation, WHY(a, BEING_SAVED));
+	model__domain_transition(a, d, DOM(STOPPING), d->host, d->generation, WHY(a, BEING_SAVED));
 }
 
 int model__image_report(struct model_apply *a, const Gantry__CmdImageReport *c)
@@ -204,19 +204,19 @@ int model__image_report(struct model_apply *a, const Gantry__CmdImageReport *c)
 	Gantry__Domain *d = task ? model_domain_by_uuid(a->m, task->domain_uuid) : NULL;
 	Gantry__SavedImage *image = d && d->task_id == c->task_id ? model__image_to_write(a->m, d) : NULL;
 
-	if (!image || !model_is(d->host, c->host) || d->generation != image->generation ||
+	if (!image || !model_str_equal(d->host, c->host) || d->generation != image->generation ||
 	    (d->state != DOM(RUNNING) && d->state != DOM(PAUSED)))
 		return model__refuse(a, STATUS(RETRY), "task %llu does not save a domain on %s (any more)",
 				     (unsigned long long)c->task_id, c->host);
 	if (c->ok) {
 		image->size_bytes = c->size_bytes;
-		saved(a, d, task, image);
+		on_domain_saved(a, d, task, image);
 		return 0;
 	}
-	model__event(a, ERROR, "domain", d->spec->name, "save-failed",
-		     "task %llu: %s continues, it could not be saved in %s: %s", (unsigned long long)task->id,
-		     d->spec->name, image->place, c->reason);
-	model__task_end(a, task, TASK(FAILED), SAID(a, c->reason));
+	model__log_event(a, ERROR, "domain", d->spec->name, "save-failed",
+			 "task %llu: %s continues, it could not be saved in %s: %s", (unsigned long long)task->id,
+			 d->spec->name, image->place, c->reason);
+	model__task_end(a, task, TASK(FAILED), WHY_TEXT(a, c->reason));
 	return 0;
 }
 
@@ -237,8 +237,8 @@ int model__save_cancel(struct model_apply *a, Gantry__Task *task)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "task %llu: %s is saved already; 'clusterctl restore %s' brings it back",
 				     (unsigned long long)task->id, task->domain_name, task->domain_name);
-	model__event(a, INFO, "domain", task->domain_name, "save-cancelled", "task %llu was cancelled: %s continues",
-		     (unsigned long long)task->id, task->domain_name);
+	model__log_event(a, INFO, "domain", task->domain_name, "save-cancelled",
+			 "task %llu was cancelled: %s continues", (unsigned long long)task->id, task->domain_name);
 	model__task_end(a, task, TASK(CANCELLED), WHY(a, CANCELLED));
 	return 0;
 }
@@ -253,12 +253,12 @@ int model__image_remove(struct model_apply *a, const Gantry__CmdImageRemove *c)
 
 	if (!image)
 		return model__refuse(a, STATUS(NO_SUCH), "no image '%s'; see 'clusterctl image list'", c->place);
-	if (task && model_is(task->volume, image->place))
-		return model__in_hand(a, d, task);
-	if (d && model__image_is_no_snapshots(a, image, "delete"))
+	if (task && model_str_equal(task->volume, image->place))
+		return model__refuse_busy(a, d, task);
+	if (d && model__refuse_snapshot_image(a, image, "delete"))
 		return a->result->status;
-	model__event(a, INFO, "image", image->place, "image-removed", "the image %s of %s is deleted", image->place,
-		     image->domain_name);
+	model__log_event(a, INFO, "image", image->place, "image-removed", "the image %s of %s is deleted", image->place,
+			 image->domain_name);
 	model__image_discard(a, image->place);
 	return 0;
 }
@@ -269,13 +269,13 @@ int model__image_gone(struct model_apply *a, const Gantry__CmdImageGone *c)
 
 	if (!image || image->task_id != c->task_id || image->state != IMAGE(REMOVING))
 		return model__refuse(a, STATUS(RETRY), "image '%s' is not being deleted", c->place);
-	model__image_forget(a, image);
+	model__image_unregister(a, image);
 	return 0;
 }
 
 /* ---- commands that an agent's report requires ---------------------------------------------------- */
 
-static Gantry__Command *command_for(const struct model *m, const char *host, const Gantry__ImageReport *reported)
+static Gantry__Command *command_for_image(const struct model *m, const char *host, const Gantry__ImageReport *reported)
 {
 	const Gantry__Task *task = model_task(m, reported->task_id);
 	const Gantry__Domain *d =
@@ -290,7 +290,7 @@ static Gantry__Command *command_for(const struct model *m, const char *host, con
 		c->image_gone->task_id = reported->task_id;
 		pb_set_string(&c->image_gone->place, reported->place);
 	}
-	if (reported->gone || !d || !model_is(d->host, host))
+	if (reported->gone || !d || !model_str_equal(d->host, host))
 		return c;
 	if ((reported->saved || reported->failed) && model__image_to_write(m, d)) {
 		c = PB_NEW(Gantry__Command, gantry__command__init);
@@ -320,7 +320,7 @@ void model__commands_for_images(const struct model *m, const char *host, const G
 				Gantry__Command ***commands, size_t *n)
 {
 	for (size_t i = 0; i < report->n_images; i++) {
-		Gantry__Command *c = command_for(m, host, report->images[i]);
+		Gantry__Command *c = command_for_image(m, host, report->images[i]);
 
 		if (!c)
 			continue;

@@ -31,13 +31,13 @@
 static Gantry__Snapshot *snapshot_named(const struct model *m, const Gantry__Domain *d, const char *name)
 {
 	for (size_t i = 0; i < m->state->n_snapshots; i++)
-		if (model_is(m->state->snapshots[i]->domain_uuid, d->spec->uuid) &&
-		    model_is(m->state->snapshots[i]->name, name))
+		if (model_str_equal(m->state->snapshots[i]->domain_uuid, d->spec->uuid) &&
+		    model_str_equal(m->state->snapshots[i]->name, name))
 			return m->state->snapshots[i];
 	return NULL;
 }
 
-static void snapshot_forget(struct model_apply *a, const Gantry__Snapshot *s)
+static void snapshot_unregister(struct model_apply *a, const Gantry__Snapshot *s)
 {
 	size_t i = 0;
 
@@ -48,14 +48,14 @@ static void snapshot_forget(struct model_apply *a, const Gantry__Snapshot *s)
 	PB_REMOVE(a->s, snapshots, i);
 }
 
-size_t model__snapshots_forget(struct model_apply *a, const Gantry__Domain *d)
+size_t model__snapshots_unregister(struct model_apply *a, const Gantry__Domain *d)
 {
 	size_t n = 0;
 
 	for (size_t i = a->s->n_snapshots; i-- > 0;) {
-		if (!model_is(a->s->snapshots[i]->domain_uuid, d->spec->uuid))
+		if (!model_str_equal(a->s->snapshots[i]->domain_uuid, d->spec->uuid))
 			continue;
-		snapshot_forget(a, a->s->snapshots[i]);
+		snapshot_unregister(a, a->s->snapshots[i]);
 		n++;
 	}
 	return n;
@@ -63,10 +63,10 @@ size_t model__snapshots_forget(struct model_apply *a, const Gantry__Domain *d)
 
 /* ---- work of the domain's host --------------------------------------------------- */
 
-Gantry__SnapshotWork model__snapshot_work(const struct model *m, const Gantry__Domain *d, char **ret_tag)
+Gantry__SnapshotWork model__pending_snapshot_op(const struct model *m, const Gantry__Domain *d, char **ret_tag)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
-	Gantry__SnapshotWork work = task && !task->disks_done ? model_task_facts(task)->disk_work : WORK(NONE);
+	Gantry__SnapshotWork work = task && !task->disks_done ? model_task_traits(task)->disk_work : WORK(NONE);
 	const Gantry__Snapshot *s = work ? snapshot_named(m, d, task->snapshot) : NULL;
 
 	/* If memory is included, the save also takes the snapshots of the disks. The disks of a running domain are
@@ -87,10 +87,10 @@ static int check_disks(struct model_apply *a, const Gantry__DomainSpec *spec, bo
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
 
-		if (!derived_is_written(disk))
+		if (!derived_is_disk_writable(disk))
 			continue;
 		written++;
-		if (model_empty(disk->volume))
+		if (model_str_empty(disk->volume))
 			return model__refuse(
 				a, STATUS(CONSTRAINT),
 				"domain '%s': its disk %s is '%.200s', no volume of a pool, and cannot be snapshotted: "
@@ -112,8 +112,8 @@ static int check_disks(struct model_apply *a, const Gantry__DomainSpec *spec, bo
 static bool has_volume(const Gantry__DomainSpec *spec, const Gantry__Disk *like)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
-		if (derived_is_written(spec->disks[i]) && model_is(spec->disks[i]->pool, like->pool) &&
-		    model_is(spec->disks[i]->volume, like->volume))
+		if (derived_is_disk_writable(spec->disks[i]) && model_str_equal(spec->disks[i]->pool, like->pool) &&
+		    model_str_equal(spec->disks[i]->volume, like->volume))
 			return true;
 	return false;
 }
@@ -124,12 +124,12 @@ static int check_same_disks(struct model_apply *a, const Gantry__DomainSpec *now
 	for (size_t i = 0; i < s->spec->n_disks; i++) {
 		const Gantry__Disk *disk = s->spec->disks[i];
 
-		if (derived_is_written(disk) && !model_volume(a->m, disk->pool, disk->volume))
+		if (derived_is_disk_writable(disk) && !model_volume(a->m, disk->pool, disk->volume))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "domain '%s': the volume %s/%s, its disk %s in snapshot '%s', is deleted: "
 					     "there is no way back to it",
 					     now->name, disk->pool, disk->volume, disk->vdev, s->name);
-		if (derived_is_written(disk) && !has_volume(now, disk))
+		if (derived_is_disk_writable(disk) && !has_volume(now, disk))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "domain '%s' does not have the volume %s/%s any more, which was its disk "
 					     "%s in snapshot '%s': attach it again first ('clusterctl block-attach')",
@@ -138,7 +138,7 @@ static int check_same_disks(struct model_apply *a, const Gantry__DomainSpec *now
 	for (size_t i = 0; i < now->n_disks; i++) {
 		const Gantry__Disk *disk = now->disks[i];
 
-		if (derived_is_written(disk) && !has_volume(s->spec, disk))
+		if (derived_is_disk_writable(disk) && !has_volume(s->spec, disk))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "domain '%s' got its disk %s (%s%s%s) after snapshot '%s', which knows "
 					     "nothing of it: detach it first ('clusterctl block-detach %s %s')",
@@ -150,7 +150,7 @@ static int check_same_disks(struct model_apply *a, const Gantry__DomainSpec *now
 
 /* ---- common checks and start -------------------------------------------------------------- */
 
-int model__disk_work_find(struct model_apply *a, const char *key, Gantry__Domain **ret)
+int model__find_idle_domain(struct model_apply *a, const char *key, Gantry__Domain **ret)
 {
 	Gantry__Domain *d = model_domain(a->m, key);
 	const Gantry__Task *task = d ? model_domain_task(a->m, d) : NULL;
@@ -158,18 +158,18 @@ int model__disk_work_find(struct model_apply *a, const char *key, Gantry__Domain
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", key);
 	if (task)
-		return model__in_hand(a, d, task);
-	if (!*d->host && model_domain_wants_place(d))
+		return model__refuse_busy(a, d, task);
+	if (!*d->host && model_domain_needs_placement(d))
 		return model__refuse(a, STATUS(RETRY), "domain '%s' is %s: try again when it runs, or is stopped",
 				     d->spec->name, model__domain_state_string(d->state));
 	*ret = d;
-	return model__no_template(a, d);
+	return model__refuse_template(a, d);
 }
 
 static int find_snapshot(struct model_apply *a, const char *domain, const char *name, Gantry__Domain **ret_domain,
 			 Gantry__Snapshot **ret)
 {
-	int rc = model__disk_work_find(a, domain, ret_domain);
+	int rc = model__find_idle_domain(a, domain, ret_domain);
 
 	if (rc)
 		return rc;
@@ -181,7 +181,7 @@ static int find_snapshot(struct model_apply *a, const char *domain, const char *
 }
 
 /* Checks that the domain's host can work on it now. */
-static int check_live(struct model_apply *a, const Gantry__Domain *d)
+static int check_running_domain(struct model_apply *a, const Gantry__Domain *d)
 {
 	const Gantry__Host *h = model_host(a->m, d->host);
 
@@ -192,12 +192,12 @@ static int check_live(struct model_apply *a, const Gantry__Domain *d)
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s': its host %s cannot work on it now: see 'clusterctl host show %s'",
 				     d->spec->name, d->host, d->host);
-	return model__volumes_at_rest(a, d->spec);
+	return model__volumes_check_idle(a, d->spec);
 }
 
 /* Checks that some host can take the domain; host: only this one, if not empty. image: the memory to start from, or
  * NULL. */
-static int check_somewhere(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__SavedImage *image,
+static int check_placement(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__SavedImage *image,
 			   const char *host, bool stays_stopped)
 {
 	struct buf reason = {0};
@@ -207,7 +207,7 @@ static int check_somewhere(struct model_apply *a, const Gantry__DomainSpec *spec
 		return model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'; see 'clusterctl host list'",
 				     spec->name, host);
 	if (!placement_possible(a->m, spec,
-				&(struct placement_ask){.host = host, .image = image, .disks_only = stays_stopped},
+				&(struct placement_request){.host = host, .image = image, .disks_only = stays_stopped},
 				&reason))
 		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s': no host can do it now: %s", spec->name,
 				   buf_str(&reason));
@@ -215,16 +215,16 @@ static int check_somewhere(struct model_apply *a, const Gantry__DomainSpec *spec
 	return rc;
 }
 
-int model__disk_work_check(struct model_apply *a, const Gantry__Domain *d)
+int model__disk_task_check(struct model_apply *a, const Gantry__Domain *d)
 {
-	int rc = *d->host ? check_live(a, d) : model__volumes_check(a, d->spec);
+	int rc = *d->host ? check_running_domain(a, d) : model__volumes_check(a, d->spec);
 
 	if (!rc)
-		rc = model__volume_is_filled(a, model__volume_filling(a->m, d->spec));
-	return rc || *d->host ? rc : check_somewhere(a, d->spec, NULL, "", true);
+		rc = model__volume_check_restored(a, model__find_restoring_disk(a->m, d->spec));
+	return rc || *d->host ? rc : check_placement(a, d->spec, NULL, "", true);
 }
 
-Gantry__Task *model__disk_work_begin(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind)
+Gantry__Task *model__disk_task_begin(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind)
 {
 	Gantry__Task *task = model__task_new(a, kind, d);
 
@@ -234,7 +234,7 @@ Gantry__Task *model__disk_work_begin(struct model_apply *a, Gantry__Domain *d, G
 		pb_set_string(&task->source, d->host);
 	} else {
 		task->on_disks = task->stays_stopped = true;
-		model__domain_wanted(a, d);
+		model__domain_request_placement(a, d);
 	}
 	return task;
 }
@@ -244,7 +244,7 @@ Gantry__Task *model__disk_work_begin(struct model_apply *a, Gantry__Domain *d, G
 static int create_check(struct model_apply *a, const Gantry__CmdSnapshotCreate *c, const Gantry__Domain *d,
 			const Gantry__Snapshot *old)
 {
-	int rc = model__half_reverted(a, d);
+	int rc = model__refuse_partial_revert(a, d);
 
 	if (!rc && !model__name_ok(c->name))
 		rc = model__refuse(a, STATUS(BAD_DATA),
@@ -264,10 +264,10 @@ static int create_check(struct model_apply *a, const Gantry__CmdSnapshotCreate *
 				   "domain '%s' is %s and has no memory to be kept: without --memory its disks are",
 				   d->spec->name, model__domain_state_string(d->state));
 	if (!rc && c->memory)
-		rc = model__devices_keep_memory(a, d);
+		rc = model__devices_check_save(a, d);
 	if (!rc)
 		rc = check_disks(a, d->spec, c->memory);
-	return rc ? rc : model__disk_work_check(a, d);
+	return rc ? rc : model__disk_task_check(a, d);
 }
 
 /* An incomplete snapshot keeps its tag, so that its parts in the volumes are replaced. */
@@ -293,7 +293,7 @@ static Gantry__Snapshot *snapshot_new(struct model_apply *a, const Gantry__Domai
 	s->state = SNAP(CREATING);
 	s->created_ms = a->cmd->time_ms;
 	s->spec = pb_clone(d->spec);
-	device_drop_held(s->spec);
+	device_clear_assigned(s->spec);
 	return s;
 }
 
@@ -303,7 +303,7 @@ int model__snapshot_create(struct model_apply *a, const Gantry__CmdSnapshotCreat
 	Gantry__Snapshot *old, *s;
 	Gantry__Domain *d = NULL;
 	Gantry__Task *task;
-	int rc = model__disk_work_find(a, c->domain, &d);
+	int rc = model__find_idle_domain(a, c->domain, &d);
 
 	if (rc)
 		return rc;
@@ -314,7 +314,7 @@ int model__snapshot_create(struct model_apply *a, const Gantry__CmdSnapshotCreat
 	if (rc)
 		return rc;
 	s = snapshot_new(a, d, c->name, old);
-	task = model__disk_work_begin(a, d, KIND(SNAPSHOT_CREATE));
+	task = model__disk_task_begin(a, d, KIND(SNAPSHOT_CREATE));
 	pb_set_string(&task->snapshot, s->name);
 	s->task_id = task->id;
 	if (image) {
@@ -325,11 +325,11 @@ int model__snapshot_create(struct model_apply *a, const Gantry__CmdSnapshotCreat
 	return 0;
 }
 
-static void created(struct model_apply *a, const Gantry__Domain *d, Gantry__Snapshot *s)
+static void on_snapshot_created(struct model_apply *a, const Gantry__Domain *d, Gantry__Snapshot *s)
 {
 	s->state = SNAP(READY);
-	model__event(a, INFO, "domain", d->spec->name, "snapshot-created", "snapshot %s of %s is made%s", s->name,
-		     d->spec->name, model_empty(s->image) ? "" : ", with its memory");
+	model__log_event(a, INFO, "domain", d->spec->name, "snapshot-created", "snapshot %s of %s is made%s", s->name,
+			 d->spec->name, model_str_empty(s->image) ? "" : ", with its memory");
 }
 
 /* ---- delete -------------------------------------------------------------------------------- */
@@ -341,14 +341,14 @@ int model__snapshot_delete(struct model_apply *a, const Gantry__CmdSnapshotDelet
 	Gantry__Task *task;
 	int rc = find_snapshot(a, c->domain, c->name, &d, &s);
 
-	if (!rc && model_is(d->half_reverted, s->name))
-		rc = model__half_reverted(a, d);
+	if (!rc && model_str_equal(d->half_reverted, s->name))
+		rc = model__refuse_partial_revert(a, d);
 	if (!rc)
-		rc = model__disk_work_check(a, d);
+		rc = model__disk_task_check(a, d);
 	if (rc)
 		return rc;
 	s->state = SNAP(DELETING);
-	task = model__disk_work_begin(a, d, KIND(SNAPSHOT_DELETE));
+	task = model__disk_task_begin(a, d, KIND(SNAPSHOT_DELETE));
 	pb_set_string(&task->snapshot, s->name);
 	s->task_id = task->id;
 	return 0;
@@ -358,11 +358,11 @@ int model__snapshot_delete(struct model_apply *a, const Gantry__CmdSnapshotDelet
 
 /* Returns the specification after the revert. The present name and preferences are kept; the hardware must match the
  * memory. */
-static Gantry__DomainSpec *spec_then(const Gantry__Domain *d, const Gantry__Snapshot *s)
+static Gantry__DomainSpec *spec_after_revert(const Gantry__Domain *d, const Gantry__Snapshot *s)
 {
-	Gantry__DomainSpec *spec = pb_clone(model_empty(s->image) ? d->spec : s->spec);
+	Gantry__DomainSpec *spec = pb_clone(model_str_empty(s->image) ? d->spec : s->spec);
 
-	next_spec_take_wishes(spec, d->spec);
+	next_spec_copy_metadata(spec, d->spec);
 	/* What the TPM has sealed opens only with the keys of that time. */
 	if (firmware_has_store(spec)) {
 		spec->secure_boot = s->spec->secure_boot;
@@ -375,23 +375,23 @@ static int revert_check(struct model_apply *a, const Gantry__Domain *d, const Ga
 			bool stays_stopped)
 {
 	const Gantry__SavedImage *image = model_image_named(a->m, s->image);
-	Gantry__DomainSpec *spec = spec_then(d, s);
+	Gantry__DomainSpec *spec = spec_after_revert(d, s);
 	int rc = 0;
 
 	if (s->state != SNAP(READY))
 		rc = model__refuse(a, STATUS(CONSTRAINT),
 				   "domain '%s': snapshot '%s' is incomplete (%s): it can only be deleted or replaced",
-				   d->spec->name, s->name, WHY_OF(a, s)->words);
-	if (!rc && !model_empty(s->image) && !image)
+				   d->spec->name, s->name, WHY_OF(a, s)->text);
+	if (!rc && !model_str_empty(s->image) && !image)
 		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s': the memory of snapshot '%s' is gone",
 				   d->spec->name, s->name);
 	if (!rc)
 		rc = check_same_disks(a, d->spec, s);
 	if (!rc)
 		rc = model__spec_check(a, spec, d);
-	/* The room of a running domain is available when it has ended. */
+	/* The capacity of a running domain is available when it has ended. */
 	if (!rc)
-		rc = check_somewhere(a, spec, image, host, stays_stopped || *d->host);
+		rc = check_placement(a, spec, image, host, stays_stopped || *d->host);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;
 }
@@ -399,18 +399,18 @@ static int revert_check(struct model_apply *a, const Gantry__Domain *d, const Ga
 /* The domain is stopped and all checks are done: the leader chooses a host. */
 static void revert_begin(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const Gantry__Snapshot *s)
 {
-	Gantry__DomainSpec *spec = spec_then(d, s);
+	Gantry__DomainSpec *spec = spec_after_revert(d, s);
 
 	model__images_discard(a, d);
-	model__backups_outdated(d);
+	model__mark_backups_outdated(d);
 	gantry__domain_spec__free_unpacked(d->spec, NULL);
 	d->spec = spec;
-	model__use_forget(a->m);
-	model__firewall_touch(a);
+	model__allocation_invalidate(a->m);
+	model__firewall_mark_dirty(a);
 	task->on_disks = true;
-	if (!model_empty(s->image))
-		model__image_wanted(a, d, task, s->image);
-	model__domain_wanted(a, d);
+	if (!model_str_empty(s->image))
+		model__set_restore_image(a, d, task, s->image);
+	model__domain_request_placement(a, d);
 }
 
 int model__snapshot_revert(struct model_apply *a, const Gantry__CmdSnapshotRevert *c)
@@ -421,7 +421,7 @@ int model__snapshot_revert(struct model_apply *a, const Gantry__CmdSnapshotRever
 	int rc = find_snapshot(a, c->domain, c->name, &d, &s);
 
 	if (!rc)
-		rc = revert_check(a, d, s, c->host, !*d->host && model_empty(s->image));
+		rc = revert_check(a, d, s, c->host, !*d->host && model_str_empty(s->image));
 	if (!rc && *d->host && !c->force)
 		rc = model__refuse(a, STATUS(NEEDS_FORCE),
 				   "domain '%s' is %s on %s, and would lose its memory and all that its disks got "
@@ -439,10 +439,10 @@ int model__snapshot_revert(struct model_apply *a, const Gantry__CmdSnapshotRever
 	pb_set_string(&task->destination, c->host);
 	s->task_id = a->result->task_id = task->id;
 	pb_set_string(&a->result->uuid, d->spec->uuid);
-	model__event(a, INFO, "domain", d->spec->name, "snapshot-revert", "task %llu takes %s back to snapshot %s",
-		     (unsigned long long)task->id, d->spec->name, s->name);
+	model__log_event(a, INFO, "domain", d->spec->name, "snapshot-revert", "task %llu takes %s back to snapshot %s",
+			 (unsigned long long)task->id, d->spec->name, s->name);
 	if (!*d->host) {
-		task->stays_stopped = model_empty(s->image);
+		task->stays_stopped = model_str_empty(s->image);
 		revert_begin(a, d, task, s);
 		return 0;
 	}
@@ -450,7 +450,7 @@ int model__snapshot_revert(struct model_apply *a, const Gantry__CmdSnapshotRever
 	pb_set_string(&d->evicted, NULL);
 	pb_set_string(&d->stop_how, "destroy");
 	if (d->state != DOM(STOPPING))
-		model__domain_move(a, d, DOM(STOPPING), d->host, d->generation, WHY(a, BEING_REVERTED));
+		model__domain_transition(a, d, DOM(STOPPING), d->host, d->generation, WHY(a, BEING_REVERTED));
 	return 0;
 }
 
@@ -483,32 +483,32 @@ void model__snapshot_placed(struct model_apply *a, Gantry__Task *task, Gantry__D
 	model__image_placed(a, task, d);
 }
 
-static void disks_done(struct model_apply *a, Gantry__Domain *d, const Gantry__Task *task)
+static void on_disks_done(struct model_apply *a, Gantry__Domain *d, const Gantry__Task *task)
 {
 	const char *name = d->spec->name;
 
 	if (task->kind == KIND(SNAPSHOT_REVERT)) {
 		pb_set_string(&d->half_reverted, NULL);
-		model__event(a, INFO, "domain", name, "snapshot-reverted",
-			     "the disks of %s are as they were in snapshot %s", name, task->snapshot);
+		model__log_event(a, INFO, "domain", name, "snapshot-reverted",
+				 "the disks of %s are as they were in snapshot %s", name, task->snapshot);
 	} else if (task->kind == KIND(SNAPSHOT_CREATE)) {
-		created(a, d, snapshot_named(a->m, d, task->snapshot));
+		on_snapshot_created(a, d, snapshot_named(a->m, d, task->snapshot));
 	} else {
-		model__event(a, INFO, "domain", name, "snapshot-deleted", "snapshot %s of %s is deleted",
-			     task->snapshot, name);
-		snapshot_forget(a, snapshot_named(a->m, d, task->snapshot));
+		model__log_event(a, INFO, "domain", name, "snapshot-deleted", "snapshot %s of %s is deleted",
+				 task->snapshot, name);
+		snapshot_unregister(a, snapshot_named(a->m, d, task->snapshot));
 	}
 }
 
-void model__disk_work_release(struct model_apply *a, Gantry__Domain *d)
+void model__disk_task_release(struct model_apply *a, Gantry__Domain *d)
 {
 	d->goal = GOAL(STOPPED);
 	pb_set_string(&d->stop_how, "destroy");
-	model__domain_move(a, d, DOM(STOPPING), d->host, d->generation, NULL);
+	model__domain_transition(a, d, DOM(STOPPING), d->host, d->generation, NULL);
 }
 
 /* The host reports a failure before a start only if no disk was changed; otherwise it repeats the work. */
-static void disks_failed(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why)
+static void on_disks_failed(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why)
 {
 	bool on_disks = task->on_disks;
 
@@ -516,7 +516,7 @@ static void disks_failed(struct model_apply *a, Gantry__Domain *d, Gantry__Task 
 	if (!on_disks)
 		return;
 	pb_set_string(&d->half_reverted, NULL);
-	model__disk_work_release(a, d);
+	model__disk_task_release(a, d);
 }
 
 int model__snapshot_report(struct model_apply *a, const Gantry__CmdSnapshotReport *c)
@@ -525,28 +525,28 @@ int model__snapshot_report(struct model_apply *a, const Gantry__CmdSnapshotRepor
 	Gantry__Domain *d = task ? model_domain_by_uuid(a->m, task->domain_uuid) : NULL;
 	char *tag;
 
-	if (!d || !*d->host || d->task_id != c->task_id || !model_is(d->host, c->host) ||
-	    d->generation != c->generation || !model__snapshot_work(a->m, d, &tag))
+	if (!d || !*d->host || d->task_id != c->task_id || !model_str_equal(d->host, c->host) ||
+	    d->generation != c->generation || !model__pending_snapshot_op(a->m, d, &tag))
 		return model__refuse(a, STATUS(RETRY), "task %llu does not change disks on %s (any more)",
 				     (unsigned long long)c->task_id, c->host);
 	if (!c->ok) {
-		disks_failed(a, d, task, SAID(a, c->reason));
+		on_disks_failed(a, d, task, WHY_TEXT(a, c->reason));
 		return 0;
 	}
-	disks_done(a, d, task);
+	on_disks_done(a, d, task);
 	task->disks_done = true;
 	if (!task->on_disks) {
 		model__task_end(a, task, TASK(DONE), NULL);
 	} else if (task->stays_stopped) {
 		/* The task ends when the host has released the domain. */
-		model__disk_work_release(a, d);
+		model__disk_task_release(a, d);
 	}
 	return 0;
 }
 
 int model__snapshot_cancel(struct model_apply *a, Gantry__Task *task)
 {
-	return *task->volume ? model__save_cancel(a, task) : model__task_not_cancelled(a, task);
+	return *task->volume ? model__save_cancel(a, task) : model__refuse_cancel(a, task);
 }
 
 void model__snapshot_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
@@ -555,13 +555,13 @@ void model__snapshot_ended(struct model_apply *a, Gantry__Task *task, Gantry__Do
 
 	model__image_task_ended(a, task, d);
 	if (task->state != TASK(DONE))
-		model__event(a, ERROR, "domain", task->domain_name, "snapshot-failed",
-			     "task %llu, snapshot %s of %s: %s", (unsigned long long)task->id, task->snapshot,
-			     task->domain_name, WHY_OF(a, task)->words);
+		model__log_event(a, ERROR, "domain", task->domain_name, "snapshot-failed",
+				 "task %llu, snapshot %s of %s: %s", (unsigned long long)task->id, task->snapshot,
+				 task->domain_name, WHY_OF(a, task)->text);
 	if (!s || (s->state != SNAP(CREATING) && s->state != SNAP(DELETING)))
 		return;
 	if (task->state == TASK(DONE)) {
-		created(a, d, s);
+		on_snapshot_created(a, d, s);
 		return;
 	}
 	/* The task also deletes the partial image (saved_images.c). */
@@ -571,7 +571,7 @@ void model__snapshot_ended(struct model_apply *a, Gantry__Task *task, Gantry__Do
 	KEEP_WHY(s, WHY_OF(a, task));
 }
 
-void model__backups_outdated(const Gantry__Domain *d)
+void model__mark_backups_outdated(const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < d->n_backups; i++)
 		d->backups[i]->at_rest = false;

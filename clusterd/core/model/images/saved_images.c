@@ -4,7 +4,7 @@
 Gantry__SavedImage *model_image_named(const struct model *m, const char *place)
 {
 	for (size_t i = 0; i < m->state->n_images; i++)
-		if (model_is(m->state->images[i]->place, place))
+		if (model_str_equal(m->state->images[i]->place, place))
 			return m->state->images[i];
 	return NULL;
 }
@@ -14,7 +14,8 @@ Gantry__SavedImage *model_image_saved(const struct model *m, const Gantry__Domai
 	for (size_t i = 0; i < m->state->n_images; i++) {
 		Gantry__SavedImage *image = m->state->images[i];
 
-		if (model_is(image->domain_uuid, d->spec->uuid) && image->state == IMAGE(READY) && !image->domain_stays)
+		if (model_str_equal(image->domain_uuid, d->spec->uuid) && image->state == IMAGE(READY) &&
+		    !image->domain_stays)
 			return image;
 	}
 	return NULL;
@@ -28,14 +29,14 @@ Gantry__SavedImage *model__image_to_write(const struct model *m, const Gantry__D
 	return image && image->task_id == task->id && image->state == IMAGE(WRITING) ? image : NULL;
 }
 
-Gantry__SavedImage *model__image_read_by(const struct model *m, const Gantry__Task *task)
+Gantry__SavedImage *model__task_restore_image(const struct model *m, const Gantry__Task *task)
 {
-	return model_task_facts(task)->reads_image ? model_image_named(m, task->volume) : NULL;
+	return model_task_traits(task)->reads_image ? model_image_named(m, task->volume) : NULL;
 }
 
 Gantry__SavedImage *model_image_to_restore(const struct model *m, const Gantry__Domain *d)
 {
-	Gantry__SavedImage *image = model__image_read_by(m, model_domain_task(m, d));
+	Gantry__SavedImage *image = model__task_restore_image(m, model_domain_task(m, d));
 
 	return image && (image->state == IMAGE(READY) || (*d->host && image->used_generation == d->generation)) ? image
 														: NULL;
@@ -49,12 +50,12 @@ bool model__image_is_shared(const struct model *m, const Gantry__SavedImage *ima
 }
 
 /* Returns the host that deletes the file: the one that wrote it or, in a shared pool, any other that can. */
-static const char *remover_of(const struct model *m, const Gantry__SavedImage *image)
+static const char *choose_deleting_host(const struct model *m, const Gantry__SavedImage *image)
 {
-	if (!model__image_is_shared(m, image) || model_can_work(model_host(m, image->host)))
+	if (!model__image_is_shared(m, image) || model_is_host_ready(model_host(m, image->host)))
 		return image->host;
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		if (model_can_work(m->state->hosts[i]))
+		if (model_is_host_ready(m->state->hosts[i]))
 			return m->state->hosts[i]->name;
 	return "";
 }
@@ -62,17 +63,17 @@ static const char *remover_of(const struct model *m, const Gantry__SavedImage *i
 void model__image_drop(struct model_apply *a, Gantry__SavedImage *image)
 {
 	image->state = IMAGE(REMOVING);
-	model__touch(a);
+	model__mark_host_dirty(a);
 }
 
 bool model__image_is_removed_by(const struct model *m, const Gantry__SavedImage *image, const char *host)
 {
-	return image->state == IMAGE(REMOVING) && model_is(remover_of(m, image), host);
+	return image->state == IMAGE(REMOVING) && model_str_equal(choose_deleting_host(m, image), host);
 }
 
-int model__image_is_no_snapshots(struct model_apply *a, const Gantry__SavedImage *image, const char *verb)
+int model__refuse_snapshot_image(struct model_apply *a, const Gantry__SavedImage *image, const char *verb)
 {
-	if (model_empty(image->snapshot))
+	if (model_str_empty(image->snapshot))
 		return 0;
 	return model__refuse(a, STATUS(CONSTRAINT),
 			     "image '%s' belongs to snapshot '%s' of domain '%s': 'clusterctl snapshot %s %s %s'",
@@ -89,7 +90,7 @@ void model__image_insert(struct model_apply *a, Gantry__SavedImage *image)
 	PB_INSERT(a->s, images, at, image);
 }
 
-void model__image_forget(struct model_apply *a, const Gantry__SavedImage *image)
+void model__image_unregister(struct model_apply *a, const Gantry__SavedImage *image)
 {
 	for (size_t i = 0; i < a->s->n_images; i++) {
 		if (a->s->images[i] == image) {
@@ -108,5 +109,5 @@ void model__image_discard(struct model_apply *a, const char *place)
 	model__image_drop(a, image);
 	/* The host was removed, so it cannot delete the file. */
 	if (!model__image_is_shared(a->m, image) && !model_host(a->m, image->host))
-		model__image_forget(a, image);
+		model__image_unregister(a, image);
 }

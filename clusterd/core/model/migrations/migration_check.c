@@ -21,8 +21,8 @@
 #define TELLING_BYTES (UINT64_C(64) << 20) /* smaller transfers end before the connection is saturated */
 #define CERTIFICATE_SOON_MS (UINT64_C(14) * 86400000)
 
-void migration_check_add(struct migration_findings *f, const char *check, Gantry__CheckResult result,
-			 Gantry__Status status, const char *fmt, ...)
+void migration_check_add_finding(struct migration_findings *f, const char *check, Gantry__CheckResult result,
+				 Gantry__Status status, const char *fmt, ...)
 {
 	struct migration_finding *one = &f->v[f->n];
 	va_list args;
@@ -36,10 +36,10 @@ void migration_check_add(struct migration_findings *f, const char *check, Gantry
 	va_end(args);
 }
 
-#define ok(f, check, ...) migration_check_add(f, check, OK, STATUS(OK), __VA_ARGS__)
-#define warn(f, check, ...) migration_check_add(f, check, WARN, STATUS(OK), __VA_ARGS__)
-#define fail(f, check, ...) migration_check_add(f, check, FAIL, STATUS(CONSTRAINT), __VA_ARGS__)
-#define not_now(f, check, ...) migration_check_add(f, check, FAIL, STATUS(RETRY), __VA_ARGS__)
+#define ok(f, check, ...) migration_check_add_finding(f, check, OK, STATUS(OK), __VA_ARGS__)
+#define warn(f, check, ...) migration_check_add_finding(f, check, WARN, STATUS(OK), __VA_ARGS__)
+#define fail(f, check, ...) migration_check_add_finding(f, check, FAIL, STATUS(CONSTRAINT), __VA_ARGS__)
+#define not_now(f, check, ...) migration_check_add_finding(f, check, FAIL, STATUS(RETRY), __VA_ARGS__)
 
 /* ---- the domain and its host ---------------------------------------------------- */
 
@@ -50,10 +50,11 @@ static void check_task(const struct model *m, const Gantry__Domain *d, struct mi
 	bool may_cancel = task && task->kind == KIND(MIGRATE) && !task->committed;
 
 	if (model_task_is_preemptible(task))
-		warn(f, "task", "it is %s, which the migration cancels", model__task_doing(task, doing, sizeof(doing)));
+		warn(f, "task", "it is %s, which the migration cancels",
+		     model__describe_task(task, doing, sizeof(doing)));
 	else if (task)
 		not_now(f, "task", "it is %s: wait for it%s ('clusterctl task %s %llu')",
-			model__task_doing(task, doing, sizeof(doing)), may_cancel ? ", or cancel it" : "",
+			model__describe_task(task, doing, sizeof(doing)), may_cancel ? ", or cancel it" : "",
 			may_cancel ? "cancel" : "watch", (unsigned long long)task->id);
 	else
 		ok(f, "task", "no other task has it in hand");
@@ -69,7 +70,7 @@ static void check_state(const struct model *m, const Gantry__Domain *d, struct m
 		     "start %s')",
 		     model__domain_state_string(d->state), d->spec->name);
 	else if (d->state != DOM(RUNNING) && d->state != DOM(PAUSED) &&
-		 !model_domain_held_by(m, d)) /* the task has been reported already */
+		 !model_domain_blocking_task(m, d)) /* the task has been reported already */
 		not_now(f, "state", "it is %s on %s: try again when it runs", model__domain_state_string(d->state),
 			d->host);
 	else
@@ -132,9 +133,9 @@ static bool check_destination(const Gantry__Domain *d, const Gantry__Host *h, co
 			      struct migration_findings *f)
 {
 	if (!h)
-		migration_check_add(f, "destination", FAIL, STATUS(NO_SUCH),
-				    "there is no such host; see 'clusterctl host list'");
-	else if (model_is(d->host, name))
+		migration_check_add_finding(f, "destination", FAIL, STATUS(NO_SUCH),
+					    "there is no such host; see 'clusterctl host list'");
+	else if (model_str_equal(d->host, name))
 		fail(f, "destination", "it runs there already");
 	else if (model_is_asleep(h))
 		fail(f, "destination", "%s is %s: choose another host, or wake it ('clusterctl host return %s')", name,
@@ -146,20 +147,21 @@ static bool check_destination(const Gantry__Domain *d, const Gantry__Host *h, co
 		not_now(f, "destination", "the agent of %s is not connected: see the service gantry-agent there", name);
 	else if (model_is_cordoned(h) && !to_cordoned)
 		fail(f, "destination", "%s is %s%s%s: choose another host, 'clusterctl host %s %s', or --force", name,
-		     model_mode_string(h), *h->mode_reason ? ": " : "", h->mode_reason, model_mode_end(h), name);
+		     model_mode_string(h), *h->mode_reason ? ": " : "", h->mode_reason, model_mode_exit_command(h),
+		     name);
 	else
 		ok(f, "destination", "%s is online, and its agent too", name);
-	return h && !model_is(d->host, name);
+	return h && !model_str_equal(d->host, name);
 }
 
 static void check_volumes(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
 			  struct migration_findings *f)
 {
 	char where[256] = "";
-	const Gantry__Volume *v = model__volume_stays(m, d->spec, h, where, sizeof(where));
-	const Gantry__Volume *follows = model__volume_elsewhere(m, d->spec, h->name);
-	const Gantry__Volume *grows = model__volume_resizing(m, d->spec);
-	const Gantry__Volume *fills = model__volume_filling(m, d->spec);
+	const Gantry__Volume *v = model__find_unmovable_volume(m, d->spec, h, where, sizeof(where));
+	const Gantry__Volume *follows = model__find_host_local_volume(m, d->spec, h->name);
+	const Gantry__Volume *grows = model__find_resizing_disk(m, d->spec);
+	const Gantry__Volume *fills = model__find_restoring_disk(m, d->spec);
 	const char *lost = placement_lost_pool(m, h, d->spec);
 
 	if (grows)
@@ -177,7 +179,7 @@ static void check_volumes(const struct model *m, const Gantry__Domain *d, const 
 		     v->name, v->host, d->spec->name, h->name);
 	else if (lost)
 		fail(f, "volumes", "%s cannot reach pool '%s' now: 'clusterctl pool list' says why", h->name, lost);
-	else if (follows && follows->replica && model_is(follows->replica->host, h->name))
+	else if (follows && follows->replica && model_str_equal(follows->replica->host, h->name))
 		warn(f, "volumes", "the migration waits until the replica of volume '%s/%s' on %s is current",
 		     follows->pool, follows->name, h->name);
 	else if (follows)
@@ -189,15 +191,15 @@ static void check_volumes(const struct model *m, const Gantry__Domain *d, const 
 		ok(f, "volumes", "%s reaches all of its volumes", h->name);
 }
 
-static const char *runs_by(const Gantry__Domain *d, const Gantry__Host *h)
+static const char *effective_accel(const Gantry__Domain *d, const Gantry__Host *h)
 {
-	return model_is(d->spec->accel, "tcg") ? "tcg" : h->accel;
+	return model_str_equal(d->spec->accel, "tcg") ? "tcg" : h->accel;
 }
 
 /* `host` and `max` mean all features of a host, so they differ between hosts. Finds the first feature that the
  * destination lacks. */
-static bool lacks_own(const Gantry__Domain *d, const Gantry__Host *source, const Gantry__Host *h, char *ret,
-		      size_t size)
+static bool missing_host_cpu_features(const Gantry__Domain *d, const Gantry__Host *source, const Gantry__Host *h,
+				      char *ret, size_t size)
 {
 	size_t len = strcspn(d->spec->cpu_model, ",");
 	bool own = (len == 4 && !strncmp(d->spec->cpu_model, "host", len)) ||
@@ -208,7 +210,7 @@ static bool lacks_own(const Gantry__Domain *d, const Gantry__Host *source, const
 	for (const char *at = source->facts->cpu_features; *at; at += len, at += *at == ' ') {
 		len = strcspn(at, " ");
 		snprintf(ret, size, "%.*s", (int)len, at);
-		if (!model__has_word(h->facts->cpu_features, ret))
+		if (!model__has_token(h->facts->cpu_features, ret))
 			return true;
 	}
 	return false;
@@ -220,14 +222,14 @@ static void check_cpu(const Gantry__Domain *d, const Gantry__Host *source, const
 	char text[256];
 
 	/* A guest cannot change between KVM and emulation. */
-	if (source && !model_is(runs_by(d, source), runs_by(d, h)))
+	if (source && !model_str_equal(effective_accel(d, source), effective_accel(d, h)))
 		fail(f, "accelerator", "%s runs domains by %s, %s by %s: choose a host of the same kind", source->name,
 		     source->accel, h->name, *h->accel ? h->accel : "nothing known");
 	else
-		ok(f, "accelerator", "%s on both hosts", *h->accel ? runs_by(d, h) : "the same");
+		ok(f, "accelerator", "%s on both hosts", *h->accel ? effective_accel(d, h) : "the same");
 	if (cpu_baseline_obstacle(h, d->spec, text, sizeof(text)))
 		fail(f, "cpu", "%s: %s; choose another host, or start the domain without gantry_cpu", h->name, text);
-	else if (lacks_own(d, source, h, text, sizeof(text)))
+	else if (missing_host_cpu_features(d, source, h, text, sizeof(text)))
 		fail(f, "cpu",
 		     "it has the processor of %s itself (%s), and %s lacks %s of it: choose a host of the same kind, "
 		     "or start the domain without gantry_cpu",
@@ -244,7 +246,7 @@ static void check_machine(const Gantry__Domain *d, const Gantry__Host *source, c
 	const char *machine = *d->spec->machine ? d->spec->machine : GUEST_MACHINE_DEFAULT;
 	bool versioned = strchr(machine, '.');
 
-	if (h->facts && !model__has_word(h->facts->machines, machine))
+	if (h->facts && !model__has_token(h->facts->machines, machine))
 		fail(f, "machine", "QEMU %s on %s does not know the machine type %s: update it there", h->qemu_version,
 		     h->name, machine);
 	else if (!versioned && source &&
@@ -263,7 +265,7 @@ static void check_qemu(const Gantry__Domain *d, const Gantry__Host *source, cons
 	unsigned from = source ? placement_qemu_release(source->qemu_version) : 0,
 		 to = placement_qemu_release(h->qemu_version);
 
-	if (source && placement_other_memory(d->spec, runs_by(d, h), source->qemu_version, h->qemu_version))
+	if (source && placement_ram_size_differs(d->spec, effective_accel(d, h), source->qemu_version, h->qemu_version))
 		fail(f, "qemu",
 		     "%s has QEMU %s, %s has %s: without KVM a guest cannot move between versions before and after "
 		     "9.0; restart it there",
@@ -276,27 +278,28 @@ static void check_qemu(const Gantry__Domain *d, const Gantry__Host *source, cons
 		ok(f, "qemu", "version %s", *h->qemu_version ? h->qemu_version : "not known yet");
 }
 
-static void check_room(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
-		       struct migration_findings *f)
+static void check_capacity(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
+			   struct migration_findings *f)
 {
 	uint64_t memory;
 	uint32_t vcpus;
 	char text[256];
 
-	placement_room(m, h, d->spec->huge_pages, &memory, &vcpus);
+	placement_free_capacity(m, h, d->spec->huge_pages, &memory, &vcpus);
 	if (d->spec->memory_bytes > memory) {
-		placement_say_memory(h, d->spec, memory, text, sizeof(text));
-		fail(f, "room", "it %s on %s: free some room there or choose another host", text, h->name);
+		placement_describe_memory(h, d->spec, memory, text, sizeof(text));
+		fail(f, "capacity", "it %s on %s: free some capacity there or choose another host", text, h->name);
 	} else if (d->spec->vcpus > vcpus) {
-		fail(f, "room", "it needs %u vCPUs, %u are free on %s: free some room there or choose another host",
+		fail(f, "capacity",
+		     "it needs %u vCPUs, %u are free on %s: free some capacity there or choose another host",
 		     d->spec->vcpus, vcpus, h->name);
 	} else {
-		ok(f, "room", "%llu MiB and %u vCPUs are free on %s", MIB(memory), vcpus, h->name);
+		ok(f, "capacity", "%llu MiB and %u vCPUs are free on %s", MIB(memory), vcpus, h->name);
 	}
 }
 
-void migration_check_fit(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
-			 struct migration_findings *f)
+void migration_check_compatible(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
+				struct migration_findings *f)
 {
 	const Gantry__Host *source = model_host(m, d->host);
 
@@ -329,7 +332,7 @@ void migration_check_destination(const struct model *m, const Gantry__Domain *d,
 	check_cpu(d, source, h, f);
 	check_machine(d, source, h, f);
 	check_qemu(d, source, h, f);
-	check_room(m, d, h, f);
+	check_capacity(m, d, h, f);
 }
 
 void migration_check_model(const struct model *m, const Gantry__Domain *d, const char *destination, bool to_cordoned,
@@ -344,7 +347,7 @@ void migration_check_model(const struct model *m, const Gantry__Domain *d, const
 static const Gantry__FileFact *find_file(const Gantry__MigrationChecked *c, const char *path)
 {
 	for (size_t i = 0; i < c->n_files; i++)
-		if (model_is(c->files[i]->path, path))
+		if (model_str_equal(c->files[i]->path, path))
 			return c->files[i];
 	return NULL;
 }
@@ -352,16 +355,16 @@ static const Gantry__FileFact *find_file(const Gantry__MigrationChecked *c, cons
 static bool is_written(const Gantry__DomainSpec *spec, const char *path)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
-		if (model_is(spec->disks[i]->path, path) && !spec->disks[i]->readonly && !spec->disks[i]->cdrom)
+		if (model_str_equal(spec->disks[i]->path, path) && !spec->disks[i]->readonly && !spec->disks[i]->cdrom)
 			return true;
 	return false;
 }
 
 /* Returns the drive that contains this file, or NULL. */
-static const char *drive_of(const Gantry__DomainSpec *spec, const char *path)
+static const char *find_drive(const Gantry__DomainSpec *spec, const char *path)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
-		if (spec->disks[i]->cdrom && model_is(spec->disks[i]->path, path))
+		if (spec->disks[i]->cdrom && model_str_equal(spec->disks[i]->path, path))
 			return spec->disks[i]->vdev;
 	return NULL;
 }
@@ -370,7 +373,7 @@ static const char *drive_of(const Gantry__DomainSpec *spec, const char *path)
 static void check_file(const Gantry__Domain *d, const Gantry__FileFact *here, const char *host,
 		       const Gantry__FileFact *there, struct migration_findings *f)
 {
-	const char *drive = drive_of(d->spec, here->path);
+	const char *drive = find_drive(d->spec, here->path);
 	bool written = is_written(d->spec, here->path);
 
 	if (drive && !here->found && (!there || !there->found))
@@ -454,7 +457,7 @@ void migration_check_agents(const Gantry__Domain *d, const char *source_host, co
 		ok(f, "clock", "the clocks of both hosts agree");
 }
 
-uint64_t migration_check_bandwidth(const struct model *m, const char *source, const char *destination)
+uint64_t migration_last_bandwidth(const struct model *m, const char *source, const char *destination)
 {
 	for (size_t i = m->state->n_tasks; i-- > 0;) {
 		const Gantry__Task *task = m->state->tasks[i];
@@ -462,14 +465,14 @@ uint64_t migration_check_bandwidth(const struct model *m, const char *source, co
 		if (task->kind != KIND(MIGRATE) || task->state != TASK(DONE) || !task->figures ||
 		    task->figures->transferred_bytes < TELLING_BYTES || !task->figures->way_bytes_per_s)
 			continue;
-		if ((model_is(task->source, source) && model_is(task->destination, destination)) ||
-		    (model_is(task->source, destination) && model_is(task->destination, source)))
+		if ((model_str_equal(task->source, source) && model_str_equal(task->destination, destination)) ||
+		    (model_str_equal(task->source, destination) && model_str_equal(task->destination, source)))
 			return task->figures->way_bytes_per_s;
 	}
 	return 0;
 }
 
-uint64_t migration_check_limit(const struct model *m, const char *source, const Gantry__MigrationOptions *options)
+uint64_t migration_bandwidth_limit(const struct model *m, const char *source, const Gantry__MigrationOptions *options)
 {
 	Gantry__Task task = GANTRY__TASK__INIT;
 
@@ -511,7 +514,7 @@ Gantry__Status migration_check_result(const struct migration_findings *f, const 
 	return status;
 }
 
-const char *migration_check_score(const Gantry__MigrationFigures *f, char *buf, size_t size)
+const char *migration_check_format_timing(const Gantry__MigrationFigures *f, char *buf, size_t size)
 {
 	const Gantry__MigrationPrediction *p = f ? f->prediction : NULL;
 	char pause[48] = "and is paused there";

@@ -26,24 +26,24 @@ void migration_check_model(const struct model *m, const Gantry__Domain *d, const
 void migration_check_source(const struct model *m, const Gantry__Domain *d, struct migration_findings *findings);
 void migration_check_destination(const struct model *m, const Gantry__Domain *d, const Gantry__Host *source,
 				 const char *destination, bool to_cordoned, struct migration_findings *findings);
-/* Only the part that does not depend on the hosts' present states and room. */
-void migration_check_fit(const struct model *m, const Gantry__Domain *d, const Gantry__Host *destination,
-			 struct migration_findings *findings);
+/* Only the part that does not depend on the hosts' present states and capacity. */
+void migration_check_compatible(const struct model *m, const Gantry__Domain *d, const Gantry__Host *destination,
+				struct migration_findings *findings);
 /* Compares the answers of both agents. The last parameter is the largest possible time between them, in ms. */
 void migration_check_agents(const Gantry__Domain *d, const char *source_host, const Gantry__MigrationChecked *source,
 			    const char *destination_host, const Gantry__MigrationChecked *destination,
 			    uint64_t apart_ms, struct migration_findings *findings);
 /* Returns the bandwidth of the last migration between these hosts, in either direction, in bytes per second; 0:
  * unknown. */
-uint64_t migration_check_bandwidth(const struct model *m, const char *source, const char *destination);
+uint64_t migration_last_bandwidth(const struct model *m, const char *source, const char *destination);
 /* Returns the bandwidth limit of a migration that would start now, by its options (or NULL) and the cluster's settings,
  * in bytes per second; 0: no limit. */
-uint64_t migration_check_limit(const struct model *m, const char *source, const Gantry__MigrationOptions *options);
-void migration_check_add(struct migration_findings *findings, const char *check, Gantry__CheckResult result,
-			 Gantry__Status status, const char *fmt, ...) __attribute__((format(printf, 5, 6)));
+uint64_t migration_bandwidth_limit(const struct model *m, const char *source, const Gantry__MigrationOptions *options);
+void migration_check_add_finding(struct migration_findings *findings, const char *check, Gantry__CheckResult result,
+				 Gantry__Status status, const char *fmt, ...) __attribute__((format(printf, 5, 6)));
 /* Describes the duration for the event of a migration: " in 8.6 s, paused for 247 ms (predicted: 4.4 s, 20 ms)"; "" if
  * it is unknown. */
-const char *migration_check_score(const Gantry__MigrationFigures *f, char *buf, size_t size);
+const char *migration_check_format_timing(const Gantry__MigrationFigures *f, char *buf, size_t size);
 /* Returns OK if no check failed; otherwise the status, and one text with all failures. */
 Gantry__Status migration_check_result(const struct migration_findings *findings, const char *domain,
 				      const char *destination, struct buf *ret_text);

@@ -1,7 +1,7 @@
 /* The destination's half of a migration from another cluster (docs/internals/peers.md).
  *
- *   PEER_ASK (offer) --> the volumes are created --> the agents copy --> PEER_ASK (release) --> MIGRATE_COMMIT --> the
- *   guest continues --> the outcome is recorded
+ *   PEER_REQUEST (offer) --> the volumes are created --> the agents copy --> PEER_REQUEST (release) --> MIGRATE_COMMIT
+ * --> the guest continues --> the outcome is recorded
  *
  * Until MIGRATE_COMMIT the task can fail like any migration, which removes the domain and its volumes. Everything in a
  * request comes from outside. */
@@ -29,82 +29,83 @@
 #define TOKEN_BYTES_MAX 64
 #define ALLOW_MORE "its administrator can add more with 'clusterctl peer allow --change'"
 
-static bool is_arrival(const Gantry__Task *task, const Gantry__Peer *peer)
+static bool is_incoming_migration(const Gantry__Task *task, const Gantry__Peer *peer)
 {
 	return task->remote && task->remote->incoming && task->state == TASK(RUNNING) &&
-	       model_is(task->remote->peer, peer->name);
+	       model_str_equal(task->remote->peer, peer->name);
 }
 
-static Gantry__Task *running(const struct model *m, const Gantry__Peer *peer, const char *id)
+static Gantry__Task *find_incoming_migration(const struct model *m, const Gantry__Peer *peer, const char *id)
 {
 	for (size_t i = 0; i < m->state->n_tasks; i++)
-		if (is_arrival(m->state->tasks[i], peer) && model_is(m->state->tasks[i]->remote->id, id))
+		if (is_incoming_migration(m->state->tasks[i], peer) &&
+		    model_str_equal(m->state->tasks[i]->remote->id, id))
 			return m->state->tasks[i];
 	return NULL;
 }
 
 /* ---- answers ----------------------------------------------------------------------------- */
 
-static Gantry__PeerAnswer *answer_new(const char *id, Gantry__PeerState state, const char *reason)
+static Gantry__PeerReply *reply_new(const char *id, Gantry__PeerState state, const char *reason)
 {
-	Gantry__PeerAnswer *answer = PB_NEW(Gantry__PeerAnswer, gantry__peer_answer__init);
+	Gantry__PeerReply *reply = PB_NEW(Gantry__PeerReply, gantry__peer_reply__init);
 
-	pb_set_string(&answer->id, id);
-	answer->state = state;
-	pb_set_string(&answer->reason, reason);
-	return answer;
+	pb_set_string(&reply->id, id);
+	reply->state = state;
+	pb_set_string(&reply->reason, reason);
+	return reply;
 }
 
-static const Gantry__PeerAnswer *outcome_of(const Gantry__Peer *peer, const char *id)
+static const Gantry__PeerReply *find_outcome(const Gantry__Peer *peer, const char *id)
 {
 	for (size_t i = 0; i < peer->n_outcomes; i++)
-		if (model_is(peer->outcomes[i]->id, id))
+		if (model_str_equal(peer->outcomes[i]->id, id))
 			return peer->outcomes[i];
 	return NULL;
 }
 
 /* Takes ownership of the outcome. */
-static void record(Gantry__Peer *peer, Gantry__PeerAnswer *outcome)
+static void record_outcome(Gantry__Peer *peer, Gantry__PeerReply *outcome)
 {
 	if (peer->n_outcomes == LIMIT_PEER_OUTCOMES)
 		PB_REMOVE(peer, outcomes, 0);
 	PB_APPEND(peer, outcomes, outcome);
 }
 
-Gantry__PeerAnswer *peer_answer(const struct model *m, const Gantry__Peer *peer, const char *id)
+Gantry__PeerReply *peer_reply(const struct model *m, const Gantry__Peer *peer, const char *id)
 {
-	const Gantry__Task *task = running(m, peer, id);
-	Gantry__PeerAnswer *answer;
+	const Gantry__Task *task = find_incoming_migration(m, peer, id);
+	Gantry__PeerReply *reply;
 
-	if (outcome_of(peer, id)) {
-		answer = pb_clone(outcome_of(peer, id));
-		reason_show(answer);
-		return answer;
+	if (find_outcome(peer, id)) {
+		reply = pb_clone(find_outcome(peer, id));
+		reason_fill_text(reply);
+		return reply;
 	}
 	if (!task)
-		return answer_new(id, PEER_STATE(UNKNOWN), "it has no record of this migration");
-	answer = answer_new(id, model__migration_waits(task) ? PEER_STATE(PREPARING) : PEER_STATE(WAITING), "");
-	pb_set_string(&answer->host, task->destination);
-	pb_set_string(&answer->address, model_host(m, task->destination)->address);
-	answer->task_id = task->id;
-	return answer;
+		return reply_new(id, PEER_STATE(UNKNOWN), "it has no record of this migration");
+	reply = reply_new(id, model__migration_is_queued(task) ? PEER_STATE(PREPARING) : PEER_STATE(WAITING), "");
+	pb_set_string(&reply->host, task->destination);
+	pb_set_string(&reply->address, model_host(m, task->destination)->address);
+	reply->task_id = task->id;
+	return reply;
 }
 
-Gantry__PeerAnswer *peer_refusal(const struct model *m, const Gantry__PeerAsk *ask, const char *text)
+Gantry__PeerReply *peer_refusal(const struct model *m, const Gantry__PeerRequest *request, const char *text)
 {
 	static const Gantry__User nobody = GANTRY__USER__INIT;
 	_cleanup_free_ char *shown = NULL;
 	struct buf packed = {0};
 
-	pb_pack(ask, &packed);
-	shown = access_text(m, &nobody, text, &packed);
+	pb_pack(request, &packed);
+	shown = access_redact_text(m, &nobody, text, &packed);
 	buf_free(&packed);
-	return answer_new(ask->id, PEER_STATE(REFUSED), shown);
+	return reply_new(request->id, PEER_STATE(REFUSED), shown);
 }
 
 /* ---- the checks of an offer ----------------------------------------------------------------- */
 
-static bool is_plain(const char *text, size_t max)
+static bool is_printable_ascii(const char *text, size_t max)
 {
 	for (const char *c = text; *c; c++)
 		if (*c < ' ' || *c > '~')
@@ -112,38 +113,39 @@ static bool is_plain(const char *text, size_t max)
 	return strlen(text) <= max;
 }
 
-static bool may_bring(const Gantry__Peer *peer, const char *label)
+static bool is_label_allowed(const Gantry__Peer *peer, const char *label)
 {
 	for (size_t i = 0; i < peer->n_labels; i++)
 		if (derived_has_label(&label, 1, peer->labels[i]))
-			return is_plain(label, LIMIT_NAME_CHARS);
+			return is_printable_ascii(label, LIMIT_NAME_CHARS);
 	return false;
 }
 
-char *peer_labels_left(const Gantry__Peer *peer, const Gantry__PeerOffer *o)
+char *peer_rejected_labels(const Gantry__Peer *peer, const Gantry__PeerOffer *o)
 {
 	struct buf left = {0};
 
 	for (size_t i = 0; i < o->n_labels; i++)
-		if (!may_bring(peer, o->labels[i]))
+		if (!is_label_allowed(peer, o->labels[i]))
 			buf_printf(&left, "%s%s", left.len ? ", " : "", o->labels[i]);
 	return (char *)buf_str(&left);
 }
 
-static int check_form(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerOffer *o)
+static int check_offer_format(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerOffer *o)
 {
 	size_t arrivals = 0;
 
 	if (!o || !o->spec || !o->source || !model__name_ok(o->source->name) ||
-	    !is_plain(o->source->accel, LIMIT_NAME_CHARS) || !is_plain(o->source->qemu_version, LIMIT_NAME_CHARS) ||
+	    !is_printable_ascii(o->source->accel, LIMIT_NAME_CHARS) ||
+	    !is_printable_ascii(o->source->qemu_version, LIMIT_NAME_CHARS) ||
 	    (*o->destination && !model__name_ok(o->destination)) || o->n_disk_bytes != o->spec->n_disks ||
 	    o->generation < 2 || o->generation > GENERATION_MAX || o->token.len < MIGRATION_TOKEN_BYTES_MIN ||
 	    o->token.len > TOKEN_BYTES_MAX)
 		return model__refuse(a, STATUS(BAD_DATA), "the offer is invalid");
-	if (o->level > model_level(a->m))
+	if (o->level > model_feature_level(a->m))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "the domain uses features of a newer release than %s: upgrade that cluster first",
-				     level_release(model_level(a->m)));
+				     feature_level_first_release(model_feature_level(a->m)));
 	if (o->spec->n_held || o->spec->device_ports || *o->spec->device_host || o->spec->io_threads ||
 	    o->spec->n_disks + firmware_has_store(o->spec) > LIMIT_MIGRATION_DISKS)
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -151,7 +153,7 @@ static int check_form(struct model_apply *a, const Gantry__Peer *peer, const Gan
 				     "UEFI variables count as one",
 				     LIMIT_MIGRATION_DISKS);
 	for (size_t i = 0; i < a->s->n_tasks; i++)
-		arrivals += is_arrival(a->s->tasks[i], peer);
+		arrivals += is_incoming_migration(a->s->tasks[i], peer);
 	return arrivals < LIMIT_PEER_MIGRATIONS
 		       ? 0
 		       : model__refuse(a, STATUS(CONSTRAINT), "%zu domains are arriving already: wait for them",
@@ -159,8 +161,8 @@ static int check_form(struct model_apply *a, const Gantry__Peer *peer, const Gan
 }
 
 /* what, name: the pool or network that was asked for. option: chooses another one. */
-static int not_allowed(struct model_apply *a, const char *what, const char *name, const char *option,
-		       char *const *allowed, size_t n)
+static int refuse_not_allowed(struct model_apply *a, const char *what, const char *name, const char *option,
+			      char *const *allowed, size_t n)
 {
 	struct buf list = {0};
 
@@ -175,7 +177,7 @@ static int not_allowed(struct model_apply *a, const char *what, const char *name
 /* Any other volume may have the data of others. */
 static bool is_same_iso(const Gantry__Volume *v, uint64_t bytes)
 {
-	return v && v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && image_is_disc_name(v->name) &&
+	return v && v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && image_is_iso_name(v->name) &&
 	       v->size_bytes == bytes;
 }
 
@@ -187,7 +189,7 @@ static int find_iso(struct model_apply *a, const Gantry__Peer *peer, Gantry__Pee
 
 	for (size_t i = 0; i < peer->n_pools; i++)
 		if (is_same_iso(model_volume(a->m, peer->pools[i], disk->volume), o->disk_bytes[n]) &&
-		    (!found || model_is(peer->pools[i], disk->pool)))
+		    (!found || model_str_equal(peer->pools[i], disk->pool)))
 			found = peer->pools[i];
 	if (!found)
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -209,14 +211,15 @@ static int check_disk(struct model_apply *a, const Gantry__Peer *peer, Gantry__P
 	if (disk->cdrom && !disk->empty)
 		return find_iso(a, peer, o, n);
 	/* Any other disk would be one that exists here. */
-	if (!derived_is_written(disk) || !*disk->volume || o->disk_bytes[n] > DISK_BYTES_MAX ||
+	if (!derived_is_disk_writable(disk) || !*disk->volume || o->disk_bytes[n] > DISK_BYTES_MAX ||
 	    (disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW &&
 	     disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2))
 		return model__refuse(a, STATUS(BAD_DATA), "disk %zu is not a volume that comes with the domain", n + 1);
-	if (!pb_string_among(peer->pools, peer->n_pools, disk->pool))
-		return not_allowed(a, "pool", disk->pool, "--storage", peer->pools, peer->n_pools);
+	if (!pb_strings_contain(peer->pools, peer->n_pools, disk->pool))
+		return refuse_not_allowed(a, "pool", disk->pool, "--storage", peer->pools, peer->n_pools);
 	for (size_t i = 0; i < n; i++)
-		if (model_is(o->spec->disks[i]->pool, disk->pool) && model_is(o->spec->disks[i]->volume, disk->volume))
+		if (model_str_equal(o->spec->disks[i]->pool, disk->pool) &&
+		    model_str_equal(o->spec->disks[i]->volume, disk->volume))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "two disks would be volume '%s/%.200s': give them different pools",
 					     disk->pool, disk->volume);
@@ -227,13 +230,13 @@ static int check_nic(struct model_apply *a, const Gantry__Peer *peer, const Gant
 {
 	const Gantry__Network *n = model_network(a->m, nic->bridge);
 
-	if (!n || network_is_sriov(n) || !pb_string_among(peer->networks, peer->n_networks, nic->bridge))
-		return not_allowed(a, "network", *nic->bridge ? nic->bridge : "(default bridge)", "--network",
-				   peer->networks, peer->n_networks);
+	if (!n || network_is_sriov(n) || !pb_strings_contain(peer->networks, peer->n_networks, nic->bridge))
+		return refuse_not_allowed(a, "network", *nic->bridge ? nic->bridge : "(default bridge)", "--network",
+					  peer->networks, peer->n_networks);
 	/* A running guest does not learn of a smaller MTU. */
 	if (network_is_overlay(n) && (!nic->mtu || nic->mtu > NETWORK_OVERLAY_MTU))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "network '%s' needs a card with mtu=%d or less: restart the domain with that, or "
+				     "network '%s' needs a NIC with mtu=%d or less: restart the domain with that, or "
 				     "choose another network",
 				     n->name, NETWORK_OVERLAY_MTU);
 	return 0;
@@ -242,14 +245,14 @@ static int check_nic(struct model_apply *a, const Gantry__Peer *peer, const Gant
 /* A peer may ask for what a user may who administers its pools and networks, and nothing else. */
 static int check_rights(struct model_apply *a, const Gantry__Peer *peer, const Gantry__DomainSpec *offered)
 {
-	Gantry__DomainSpec asked = *offered, *spec = &asked;
+	Gantry__DomainSpec requested = *offered, *spec = &requested;
 	Gantry__User *user = PB_NEW(Gantry__User, gantry__user__init);
 	struct access_object on = {.specs = &spec, .n_specs = 1};
 	struct err err = {0};
 	int rc;
 
-	if (model_is(asked.uefi_vars, FIRMWARE_VARS_TEMPLATE)) /* every domain with UEFI gets this file */
-		asked.uefi_vars = (char *)"";
+	if (model_str_equal(requested.uefi_vars, FIRMWARE_VARS_TEMPLATE)) /* every domain with UEFI gets this file */
+		requested.uefi_vars = (char *)"";
 	pb_set_string(&user->name, peer->name);
 	for (size_t i = 0; i < peer->n_pools + peer->n_networks; i++) {
 		Gantry__Grant *grant = PB_NEW(Gantry__Grant, gantry__grant__init);
@@ -261,7 +264,7 @@ static int check_rights(struct model_apply *a, const Gantry__Peer *peer, const G
 			pb_set_string(&grant->network, peer->networks[i - peer->n_pools]);
 		PB_APPEND(user, grants, grant);
 	}
-	rc = access__check_parts(a->m, user, RIGHT_CREATE, &on, &err);
+	rc = access__check_new_devices(a->m, user, RIGHT_CREATE, &on, &err);
 	gantry__user__free_unpacked(user, NULL);
 	return rc < 0 ? model__refuse(a, STATUS(PERMISSION), "a peer cannot ask for this: %s", err.text) : 0;
 }
@@ -294,7 +297,7 @@ static int choose_labels(struct model_apply *a, const Gantry__Peer *peer, Gantry
 	size_t n = 0;
 
 	for (size_t i = 0; i < o->n_labels; i++)
-		if (may_bring(peer, o->labels[i]))
+		if (is_label_allowed(peer, o->labels[i]))
 			o->labels[n++] = o->labels[i];
 		else
 			free(o->labels[i]);
@@ -314,7 +317,7 @@ static int choose_labels(struct model_apply *a, const Gantry__Peer *peer, Gantry
 static int check_rule_sets(struct model_apply *a, const Gantry__PeerOffer *o, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < o->n_rule_sets; i++) {
-		const Gantry__FirewallSet *set = firewall_set_named(a->s, o->rule_sets[i]);
+		const Gantry__FirewallSet *set = firewall_find_set(a->s, o->rule_sets[i]);
 
 		if (!set || !firewall_set_protects(set, d))
 			return model__refuse(
@@ -344,7 +347,7 @@ static int check_volumes(struct model_apply *a, const Gantry__PeerOffer *o, cons
 	int rc = 0;
 
 	for (size_t i = 0; !rc && i < o->spec->n_disks; i++) {
-		Gantry__Volume *v = derived_is_written(o->spec->disks[i]) ? new_volume(o, i, h) : NULL;
+		Gantry__Volume *v = derived_is_disk_writable(o->spec->disks[i]) ? new_volume(o, i, h) : NULL;
 
 		if (v && model_volume(a->m, v->pool, v->name))
 			rc = model__refuse(a, STATUS(EXISTS),
@@ -353,7 +356,7 @@ static int check_volumes(struct model_apply *a, const Gantry__PeerOffer *o, cons
 					   v->pool, v->name);
 		else if (v)
 			rc = model__volume_check_new(a, v)
-				     ?: model__replicas_stay(a, v, v->pool)
+				     ?: model__refuse_replicated_move(a, v, v->pool)
 						?: model__disks_format_check(a, v, v->pool);
 		gantry__volume__free_unpacked(v, NULL);
 	}
@@ -361,7 +364,7 @@ static int check_volumes(struct model_apply *a, const Gantry__PeerOffer *o, cons
 }
 
 /* Returns whether the guest can continue on the host; otherwise appends the reasons. */
-static bool fits(const struct model *m, const Gantry__PeerOffer *o, const char *host, struct buf *why)
+static bool can_host_receive(const struct model *m, const Gantry__PeerOffer *o, const char *host, struct buf *why)
 {
 	struct migration_findings findings = {.failed_only = true};
 	Gantry__Domain d = GANTRY__DOMAIN__INIT;
@@ -380,10 +383,11 @@ static int choose_host(struct model_apply *a, const Gantry__PeerOffer *o, const 
 	uint64_t most = 0, memory;
 	uint32_t vcpus;
 
-	*ret = *o->destination && fits(a->m, o, o->destination, &why) ? model_host(a->m, o->destination) : NULL;
+	*ret = *o->destination && can_host_receive(a->m, o, o->destination, &why) ? model_host(a->m, o->destination)
+										  : NULL;
 	for (size_t i = 0; !*o->destination && i < a->s->n_hosts; i++) {
-		placement_room(a->m, a->s->hosts[i], o->spec->huge_pages, &memory, &vcpus);
-		if (fits(a->m, o, a->s->hosts[i]->name, &why) && memory > most) {
+		placement_free_capacity(a->m, a->s->hosts[i], o->spec->huge_pages, &memory, &vcpus);
+		if (can_host_receive(a->m, o, a->s->hosts[i]->name, &why) && memory > most) {
 			most = memory;
 			*ret = a->s->hosts[i];
 		}
@@ -397,10 +401,11 @@ static int choose_host(struct model_apply *a, const Gantry__PeerOffer *o, const 
 /* ---- requests -------------------------------------------------------------------------------- */
 
 /* Takes ownership of options. */
-static void begin(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerAsk *ask, const Gantry__Host *h,
-		  Gantry__MigrationOptions *options)
+static void begin_incoming_migration(struct model_apply *a, const Gantry__Peer *peer,
+				     const Gantry__PeerRequest *request, const Gantry__Host *h,
+				     Gantry__MigrationOptions *options)
 {
-	const Gantry__PeerOffer *o = ask->offer;
+	const Gantry__PeerOffer *o = request->offer;
 	Gantry__Domain *d = model__domain_add(a, o->spec, o->ha);
 	Gantry__Task *task = model__task_new(a, KIND(MIGRATE), d);
 
@@ -411,17 +416,17 @@ static void begin(struct model_apply *a, const Gantry__Peer *peer, const Gantry_
 	/* Agents may remember the generations of an earlier stay. */
 	d->generation = o->generation - 1;
 	task->generation = o->generation;
-	model__peer_place(&task->source, peer->name, o->source->name);
+	model__set_peer_location(&task->source, peer->name, o->source->name);
 	pb_set_string(&task->destination, h->name);
-	model__use_add(a->m, h->name, d->spec, false);
+	model__allocation_add(a->m, h->name, d->spec, false);
 	pb_set_bytes(&task->token, o->token.data, o->token.len);
 	task->options = options;
 	task->remote = PB_NEW(Gantry__PeerMigration, gantry__peer_migration__init);
 	task->remote->incoming = true;
 	pb_set_string(&task->remote->peer, peer->name);
-	pb_set_string(&task->remote->id, ask->id);
+	pb_set_string(&task->remote->id, request->id);
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
-		Gantry__Volume *v = derived_is_written(d->spec->disks[i]) ? new_volume(o, i, h) : NULL;
+		Gantry__Volume *v = derived_is_disk_writable(d->spec->disks[i]) ? new_volume(o, i, h) : NULL;
 
 		if (!v)
 			continue;
@@ -436,14 +441,14 @@ static void begin(struct model_apply *a, const Gantry__Peer *peer, const Gantry_
 }
 
 /* Changes the offer to what the domain gets here. */
-static int take_offer(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerAsk *ask)
+static int accept_offer(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerRequest *request)
 {
-	Gantry__PeerOffer *o = ask->offer;
-	Gantry__MigrationOptions asked = GANTRY__MIGRATION_OPTIONS__INIT, *options = NULL;
+	Gantry__PeerOffer *o = request->offer;
+	Gantry__MigrationOptions requested = GANTRY__MIGRATION_OPTIONS__INIT, *options = NULL;
 	Gantry__Domain named = GANTRY__DOMAIN__INIT;
 	const Gantry__Host *h = NULL;
 
-	if (check_form(a, peer, o) || check_spec(a, peer, o) || choose_labels(a, peer, o))
+	if (check_offer_format(a, peer, o) || check_spec(a, peer, o) || choose_labels(a, peer, o))
 		return (int)a->result->status;
 	named.spec = o->spec;
 	named.labels = o->labels;
@@ -451,70 +456,71 @@ static int take_offer(struct model_apply *a, const Gantry__Peer *peer, Gantry__P
 	if (check_rule_sets(a, o, &named) || check_firmware(a, &named) || choose_host(a, o, &h) ||
 	    check_volumes(a, o, h))
 		return (int)a->result->status;
-	asked.plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
-	asked.post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
-	asked.channels = o->channels;
-	asked.compression = o->compression;
-	asked.arrive_paused = o->paused;
-	if (model__migration_options(a, &named, &asked, &options))
+	requested.plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
+	requested.post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
+	requested.channels = o->channels;
+	requested.compression = o->compression;
+	requested.arrive_paused = o->paused;
+	if (model__migration_options(a, &named, &requested, &options))
 		return (int)a->result->status;
-	begin(a, peer, ask, h, options);
+	begin_incoming_migration(a, peer, request, h, options);
 	return 0;
 }
 
-static int offered(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerAsk *ask)
+static int handle_offer(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerRequest *request)
 {
-	Gantry__PeerAsk *own = pb_clone(ask);
-	int rc = take_offer(a, peer, own);
-	_cleanup_free_ char *left = rc ? NULL : peer_labels_left(peer, ask->offer);
+	Gantry__PeerRequest *own = pb_clone(request);
+	int rc = accept_offer(a, peer, own);
+	_cleanup_free_ char *left = rc ? NULL : peer_rejected_labels(peer, request->offer);
 	char text[ERR_TEXT_MAX];
 
 	if (left && *left)
-		model__event(a, WARNING, "domain", own->offer->spec->name, "labels-dropped",
-			     "%s arrives without the labels that %s may not bring: %s", own->offer->spec->name,
-			     peer->name, model__peer_text(left, text));
-	gantry__peer_ask__free_unpacked(own, NULL);
+		model__log_event(a, WARNING, "domain", own->offer->spec->name, "labels-dropped",
+				 "%s arrives without the labels that %s may not bring: %s", own->offer->spec->name,
+				 peer->name, model__sanitize_peer_text(left, text));
+	gantry__peer_request__free_unpacked(own, NULL);
 	return rc;
 }
 
-bool peer_ask_is_news(const struct model *m, const Gantry__Peer *peer, const Gantry__PeerAsk *ask)
+bool peer_request_changes_state(const struct model *m, const Gantry__Peer *peer, const Gantry__PeerRequest *request)
 {
-	const Gantry__Task *task = running(m, peer, ask->id);
+	const Gantry__Task *task = find_incoming_migration(m, peer, request->id);
 
-	if (outcome_of(peer, ask->id))
+	if (find_outcome(peer, request->id))
 		return false;
-	if (ask->verb == PEER_VERB(OFFER))
+	if (request->verb == PEER_VERB(OFFER))
 		return !task;
-	if (ask->verb == PEER_VERB(RELEASE))
-		return task && !task->remote->released && !model__migration_waits(task);
-	return ask->verb == PEER_VERB(ABORT) && (!task || !task->committed);
+	if (request->verb == PEER_VERB(RELEASE))
+		return task && !task->remote->released && !model__migration_is_queued(task);
+	return request->verb == PEER_VERB(ABORT) && (!task || !task->committed);
 }
 
-int model__peer_ask(struct model_apply *a, const Gantry__CmdPeerAsk *c)
+int model__peer_request(struct model_apply *a, const Gantry__CmdPeerRequest *c)
 {
 	Gantry__Peer *peer = model_peer_by_hash(a->m, c->secret_hash);
 	Gantry__Task *task;
 
 	if (!peer)
 		return model__refuse(a, STATUS(PERMISSION), "the token is no longer valid");
-	if (!c->ask || !*c->ask->id || !is_plain(c->ask->id, LIMIT_PEER_ID_CHARS))
+	if (!c->request || !*c->request->id || !is_printable_ascii(c->request->id, LIMIT_PEER_ID_CHARS))
 		return model__refuse(a, STATUS(BAD_DATA), "the request names no migration");
-	if (!peer_ask_is_news(a->m, peer, c->ask))
+	if (!peer_request_changes_state(a->m, peer, c->request))
 		return 0;
-	if (c->ask->verb == PEER_VERB(OFFER))
-		return offered(a, peer, c->ask);
-	task = running(a->m, peer, c->ask->id);
-	if (c->ask->verb == PEER_VERB(RELEASE)) {
+	if (c->request->verb == PEER_VERB(OFFER))
+		return handle_offer(a, peer, c->request);
+	task = find_incoming_migration(a->m, peer, c->request->id);
+	if (c->request->verb == PEER_VERB(RELEASE)) {
 		task->remote->released = true;
 		/* An agent that has restarted sees from this that it has lost its QEMU. */
 		task->stage = STAGE(COMMITMENT);
 	} else if (task) {
-		model__event(a, INFO, "domain", task->domain_name, "migration-cancelled", "task %llu: %s stays in %s",
-			     (unsigned long long)task->id, task->domain_name, peer->name);
-		model__task_end(a, task, TASK(CANCELLED), WHY(a, PEER_SAID, peer->name, "the domain stays there"));
+		model__log_event(a, INFO, "domain", task->domain_name, "migration-cancelled",
+				 "task %llu: %s stays in %s", (unsigned long long)task->id, task->domain_name,
+				 peer->name);
+		model__task_end(a, task, TASK(CANCELLED), WHY(a, PEER_REPLY, peer->name, "the domain stays there"));
 	} else {
 		/* Its offer may still be on the way. */
-		record(peer, answer_new(c->ask->id, PEER_STATE(ABORTED), "it has never begun"));
+		record_outcome(peer, reply_new(c->request->id, PEER_STATE(ABORTED), "it has never begun"));
 	}
 	return 0;
 }
@@ -536,20 +542,20 @@ int model__arrival_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 	    h->state != HOST(ONLINE))
 		return model__refuse(a, STATUS(RETRY), "task %llu cannot be committed now",
 				     (unsigned long long)task->id);
-	model__use_remove(a->m, h->name, d->spec, false);
+	model__allocation_remove(a->m, h->name, d->spec, false);
 	task->committed = true;
 	task->committed_index = a->index;
 	task->stage = STAGE(ACTIVATION);
 	d->arriving = false;
 	d->up_since_ms = a->cmd->time_ms;
 	/* It takes the steps of a start at once. */
-	model__domain_wanted(a, d);
-	model__domain_move(a, d, DOM(STARTING), h->name, task->generation, NULL);
-	model__domain_move(a, d, paused ? DOM(PAUSED) : DOM(RUNNING), h->name, task->generation, NULL);
+	model__domain_request_placement(a, d);
+	model__domain_transition(a, d, DOM(STARTING), h->name, task->generation, NULL);
+	model__domain_transition(a, d, paused ? DOM(PAUSED) : DOM(RUNNING), h->name, task->generation, NULL);
 	d->goal = paused ? GOAL(PAUSED) : GOAL(RUNNING);
-	model__event(a, INFO, "domain", d->spec->name, "migration-committed",
-		     "task %llu: %s has come from %s, and is %s's now", (unsigned long long)task->id, d->spec->name,
-		     task->source, h->name);
+	model__log_event(a, INFO, "domain", d->spec->name, "migration-committed",
+			 "task %llu: %s has come from %s, and is %s's now", (unsigned long long)task->id, d->spec->name,
+			 task->source, h->name);
 	return 0;
 }
 
@@ -560,7 +566,7 @@ void model__arrival_ended(struct model_apply *a, const Gantry__Task *task)
 				  : task->committed && !MUTANT(taken_is_aborted) ? PEER_STATE(TAKEN)
 										 : PEER_STATE(ABORTED);
 	Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
-	Gantry__PeerAnswer *outcome;
+	Gantry__PeerReply *outcome;
 
 	/* So that the store which this host may have created is deleted with the domain. */
 	if (d && d->arriving)
@@ -568,7 +574,7 @@ void model__arrival_ended(struct model_apply *a, const Gantry__Task *task)
 	a->arrivals_ended |= task->remote && task->remote->incoming;
 	if (!peer)
 		return;
-	outcome = answer_new(task->remote->id, state, task->reason);
+	outcome = reply_new(task->remote->id, state, task->reason);
 	outcome->why = task->why ? pb_clone(task->why) : NULL;
 	if (state == PEER_STATE(ARRIVED) && task->figures) {
 		Gantry__MigrationFigures numbers = *task->figures;
@@ -576,12 +582,12 @@ void model__arrival_ended(struct model_apply *a, const Gantry__Task *task)
 		numbers.prediction = NULL;
 		outcome->figures = pb_clone(&numbers);
 	}
-	record(peer, outcome);
+	record_outcome(peer, outcome);
 }
 
 void model__arrivals_prune(struct model_apply *a)
 {
 	for (size_t i = a->s->n_domains; i-- > 0;)
 		if (a->s->domains[i]->arriving && !a->s->domains[i]->task_id)
-			model__domain_forget(a, a->s->domains[i]);
+			model__domain_unregister(a, a->s->domains[i]);
 }

@@ -1,7 +1,7 @@
 /* The source's half of a migration to another cluster (docs/internals/peers.md).
  *
- *   MIGRATE_START --> the peer accepts (PEER_ANSWER) --> the agents copy --> PEER_RELEASE --> in doubt --> the peer's
- *   outcome (PEER_ANSWER), or PEER_RESOLVE
+ *   MIGRATE_START --> the peer accepts (PEER_REPLY) --> the agents copy --> PEER_RELEASE --> in doubt --> the peer's
+ *   outcome (PEER_REPLY), or PEER_RESOLVE
  *
  * Before PEER_RELEASE the task can fail like any migration. After it, only the last two commands end the task, and the
  * task keeps everybody from running the domain. */
@@ -59,7 +59,7 @@ static int check_request(struct model_apply *a, const Gantry__CmdMigrateStart *c
 }
 
 /* Returns what the domain has that cannot go along, with the remedy, or NULL. */
-static const char *what_stays(const Gantry__Domain *d)
+static const char *find_migration_blocker(const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec;
 
@@ -92,7 +92,7 @@ static int check_disk(struct model_apply *a, const Gantry__DomainSpec *spec, con
 				     "domain '%s': disk %s does not go along, because it is %s: 'clusterctl "
 				     "block-detach %s %s' first",
 				     spec->name, disk->vdev, v ? "read-only" : "no volume", spec->name, disk->vdev);
-	return model__volume_may_leave(a, v, v->pool) ?: model__replicas_stay(a, v, v->pool);
+	return model__volume_check_movable(a, v, v->pool) ?: model__refuse_replicated_move(a, v, v->pool);
 }
 
 static int check_domain(struct model_apply *a, const Gantry__Domain *d, const char *peer)
@@ -103,18 +103,18 @@ static int check_domain(struct model_apply *a, const Gantry__Domain *d, const ch
 	int rc = 0;
 
 	migration_check_source(a->m, d, &findings);
-	if (what_stays(d))
-		migration_check_add(&findings, "domain", GANTRY__CHECK_RESULT__CHECK_FAILED, STATUS(CONSTRAINT), "%s",
-				    what_stays(d));
+	if (find_migration_blocker(d))
+		migration_check_add_finding(&findings, "domain", GANTRY__CHECK_RESULT__CHECK_FAILED, STATUS(CONSTRAINT),
+					    "%s", find_migration_blocker(d));
 	status = migration_check_result(&findings, d->spec->name, peer, &text);
 	if (status != STATUS(OK))
 		rc = model__refuse(a, status, "%s", buf_str(&text));
 	buf_free(&text);
 	if (!rc && model_domain_task(a->m, d))
-		rc = model__in_hand(a, d, model_domain_task(a->m, d));
+		rc = model__refuse_busy(a, d, model_domain_task(a->m, d));
 	for (size_t i = 0; !rc && i < d->spec->n_disks; i++)
 		rc = check_disk(a, d->spec, d->spec->disks[i]);
-	return rc ?: model__threads_keep_disks(a, d);
+	return rc ?: model__refuse_iothread_copy(a, d);
 }
 
 /* Replaces a name by the one that it has in the other cluster. */
@@ -144,7 +144,7 @@ static void plan_firmware(Gantry__DomainSpec *spec)
 }
 
 /* Returns the specification in the other cluster, and reserves the volumes for the task. */
-static Gantry__DomainSpec *plan(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
+static Gantry__DomainSpec *plan_remote_spec(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
 {
 	const Gantry__MigrationOptions *o = task->options;
 	Gantry__DomainSpec *spec = pb_clone(d->spec);
@@ -164,32 +164,32 @@ static Gantry__DomainSpec *plan(struct model_apply *a, const Gantry__Domain *d, 
 	return spec;
 }
 
-int model__departure_start(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdMigrateStart *c)
+int model__remote_migration_start(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdMigrateStart *c)
 {
 	const char *peer = c->options->cluster;
-	Gantry__MigrationOptions asked = *c->options, *options = NULL;
+	Gantry__MigrationOptions requested = *c->options, *options = NULL;
 	_cleanup_free_ char *id = NULL;
 	Gantry__Task *task;
 
 	/* With post-copy a guest would need both clusters, and the line between them. */
-	asked.post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
-	asked.plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
-	if (check_request(a, c) || check_domain(a, d, peer) || model__migration_options(a, d, &asked, &options))
+	requested.post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
+	requested.plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
+	if (check_request(a, c) || check_domain(a, d, peer) || model__migration_options(a, d, &requested, &options))
 		return (int)a->result->status;
 	task = model__task_new(a, KIND(MIGRATE), d);
 	pb_set_string(&task->source, d->host);
-	model__peer_place(&task->destination, peer, *c->destination ? c->destination : ANY_HOST);
+	model__set_peer_location(&task->destination, peer, *c->destination ? c->destination : ANY_HOST);
 	task->generation = d->generation + 1;
 	pb_set_bytes(&task->token, c->token.data, c->token.len);
 	task->options = options;
-	task->arrives_as = plan(a, d, task);
+	task->arrives_as = plan_remote_spec(a, d, task);
 	task->remote = PB_NEW(Gantry__PeerMigration, gantry__peer_migration__init);
 	/* A cluster that was restored from a backup uses the numbers of tasks again. */
 	id = str_printf("%.36s/%llu/%llu", a->s->cluster_uuid, (unsigned long long)task->id,
 			(unsigned long long)task->created_ms);
 	pb_set_string(&task->remote->id, id);
 	pb_set_string(&task->remote->peer, peer);
-	KEEP_WHY(task, WHY(a, PEER_ASKED, peer));
+	KEEP_WHY(task, WHY(a, PEER_REQUESTED, peer));
 	a->result->task_id = task->id;
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	return 0;
@@ -197,7 +197,7 @@ int model__departure_start(struct model_apply *a, Gantry__Domain *d, const Gantr
 
 /* ---- what the peer is asked ------------------------------------------------------------------ */
 
-Gantry__PeerVerb peer_verb_due(const struct model *m, const Gantry__Task *task)
+Gantry__PeerVerb peer_next_request_type(const struct model *m, const Gantry__Task *task)
 {
 	const Gantry__Peer *peer = task->remote && !task->remote->incoming ? model_peer(m, task->remote->peer) : NULL;
 
@@ -209,7 +209,7 @@ Gantry__PeerVerb peer_verb_due(const struct model *m, const Gantry__Task *task)
 }
 
 /* Returns what the destination needs to know of the source's host. */
-static Gantry__Host *describe(const Gantry__Host *h)
+static Gantry__Host *describe_source_host(const Gantry__Host *h)
 {
 	Gantry__Host *source = PB_NEW(Gantry__Host, gantry__host__init);
 
@@ -224,23 +224,23 @@ static Gantry__Host *describe(const Gantry__Host *h)
 }
 
 /* Nobody expects that a migration opens a guest to the network. */
-static void demand_rule_sets(const struct model *m, const Gantry__Domain *d, Gantry__PeerOffer *o)
+static void require_rule_sets(const struct model *m, const Gantry__Domain *d, Gantry__PeerOffer *o)
 {
 	const Gantry__FirewallSet *sets[LIMIT_FIREWALL_SETS];
-	size_t n = firewall_sets_of(m->state, d, sets);
+	size_t n = firewall_sets_of_domain(m->state, d, sets);
 
 	for (size_t i = 0; i < n; i++)
 		pb_string_append(&o->rule_sets, &o->n_rule_sets, sets[i]->name);
 }
 
-static Gantry__PeerOffer *offer_of(const struct model *m, const Gantry__Task *task)
+static Gantry__PeerOffer *build_migration_offer(const struct model *m, const Gantry__Task *task)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(m, task->domain_uuid);
 	const char *host = strchr(task->destination, '/') + 1;
 	Gantry__PeerOffer *o = PB_NEW(Gantry__PeerOffer, gantry__peer_offer__init);
 
 	o->spec = pb_clone(task->arrives_as);
-	o->level = spec_level(o->spec);
+	o->level = spec_required_feature_level(o->spec);
 	o->n_disk_bytes = o->spec->n_disks;
 	o->disk_bytes = mem_alloc((o->n_disk_bytes + 1) * sizeof(*o->disk_bytes));
 	for (size_t i = 0; i < o->n_disk_bytes && i < d->spec->n_disks; i++) {
@@ -250,8 +250,8 @@ static Gantry__PeerOffer *offer_of(const struct model *m, const Gantry__Task *ta
 	}
 	o->generation = task->generation;
 	pb_set_bytes(&o->token, task->token.data, task->token.len);
-	o->source = describe(model_host(m, task->source));
-	pb_set_string(&o->destination, model_is(host, ANY_HOST) ? "" : host);
+	o->source = describe_source_host(model_host(m, task->source));
+	pb_set_string(&o->destination, model_str_equal(host, ANY_HOST) ? "" : host);
 	o->ha = d->ha;
 	o->paused = task->options->arrive_paused || d->goal == GOAL(PAUSED);
 	o->cpu_by_cluster = d->cpu_by_cluster;
@@ -259,18 +259,18 @@ static Gantry__PeerOffer *offer_of(const struct model *m, const Gantry__Task *ta
 	o->compression = task->options->compression;
 	pb_strings_set(&o->labels, &o->n_labels, d->labels, d->n_labels);
 	if (!task->options->without_firewall)
-		demand_rule_sets(m, d, o);
+		require_rule_sets(m, d, o);
 	return o;
 }
 
-Gantry__PeerAsk *peer_ask_due(const struct model *m, const Gantry__Task *task)
+Gantry__PeerRequest *peer_next_request(const struct model *m, const Gantry__Task *task)
 {
-	Gantry__PeerAsk *ask = PB_NEW(Gantry__PeerAsk, gantry__peer_ask__init);
+	Gantry__PeerRequest *request = PB_NEW(Gantry__PeerRequest, gantry__peer_request__init);
 
-	pb_set_string(&ask->id, task->remote->id);
-	ask->verb = peer_verb_due(m, task);
-	ask->offer = ask->verb == PEER_VERB(OFFER) ? offer_of(m, task) : NULL;
-	return ask;
+	pb_set_string(&request->id, task->remote->id);
+	request->verb = peer_next_request_type(m, task);
+	request->offer = request->verb == PEER_VERB(OFFER) ? build_migration_offer(m, task) : NULL;
+	return request;
 }
 
 /* ---- in doubt ----------------------------------------------------------------------------------- */
@@ -281,7 +281,7 @@ int model__peer_release(struct model_apply *a, const Gantry__CmdPeerRelease *c)
 	const Gantry__Domain *d = task ? model_domain_by_uuid(a->m, task->domain_uuid) : NULL;
 
 	if (!d || task->state != TASK(RUNNING) || !task->remote || task->remote->incoming || task->remote->released ||
-	    model__migration_waits(task) || task->cancel_requested)
+	    model__migration_is_queued(task) || task->cancel_requested)
 		return model__refuse(a, STATUS(RETRY), "task %llu cannot release its domain now",
 				     (unsigned long long)c->task_id);
 	task->remote->released = true;
@@ -292,21 +292,21 @@ int model__peer_release(struct model_apply *a, const Gantry__CmdPeerRelease *c)
 /* ---- the end -------------------------------------------------------------------------------------- */
 
 /* The domain stays here. Its agent continues the guest, unless that was lost in doubt. */
-static void stay(struct model_apply *a, Gantry__Task *task, const struct why *why)
+static void keep_domain_on_source(struct model_apply *a, Gantry__Task *task, const struct why *why)
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 
-	model__event(a, ERROR, "domain", task->domain_name, "migration-failed", "task %llu, %s to %s: %s",
-		     (unsigned long long)task->id, task->source, task->destination, why->words);
+	model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed", "task %llu, %s to %s: %s",
+			 (unsigned long long)task->id, task->source, task->destination, why->text);
 	model__task_end(a, task, TASK(FAILED), why);
 	if (!*d->host)
 		KEEP_WHY(d, why);
 	if (!*d->host && d->ha)
-		model__domain_wanted(a, d);
+		model__domain_request_placement(a, d);
 }
 
 /* The domain belongs to the peer. why: the reason for keeping its volumes; NULL: they are deleted. */
-static void leave(struct model_apply *a, Gantry__Task *task, const struct why *why)
+static void hand_domain_to_peer(struct model_apply *a, Gantry__Task *task, const struct why *why)
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 	char score[128];
@@ -314,19 +314,20 @@ static void leave(struct model_apply *a, Gantry__Task *task, const struct why *w
 	task->committed = task->remote->settled = true;
 	task->committed_index = a->index;
 	task->stage = STAGE(ACTIVATION);
-	model__event(a, why ? WARNING : INFO, "domain", task->domain_name, why ? "migration-failed" : "migration-done",
-		     "task %llu: %s moved from %s to %s%s%s", (unsigned long long)task->id, task->domain_name,
-		     task->source, task->destination, why ? ": " : "",
-		     why ? why->words : migration_check_score(task->figures, score, sizeof(score)));
+	model__log_event(a, why ? WARNING : INFO, "domain", task->domain_name,
+			 why ? "migration-failed" : "migration-done", "task %llu: %s moved from %s to %s%s%s",
+			 (unsigned long long)task->id, task->domain_name, task->source, task->destination,
+			 why ? ": " : "",
+			 why ? why->text : migration_check_format_timing(task->figures, score, sizeof(score)));
 	model__task_end(a, task, why ? TASK(FAILED) : TASK(DONE), why);
 	if (*d->host)
-		model__domain_leave(a, d, DOM(STOPPED), NULL, "migrated to another cluster");
+		model__domain_clear_owner(a, d, DOM(STOPPED), NULL, "migrated to another cluster");
 	if (why)
-		model__leases_void(a, d);
-	model__domain_forget(a, d);
+		model__invalidate_leases(a, d);
+	model__domain_unregister(a, d);
 }
 
-static bool is_outcome(Gantry__PeerState state)
+static bool is_final_state(Gantry__PeerState state)
 {
 	return state == PEER_STATE(ABORTED) || state == PEER_STATE(ARRIVED) || state == PEER_STATE(TAKEN);
 }
@@ -336,44 +337,44 @@ static bool is_pending(Gantry__PeerState state)
 	return state == PEER_STATE(PREPARING) || state == PEER_STATE(WAITING);
 }
 
-bool peer_answer_is_news(const struct model *m, const Gantry__CmdPeerAnswer *c)
+bool peer_reply_changes_state(const struct model *m, const Gantry__CmdPeerReply *c)
 {
 	const Gantry__Task *task = model_task(m, c->task_id);
-	Gantry__PeerState state = c->answer ? c->answer->state : PEER_STATE(NONE);
+	Gantry__PeerState state = c->reply ? c->reply->state : PEER_STATE(NONE);
 
 	if (!task || !task->remote || state == PEER_STATE(NONE) || (unsigned)state > PEER_STATE(TAKEN) ||
-	    !model_is(c->answer->id, task->remote->id))
+	    !model_str_equal(c->reply->id, task->remote->id))
 		return false;
 	if (peer_in_doubt(task) && MUTANT(late_refusal_aborts) && state == PEER_STATE(REFUSED))
 		return true;
 	/* The answer to an earlier request. */
-	if (c->verb == PEER_VERB(CHECK) || c->verb != peer_verb_due(m, task))
+	if (c->verb == PEER_VERB(CHECK) || c->verb != peer_next_request_type(m, task))
 		return false;
 	if (c->verb == PEER_VERB(OFFER))
 		return state != PEER_STATE(PREPARING);
 	if (c->verb == PEER_VERB(ABORT))
 		return state != PEER_STATE(UNREACHABLE);
-	return is_outcome(state) || (is_pending(state) ? MUTANT(waiting_is_arrived) : state != task->remote->trouble);
+	return is_final_state(state) || (is_pending(state) ? MUTANT(waiting_is_arrived) : state != task->remote->error);
 }
 
-static void offer_answered(struct model_apply *a, Gantry__Task *task, const Gantry__PeerAnswer *answer,
-			   const struct why *said)
+static void on_offer_reply(struct model_apply *a, Gantry__Task *task, const Gantry__PeerReply *reply,
+			   const struct why *peer_reason)
 {
-	if (answer->state != PEER_STATE(WAITING)) {
-		stay(a, task, said);
-	} else if (!model__name_ok(answer->host) || !model__peer_address_ok(answer->address)) {
-		stay(a, task, WHY(a, PEER_SAID, task->remote->peer, "it has named an invalid host"));
+	if (reply->state != PEER_STATE(WAITING)) {
+		keep_domain_on_source(a, task, peer_reason);
+	} else if (!model__name_ok(reply->host) || !model__peer_address_ok(reply->address)) {
+		keep_domain_on_source(a, task, WHY(a, PEER_REPLY, task->remote->peer, "it has named an invalid host"));
 	} else {
-		pb_set_string(&task->remote->host, answer->host);
-		pb_set_string(&task->remote->address, answer->address);
-		task->remote->task_id = answer->task_id;
-		model__peer_place(&task->destination, task->remote->peer, answer->host);
+		pb_set_string(&task->remote->host, reply->host);
+		pb_set_string(&task->remote->address, reply->address);
+		task->remote->task_id = reply->task_id;
+		model__set_peer_location(&task->destination, task->remote->peer, reply->host);
 		a->migrations_changed = true;
 	}
 }
 
 /* Takes only the numbers of the peer's figures. */
-static void take_figures(Gantry__Task *task, const Gantry__MigrationFigures *figures)
+static void copy_migration_stats(Gantry__Task *task, const Gantry__MigrationFigures *figures)
 {
 	Gantry__MigrationFigures numbers = *figures;
 	Gantry__MigrationFigures *own = task->figures;
@@ -383,48 +384,48 @@ static void take_figures(Gantry__Task *task, const Gantry__MigrationFigures *fig
 	gantry__migration_figures__free_unpacked(own, NULL);
 }
 
-static void release_answered(struct model_apply *a, Gantry__Task *task, const Gantry__PeerAnswer *answer,
-			     const struct why *said)
+static void on_release_reply(struct model_apply *a, Gantry__Task *task, const Gantry__PeerReply *reply,
+			     const struct why *peer_reason)
 {
-	Gantry__PeerState state = answer->state;
+	Gantry__PeerState state = reply->state;
 
 	if (state == PEER_STATE(ARRIVED) || (is_pending(state) && MUTANT(waiting_is_arrived))) {
-		if (answer->figures)
-			take_figures(task, answer->figures);
-		leave(a, task, NULL);
+		if (reply->figures)
+			copy_migration_stats(task, reply->figures);
+		hand_domain_to_peer(a, task, NULL);
 	} else if (state == PEER_STATE(TAKEN)) {
-		leave(a, task, WHY_AND(a, said, VOLUMES_KEPT, task->remote->peer));
+		hand_domain_to_peer(a, task, WHY_AND(a, peer_reason, VOLUMES_KEPT, task->remote->peer));
 	} else if (state == PEER_STATE(ABORTED) || (state == PEER_STATE(UNREACHABLE) && MUTANT(silence_aborts)) ||
 		   (state == PEER_STATE(REFUSED) && MUTANT(late_refusal_aborts))) {
 		task->remote->settled = true;
-		stay(a, task, said);
+		keep_domain_on_source(a, task, peer_reason);
 	} else {
 		char text[ERR_TEXT_MAX];
 
-		task->remote->trouble = state;
+		task->remote->error = state;
 		KEEP_WHY(task, WHY(a, IN_DOUBT, task->domain_name, task->remote->peer,
-				   model__peer_text(answer->reason, text)));
-		model__event(a, ERROR, "domain", task->domain_name, "migration-in-doubt", "task %llu: %s",
-			     (unsigned long long)task->id, WHY_OF(a, task)->words);
+				   model__sanitize_peer_text(reply->reason, text)));
+		model__log_event(a, ERROR, "domain", task->domain_name, "migration-in-doubt", "task %llu: %s",
+				 (unsigned long long)task->id, WHY_OF(a, task)->text);
 	}
 }
 
-int model__peer_answer(struct model_apply *a, const Gantry__CmdPeerAnswer *c)
+int model__peer_reply(struct model_apply *a, const Gantry__CmdPeerReply *c)
 {
 	Gantry__Task *task = model_task(a->m, c->task_id);
-	const struct why *said;
+	const struct why *peer_reason;
 	char text[ERR_TEXT_MAX];
 
-	if (!peer_answer_is_news(a->m, c))
+	if (!peer_reply_changes_state(a->m, c))
 		return model__refuse(a, STATUS(RETRY), "task %llu does not wait for this answer",
 				     (unsigned long long)c->task_id);
-	said = WHY(a, PEER_SAID, task->remote->peer, model__peer_text(c->answer->reason, text));
+	peer_reason = WHY(a, PEER_REPLY, task->remote->peer, model__sanitize_peer_text(c->reply->reason, text));
 	if (task->state != TASK(RUNNING))
 		task->remote->settled = true;
 	else if (peer_in_doubt(task))
-		release_answered(a, task, c->answer, said);
+		on_release_reply(a, task, c->reply, peer_reason);
 	else
-		offer_answered(a, task, c->answer, said);
+		on_offer_reply(a, task, c->reply, peer_reason);
 	return 0;
 }
 
@@ -441,9 +442,10 @@ int model__peer_resolve(struct model_apply *a, const Gantry__CmdPeerResolve *c)
 	if (!peer_in_doubt(task))
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' is not in doubt", d->spec->name);
 	if (c->here)
-		stay(a, task, WHY(a, DOUBT_RESOLVED, a->s->cluster_name));
+		keep_domain_on_source(a, task, WHY(a, DOUBT_RESOLVED, a->s->cluster_name));
 	else
-		leave(a, task,
-		      WHY_AND(a, WHY(a, DOUBT_RESOLVED, task->remote->peer), VOLUMES_KEPT, task->remote->peer));
+		hand_domain_to_peer(
+			a, task,
+			WHY_AND(a, WHY(a, DOUBT_RESOLVED, task->remote->peer), VOLUMES_KEPT, task->remote->peer));
 	return 0;
 }

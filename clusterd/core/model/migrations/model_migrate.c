@@ -53,7 +53,8 @@ static int migrate_check(struct model_apply *a, const Gantry__Domain *d, const c
 		pb_set_string(&a->result->text, buf_str(&text));
 	}
 	buf_free(&text);
-	return (int)status != STATUS(OK) || !arrives ? (int)status : model__disks_check(a, d, arrives, destination);
+	return (int)status != STATUS(OK) || !arrives ? (int)status
+						     : model__disk_migration_check(a, d, arrives, destination);
 }
 
 int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c)
@@ -68,13 +69,13 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
 	if (c->options && *c->options->cluster)
-		return model__departure_start(a, d, c);
+		return model__remote_migration_start(a, d, c);
 	/* Balancing is not worth a backup. */
 	if (c->balance && model_domain_task(a->m, d))
-		return model__in_hand(a, d, model_domain_task(a->m, d));
-	rc = model__migration_place(a, d, c, &destination);
+		return model__refuse_busy(a, d, model_domain_task(a->m, d));
+	rc = model__migration_destination(a, d, c, &destination);
 	if (!rc && c->options && *c->options->storage)
-		rc = model__disks_plan(a, d, c->options->storage, &arrives);
+		rc = model__disk_migration_plan(a, d, c->options->storage, &arrives);
 	if (!rc)
 		rc = migrate_check(a, d, destination, c->options && c->options->to_cordoned, arrives);
 	if (!rc && c->token.len < MIGRATION_TOKEN_BYTES_MIN)
@@ -91,7 +92,7 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 	task = model__task_new(a, KIND(MIGRATE), d);
 	pb_set_string(&task->source, d->host);
 	pb_set_string(&task->destination, destination);
-	model__use_add(a->m, task->destination, d->spec, false);
+	model__allocation_add(a->m, task->destination, d->spec, false);
 	task->generation = d->generation + 1;
 	task->drain = c->drain;
 	task->at_once = c->at_once;
@@ -102,15 +103,15 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 	task->options = options;
 	a->result->task_id = task->id;
 	if (arrives)
-		model__disks_begin(a, d, task, arrives);
-	model__replicas_follow(a, d, task);
+		model__disk_migration_begin(a, d, task, arrives);
+	model__replicas_move_to_target(a, d, task);
 	if (*c->why)
 		pb_set_string(&a->result->text, c->why);
 	if (c->balance) {
-		KEEP_WHY(task, SAID(a, c->why));
-		model__event(a, INFO, "domain", d->spec->name, "balance-move",
-			     "%s is migrated automatically from %s to %s: %s", d->spec->name, d->host, destination,
-			     c->why);
+		KEEP_WHY(task, WHY_TEXT(a, c->why));
+		model__log_event(a, INFO, "domain", d->spec->name, "balance-move",
+				 "%s is migrated automatically from %s to %s: %s", d->spec->name, d->host, destination,
+				 c->why);
 	}
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	/* It begins at the end of this command, or waits in the queue. */
@@ -126,16 +127,16 @@ static int running_migration(struct model_apply *a, uint64_t id, Gantry__Task **
 	const struct why *why;
 
 	if (!task || task->kind != KIND(MIGRATE))
-		return model__no_task(a, id);
+		return model__refuse_unknown_task(a, id);
 	why = WHY_OF(a, task);
 	if (task->state != TASK(RUNNING))
 		return model__refuse(a, STATUS(RETRY), "task %llu has ended already%s%s", (unsigned long long)id,
-				     *why->words ? ": " : "", why->words);
+				     *why->text ? ": " : "", why->text);
 	*ret = task;
 	return 0;
 }
 
-static void set_figures(Gantry__Task *task, const Gantry__MigrationFigures *figures)
+static void set_migration_stats(Gantry__Task *task, const Gantry__MigrationFigures *figures)
 {
 	if (!figures)
 		return;
@@ -151,14 +152,15 @@ int model__task_stage(struct model_apply *a, const Gantry__CmdTaskStage *c)
 
 	if (rc)
 		return rc;
-	if (!model_is(c->host, task->source) && !model_is(c->host, task->destination))
+	if (!model_str_equal(c->host, task->source) && !model_str_equal(c->host, task->destination))
 		return model__refuse(a, STATUS(BAD_DATA), "task %llu: host %s does not take part in this migration",
 				     (unsigned long long)task->id, c->host);
-	if (task->committed || model__migration_waits(task) || c->stage <= task->stage || c->stage > STAGE(COMMITMENT))
+	if (task->committed || model__migration_is_queued(task) || c->stage <= task->stage ||
+	    c->stage > STAGE(COMMITMENT))
 		return model__refuse(a, STATUS(RETRY), "task %llu cannot enter this stage now",
 				     (unsigned long long)task->id);
 	task->stage = c->stage;
-	set_figures(task, c->figures);
+	set_migration_stats(task, c->figures);
 	return 0;
 }
 
@@ -170,10 +172,10 @@ static int commit_check(struct model_apply *a, const Gantry__CmdMigrateCommit *c
 
 	if (task->committed)
 		return model__refuse(a, STATUS(RETRY), "task %llu is committed already", id);
-	if (model__migration_waits(task))
+	if (model__migration_is_queued(task))
 		return model__refuse(a, STATUS(RETRY), "task %llu has not begun", id);
 	if (!d || c->generation != task->generation || d->generation + 1 != task->generation ||
-	    !model_is(d->host, task->source) || d->task_id != task->id)
+	    !model_str_equal(d->host, task->source) || d->task_id != task->id)
 		return model__refuse(a, STATUS(RETRY), "task %llu: %s is not the owner of generation %llu any more", id,
 				     task->source, (unsigned long long)task->generation - 1);
 	if (d->state != DOM(RUNNING) && d->state != DOM(PAUSED))
@@ -207,35 +209,35 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 	rc = commit_check(a, c, task, d);
 	if (rc)
 		return rc;
-	model__use_remove(a->m, model_migration_room(task), d->spec, false);
+	model__allocation_remove(a->m, model_migration_reserved_host(task), d->spec, false);
 	task->committed = true;
 	task->post_copy = c->post_copy;
-	model__use_add(a->m, model_migration_room(task), d->spec, false);
+	model__allocation_add(a->m, model_migration_reserved_host(task), d->spec, false);
 	task->committed_index = a->index;
 	task->stage = STAGE(ACTIVATION);
 	snprintf(confirmation, sizeof(confirmation), "migrated by task %llu", (unsigned long long)task->id);
-	model__disks_commit(d, task);
+	model__disk_migration_commit(d, task);
 	pb_set_string(&d->previous_host, task->source);
 	pb_set_string(&d->previous_confirmation, confirmation);
-	if (model_is(d->home, task->destination))
+	if (model_str_equal(d->home, task->destination))
 		pb_set_string(&d->home, NULL);
-	else if (task->drain && source && source->drain && model_empty(d->home))
+	else if (task->drain && source && source->drain && model_str_empty(d->home))
 		pb_set_string(&d->home, source->name);
-	model__domain_move(a, d, d->state, task->destination, task->generation, NULL);
+	model__domain_transition(a, d, d->state, task->destination, task->generation, NULL);
 	if (task->options && task->options->arrive_paused)
 		d->goal = GOAL(PAUSED);
-	model__event(a, INFO, "domain", d->spec->name, "migration-committed",
-		     "task %llu: %s is %s's now (generation %llu)%s%s", (unsigned long long)task->id, d->spec->name,
-		     d->host, (unsigned long long)d->generation,
-		     task->post_copy ? "; the rest of its memory follows from " : "",
-		     task->post_copy ? task->source : "");
+	model__log_event(a, INFO, "domain", d->spec->name, "migration-committed",
+			 "task %llu: %s is %s's now (generation %llu)%s%s", (unsigned long long)task->id, d->spec->name,
+			 d->host, (unsigned long long)d->generation,
+			 task->post_copy ? "; the rest of its memory follows from " : "",
+			 task->post_copy ? task->source : "");
 	return 0;
 }
 
 int model__migrate_abort(struct model_apply *a, const Gantry__CmdMigrateAbort *c)
 {
 	Gantry__Task *task = NULL;
-	int rc = running_migration(a, c->task_id, &task) ?: model__doubt_refuse(a, task);
+	int rc = running_migration(a, c->task_id, &task) ?: model__refuse_abort_in_doubt(a, task);
 
 	if (rc)
 		return rc;
@@ -243,17 +245,17 @@ int model__migrate_abort(struct model_apply *a, const Gantry__CmdMigrateAbort *c
 		return model__refuse(a, STATUS(CONSTRAINT), "task %llu is committed: it can only be finished now%s",
 				     (unsigned long long)task->id,
 				     task->post_copy ? ", as its memory is on two hosts" : "");
-	model__event(a, c->cancelled ? INFO : ERROR, "domain", task->domain_name,
-		     c->cancelled ? "migration-cancelled" : "migration-failed", "task %llu, %s to %s: %s",
-		     (unsigned long long)task->id, task->source, task->destination,
-		     *c->reason ? c->reason : "no reason was given");
-	model__task_end(a, task, c->cancelled ? TASK(CANCELLED) : TASK(FAILED), SAID(a, c->reason));
+	model__log_event(a, c->cancelled ? INFO : ERROR, "domain", task->domain_name,
+			 c->cancelled ? "migration-cancelled" : "migration-failed", "task %llu, %s to %s: %s",
+			 (unsigned long long)task->id, task->source, task->destination,
+			 *c->reason ? c->reason : "no reason was given");
+	model__task_end(a, task, c->cancelled ? TASK(CANCELLED) : TASK(FAILED), WHY_TEXT(a, c->reason));
 	return 0;
 }
 
 int model__migration_cancel(struct model_apply *a, Gantry__Task *task)
 {
-	if (model__doubt_refuse(a, task))
+	if (model__refuse_abort_in_doubt(a, task))
 		return (int)a->result->status;
 	if (task->committed && task->post_copy)
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -264,16 +266,16 @@ int model__migration_cancel(struct model_apply *a, Gantry__Task *task)
 		return model__refuse(a, STATUS(CONSTRAINT), "task %llu is committed: %s runs on %s from now on",
 				     (unsigned long long)task->id, task->domain_name, task->destination);
 	/* No agent knows of the migration yet. */
-	if (model__migration_waits(task)) {
-		model__event(a, INFO, "domain", task->domain_name, "migration-cancelled",
-			     "task %llu, %s to %s: cancelled before it began", (unsigned long long)task->id,
-			     task->source, task->destination);
+	if (model__migration_is_queued(task)) {
+		model__log_event(a, INFO, "domain", task->domain_name, "migration-cancelled",
+				 "task %llu, %s to %s: cancelled before it began", (unsigned long long)task->id,
+				 task->source, task->destination);
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, CANCELLED_UNBEGUN));
 		return 0;
 	}
 	if (!task->cancel_requested)
-		model__event(a, INFO, "domain", task->domain_name, "migration-cancel-requested",
-			     "task %llu is to be cancelled", (unsigned long long)task->id);
+		model__log_event(a, INFO, "domain", task->domain_name, "migration-cancel-requested",
+				 "task %llu is to be cancelled", (unsigned long long)task->id);
 	task->cancel_requested = true;
 	return 0;
 }
@@ -281,13 +283,13 @@ int model__migration_cancel(struct model_apply *a, Gantry__Task *task)
 void model__migration_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
 	if (d)
-		model__use_remove(a->m, model_migration_room(task), d->spec, false);
+		model__allocation_remove(a->m, model_migration_reserved_host(task), d->spec, false);
 	count_migration(a->s, task);
 	model__arrival_ended(a, task);
 	a->migrations_changed = true;
-	model__replicas_awaited_no_more(a, task);
+	model__end_replica_wait(a, task);
 	/* Last, because its new tasks may remove this one from the model. */
-	model__disks_ended(a, task);
+	model__disk_migration_ended(a, task);
 }
 
 int model__task_done(struct model_apply *a, const Gantry__CmdTaskDone *c)
@@ -301,11 +303,12 @@ int model__task_done(struct model_apply *a, const Gantry__CmdTaskDone *c)
 	if (!task->committed)
 		return model__refuse(a, STATUS(RETRY), "task %llu is not committed: it cannot be done",
 				     (unsigned long long)task->id);
-	set_figures(task, c->figures);
-	model__event(a, INFO, "domain", task->domain_name, "migration-done", "task %llu: %s moved from %s to %s%s%s",
-		     (unsigned long long)task->id, task->domain_name, task->source, task->destination,
-		     migration_check_score(task->figures, score, sizeof(score)),
-		     task->cancel_requested ? "; the request to cancel came too late" : "");
+	set_migration_stats(task, c->figures);
+	model__log_event(a, INFO, "domain", task->domain_name, "migration-done",
+			 "task %llu: %s moved from %s to %s%s%s", (unsigned long long)task->id, task->domain_name,
+			 task->source, task->destination,
+			 migration_check_format_timing(task->figures, score, sizeof(score)),
+			 task->cancel_requested ? "; the request to cancel came too late" : "");
 	model__task_end(a, task, TASK(DONE), NULL);
 	return 0;
 }
@@ -313,32 +316,32 @@ int model__task_done(struct model_apply *a, const Gantry__CmdTaskDone *c)
 /* ---- memory that was left behind ------------------------------------------------------ */
 
 /* The source can send no more memory. The destination may have everything already; only its agent knows. */
-static void source_lost(struct model_apply *a, Gantry__Task *task, const char *reason)
+static void on_source_lost(struct model_apply *a, Gantry__Task *task, const char *reason)
 {
-	if (!model_empty(task->source_lost))
+	if (!model_str_empty(task->source_lost))
 		return;
 	pb_set_string(&task->source_lost, reason);
-	model__event(a, WARNING, "domain", task->domain_name, "migration-source-lost",
-		     "task %llu: %s; unless %s has all of its memory already, %s cannot continue",
-		     (unsigned long long)task->id, reason, task->destination, task->domain_name);
+	model__log_event(a, WARNING, "domain", task->domain_name, "migration-source-lost",
+			 "task %llu: %s; unless %s has all of its memory already, %s cannot continue",
+			 (unsigned long long)task->id, reason, task->destination, task->domain_name);
 }
 
 /* The guest has lost memory and cannot continue on either host. Its host ends it, and this counts as a fault of the
  * host. */
-static void memory_lost(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const char *reason)
+static void on_post_copy_memory_lost(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const char *reason)
 {
 	const struct why *why = WHY(a, MEMORY_LOST, d->spec->name, task->source, task->destination, reason);
 
-	model__event(a, ERROR, "domain", d->spec->name, "migration-failed", "task %llu: %s",
-		     (unsigned long long)task->id, why->words);
+	model__log_event(a, ERROR, "domain", d->spec->name, "migration-failed", "task %llu: %s",
+			 (unsigned long long)task->id, why->text);
 	model__task_end(a, task, TASK(FAILED), why);
 	/* A guest that waits for missing memory cannot shut down. */
 	pb_set_string(&d->stop_how, "destroy");
 	if (d->goal == GOAL(STOPPED))
 		return;
-	pb_set_string(&d->evicted, why->words);
+	pb_set_string(&d->evicted, why->text);
 	model__index_domain_changed(a->m, d);
-	model__domain_move(a, d, DOM(STOPPING), d->host, d->generation, why);
+	model__domain_transition(a, d, DOM(STOPPING), d->host, d->generation, why);
 }
 
 int model__migrate_lost(struct model_apply *a, const Gantry__CmdMigrateLost *c)
@@ -355,10 +358,10 @@ int model__migrate_lost(struct model_apply *a, const Gantry__CmdMigrateLost *c)
 				     (unsigned long long)task->id, task->domain_name);
 	snprintf(text, sizeof(text), "%s cannot have the rest of it", c->host);
 	why = *c->reason ? c->reason : text;
-	if (model_is(c->host, task->source))
-		source_lost(a, task, why);
-	else if (model_is(c->host, task->destination))
-		memory_lost(a, model_domain_by_uuid(a->m, task->domain_uuid), task, why);
+	if (model_str_equal(c->host, task->source))
+		on_source_lost(a, task, why);
+	else if (model_str_equal(c->host, task->destination))
+		on_post_copy_memory_lost(a, model_domain_by_uuid(a->m, task->domain_uuid), task, why);
 	else
 		return model__refuse(a, STATUS(BAD_DATA), "task %llu: host %s does not take part in this migration",
 				     (unsigned long long)task->id, c->host);
@@ -367,18 +370,18 @@ int model__migrate_lost(struct model_apply *a, const Gantry__CmdMigrateLost *c)
 
 void model__migration_host_died(struct model_apply *a, Gantry__Task *task, const char *host)
 {
-	bool source = model_is(task->source, host), destination = model_is(task->destination, host);
+	bool source = model_str_equal(task->source, host), destination = model_str_equal(task->destination, host);
 	const struct why *why = !destination	  ? WHY(a, SOURCE_DIED, host)
 				: task->committed ? WHY(a, DESTINATION_DIED_LATE, host)
 						  : WHY(a, DESTINATION_DIED, host);
 
 	if (task->committed && task->post_copy && source) {
-		source_lost(a, task, why->words);
+		on_source_lost(a, task, why->text);
 		return;
 	}
 	if (peer_in_doubt(task) || (task->committed ? !destination : !source && !destination))
 		return;
-	model__event(a, ERROR, "domain", task->domain_name, "migration-failed", "task %llu, %s to %s: %s",
-		     (unsigned long long)task->id, task->source, task->destination, why->words);
+	model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed", "task %llu, %s to %s: %s",
+			 (unsigned long long)task->id, task->source, task->destination, why->text);
 	model__task_end(a, task, TASK(FAILED), why);
 }

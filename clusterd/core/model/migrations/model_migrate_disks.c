@@ -18,15 +18,15 @@
 #define EXTENT_MIB 4 /* the default of LVM, which rounds volumes up to it */
 #define OTHER ".1"   /* the end of the name while the original is in the same pool, on the other host */
 
-static bool same(const Gantry__Disk *x, const Gantry__Disk *y)
+static bool is_same_volume(const Gantry__Disk *x, const Gantry__Disk *y)
 {
-	return model_is(x->volume, y->volume) && model_is(x->pool, y->pool);
+	return model_str_equal(x->volume, y->volume) && model_str_equal(x->pool, y->pool);
 }
 
 static bool is_disk(const Gantry__DomainSpec *spec, const char *pool, const char *name, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		if (model_is(spec->disks[i]->volume, name) && model_is(spec->disks[i]->pool, pool))
+		if (model_str_equal(spec->disks[i]->volume, name) && model_str_equal(spec->disks[i]->pool, pool))
 			return true;
 	return false;
 }
@@ -60,7 +60,7 @@ static int check_pool(struct model_apply *a, const Gantry__Domain *d, const char
 }
 
 /* Returns whether the image is in a pool that the destination reaches; it stays there. */
-static bool is_shared_disc(const struct model *m, const Gantry__Disk *disk)
+static bool is_shared_cdrom(const struct model *m, const Gantry__Disk *disk)
 {
 	const Gantry__Pool *p = model_pool(m, disk->pool);
 
@@ -69,13 +69,13 @@ static bool is_shared_disc(const struct model *m, const Gantry__Disk *disk)
 
 int model__disks_format_check(struct model_apply *a, const Gantry__Volume *v, const char *pool)
 {
-	if (pool_kind_has_devices(model_pool(a->m, pool)) && v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2)
+	if (pool_kind_is_block(model_pool(a->m, pool)) && v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "volume '%s/%s' is a qcow2 image, which would have to grow in the volume group of "
-				     "pool '%s' while another host writes it: choose a pool that is a folder",
+				     "pool '%s' while another host writes it: choose a pool that is a directory",
 				     v->pool, v->name, pool);
 	/* QEMU copies only between disks of the same size. */
-	if (pool_kind_has_devices(model_pool(a->m, pool)) && v->size_bytes % (EXTENT_MIB << 20))
+	if (pool_kind_is_block(model_pool(a->m, pool)) && v->size_bytes % (EXTENT_MIB << 20))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "volume '%s/%s' would become larger in the volume group of pool '%s', which a "
 				     "migration cannot do: make its size a multiple of %d MiB first ('clusterctl vol "
@@ -88,12 +88,12 @@ int model__disks_format_check(struct model_apply *a, const Gantry__Volume *v, co
 static int check_disk(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk, const char *pool)
 {
 	const Gantry__Volume *v = model_volume(a->m, disk->pool, disk->volume);
-	int rc = v ? model__volume_may_leave(a, v, pool)
+	int rc = v ? model__volume_check_movable(a, v, pool)
 		   : model__refuse(a, STATUS(NO_SUCH), "no volume '%s/%s'; see 'clusterctl vol list'", disk->pool,
 				   disk->volume);
 
 	if (!rc)
-		rc = model__replicas_stay(a, v, pool);
+		rc = model__refuse_replicated_move(a, v, pool);
 	if (rc)
 		return rc;
 	if (disk->readonly)
@@ -125,13 +125,14 @@ static int plan_disk(struct model_apply *a, Gantry__DomainSpec *spec, size_t i, 
 	return 0;
 }
 
-int model__disks_plan(struct model_apply *a, const Gantry__Domain *d, const char *pool, Gantry__DomainSpec **ret)
+int model__disk_migration_plan(struct model_apply *a, const Gantry__Domain *d, const char *pool,
+			       Gantry__DomainSpec **ret)
 {
 	Gantry__DomainSpec *spec = pb_clone(d->spec);
-	int rc = check_pool(a, d, pool) ?: model__threads_keep_disks(a, d), n = 0;
+	int rc = check_pool(a, d, pool) ?: model__refuse_iothread_copy(a, d), n = 0;
 
 	for (size_t i = 0; !rc && i < spec->n_disks; i++) {
-		if (!*spec->disks[i]->volume || is_shared_disc(a->m, spec->disks[i]))
+		if (!*spec->disks[i]->volume || is_shared_cdrom(a->m, spec->disks[i]))
 			continue;
 		rc = plan_disk(a, spec, i, pool);
 		if (!rc && ++n > LIMIT_MIGRATION_DISKS)
@@ -160,15 +161,15 @@ static Gantry__Volume *new_volume(const struct model *m, const Gantry__Disk *was
 	return v;
 }
 
-int model__disks_check(struct model_apply *a, const Gantry__Domain *d, const Gantry__DomainSpec *arrives,
-		       const char *host)
+int model__disk_migration_check(struct model_apply *a, const Gantry__Domain *d, const Gantry__DomainSpec *arrives,
+				const char *host)
 {
 	int rc = 0;
 
 	for (size_t i = 0; !rc && i < arrives->n_disks; i++) {
 		Gantry__Volume *v;
 
-		if (same(d->spec->disks[i], arrives->disks[i]))
+		if (is_same_volume(d->spec->disks[i], arrives->disks[i]))
 			continue;
 		v = new_volume(a->m, d->spec->disks[i], arrives->disks[i], host);
 		rc = model__volume_check_new(a, v);
@@ -177,14 +178,15 @@ int model__disks_check(struct model_apply *a, const Gantry__Domain *d, const Gan
 	return rc;
 }
 
-void model__disks_begin(struct model_apply *a, const Gantry__Domain *d, Gantry__Task *task, Gantry__DomainSpec *arrives)
+void model__disk_migration_begin(struct model_apply *a, const Gantry__Domain *d, Gantry__Task *task,
+				 Gantry__DomainSpec *arrives)
 {
 	task->arrives_as = arrives;
 	KEEP_WHY(task, WHY(a, VOLUMES_BEING_MADE, task->destination));
 	for (size_t i = 0; i < arrives->n_disks; i++) {
 		Gantry__Volume *v, *old;
 
-		if (same(d->spec->disks[i], arrives->disks[i]))
+		if (is_same_volume(d->spec->disks[i], arrives->disks[i]))
 			continue;
 		old = model_volume(a->m, d->spec->disks[i]->pool, d->spec->disks[i]->volume);
 		v = new_volume(a->m, d->spec->disks[i], arrives->disks[i], task->destination);
@@ -192,10 +194,10 @@ void model__disks_begin(struct model_apply *a, const Gantry__Domain *d, Gantry__
 		model__volume_insert(a, v);
 		arrives->disks[i]->format = v->format;
 	}
-	model__touch(a);
+	model__mark_host_dirty(a);
 }
 
-bool model__disks_are_made(const struct model *m, const Gantry__Task *task)
+bool model__are_target_disks_ready(const struct model *m, const Gantry__Task *task)
 {
 	for (size_t i = 0; task->arrives_as && i < m->state->n_volumes; i++)
 		if (m->state->volumes[i]->move_task == task->id && m->state->volumes[i]->state == VOL(CREATING))
@@ -205,10 +207,10 @@ bool model__disks_are_made(const struct model *m, const Gantry__Task *task)
 
 /* ---- the end ------------------------------------------------------------------------------- */
 
-static void take(Gantry__DomainSpec *spec, const Gantry__Disk *was, const Gantry__Disk *is)
+static void switch_to_new_volume(Gantry__DomainSpec *spec, const Gantry__Disk *was, const Gantry__Disk *is)
 {
 	for (size_t i = 0; spec && i < spec->n_disks; i++) {
-		if (!same(spec->disks[i], was))
+		if (!is_same_volume(spec->disks[i], was))
 			continue;
 		pb_set_string(&spec->disks[i]->pool, is->pool);
 		pb_set_string(&spec->disks[i]->volume, is->volume);
@@ -216,15 +218,15 @@ static void take(Gantry__DomainSpec *spec, const Gantry__Disk *was, const Gantry
 	}
 }
 
-void model__disks_commit(Gantry__Domain *d, const Gantry__Task *task)
+void model__disk_migration_commit(Gantry__Domain *d, const Gantry__Task *task)
 {
 	for (size_t i = 0; task->arrives_as && i < task->arrives_as->n_disks; i++) {
 		const Gantry__Disk *is = task->arrives_as->disks[i];
 		Gantry__Disk *was = pb_clone(d->spec->disks[i]);
 
-		if (!same(was, is)) {
-			take(d->next_spec, was, is);
-			take(d->spec, was, is);
+		if (!is_same_volume(was, is)) {
+			switch_to_new_volume(d->next_spec, was, is);
+			switch_to_new_volume(d->spec, was, is);
 		}
 		gantry__disk__free_unpacked(was, NULL);
 	}
@@ -237,7 +239,7 @@ static bool keeps_its_volumes(const Gantry__Task *task)
 	return task->remote->incoming ? task->committed : task->state != TASK(DONE);
 }
 
-void model__disks_ended(struct model_apply *a, Gantry__Task *task)
+void model__disk_migration_ended(struct model_apply *a, Gantry__Task *task)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 	const Gantry__Host *last = model_host(a->m, task->committed ? task->source : task->destination);
@@ -262,5 +264,5 @@ void model__disks_ended(struct model_apply *a, Gantry__Task *task)
 			pb_set_string(&v->dead_holder, last->name);
 		model__volume_drop(a, v, last);
 	}
-	model__touch(a);
+	model__mark_host_dirty(a);
 }

@@ -38,11 +38,11 @@ int model__migration_check_options(struct model_apply *a, const char *kind, cons
 	return 0;
 }
 
-int model__migration_options(struct model_apply *a, const Gantry__Domain *d, const Gantry__MigrationOptions *asked,
+int model__migration_options(struct model_apply *a, const Gantry__Domain *d, const Gantry__MigrationOptions *requested,
 			     Gantry__MigrationOptions **ret)
 {
 	Gantry__MigrationOptions *o =
-		asked ? pb_clone(asked) : PB_NEW(Gantry__MigrationOptions, gantry__migration_options__init);
+		requested ? pb_clone(requested) : PB_NEW(Gantry__MigrationOptions, gantry__migration_options__init);
 	int rc;
 
 	if (!o->max_downtime_ms)
@@ -62,35 +62,35 @@ int model__migration_options(struct model_apply *a, const Gantry__Domain *d, con
 /* ---- the destination ----------------------------------------------------------- */
 
 /* Returns the task that drains this host, or NULL. */
-const Gantry__Task *model_emptied_by(const struct model *m, const char *host)
+const Gantry__Task *model_find_drain_task(const struct model *m, const char *host)
 {
 	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
 		const Gantry__Task *task = m->state->tasks[i];
 
-		if (task->state == TASK(RUNNING) && task->drain && model_is(task->source, host))
+		if (task->state == TASK(RUNNING) && task->drain && model_str_equal(task->source, host))
 			return task;
 	}
 	return NULL;
 }
 
-const char *model_migration_unlike(const struct model *m, const Gantry__Host *h, const Gantry__Domain *d, char *buf,
-				   size_t size)
+const char *model_migration_incompatibility(const struct model *m, const Gantry__Host *h, const Gantry__Domain *d,
+					    char *buf, size_t size)
 {
 	const Gantry__Host *source = model_host(m, d->host);
 
 	/* A guest cannot change between KVM and emulation. */
-	if (model_is(d->spec->accel, "tcg") || !source || model_is(source->accel, h->accel))
+	if (model_str_equal(d->spec->accel, "tcg") || !source || model_str_equal(source->accel, h->accel))
 		return NULL;
 	snprintf(buf, size, "%s runs domains by %s, %s by %s", source->name, source->accel, h->name,
 		 *h->accel ? h->accel : "nothing known");
 	return buf;
 }
 
-int model__migration_place(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdMigrateStart *c,
-			   const char **ret)
+int model__migration_destination(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdMigrateStart *c,
+				 const char **ret)
 {
 	const Gantry__Task *emptied =
-		c->drain && !model_empty(c->destination) ? model_emptied_by(a->m, c->destination) : NULL;
+		c->drain && !model_str_empty(c->destination) ? model_find_drain_task(a->m, c->destination) : NULL;
 
 	/* Two draining hosts that migrate to each other would never be empty. */
 	if (emptied)
@@ -99,7 +99,7 @@ int model__migration_place(struct model_apply *a, const Gantry__Domain *d, const
 			"domain '%s' cannot move to %s: it is being drained itself (task %llu); choose another host",
 			d->spec->name, c->destination, (unsigned long long)emptied->id);
 	*ret = c->destination;
-	if (!model_empty(c->destination))
+	if (!model_str_empty(c->destination))
 		return 0;
 	return model__refuse(a, STATUS(RETRY), "domain '%s': no host was chosen for it yet; try again", d->spec->name);
 }

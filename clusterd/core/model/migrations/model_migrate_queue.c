@@ -1,7 +1,7 @@
 /* The queue of migrations. A host takes part in a limited number at once (SETTING_MIGRATION_CONCURRENT; more while the
- * leader drains it, Task.at_once). A further one is a running task in STAGE_NONE: no agent knows it, but its room on
- * the destination is reserved. A command that ends a migration or changes the limits also starts the next ones, so no
- * leader has to remember them.
+ * leader drains it, Task.at_once). A further one is a running task in STAGE_NONE: no agent knows it, but its capacity
+ * on the destination is reserved. A command that ends a migration or changes the limits also starts the next ones, so
+ * no leader has to remember them.
  *
  * The oldest migration whose two hosts are free starts first. One that waits for its source does not block others to
  * its destination, so a long drain does not delay a single migration. */
@@ -18,39 +18,39 @@ struct load {
 	unsigned most; /* the limit; migrations that have waited longer may start as well as the drain's next one */
 };
 
-static bool is_under_way(const Gantry__Task *task)
+static bool is_migration_active(const Gantry__Task *task)
 {
 	return task->kind == KIND(MIGRATE) && task->state == TASK(RUNNING) && task->stage != STAGE(NONE);
 }
 
-unsigned model_migrations_at_once(const Gantry__ClusterModel *s)
+unsigned model_max_parallel_migrations(const Gantry__ClusterModel *s)
 {
 	return (unsigned)SETTING(s, MIGRATION_CONCURRENT) ?: MIGRATION_CONCURRENT_DEFAULT;
 }
 
 /* The last entry is for hosts that were removed, and those of other clusters. */
-static struct load *load_of(const struct model *m, struct load *loads, const char *host)
+static struct load *host_migration_load(const struct model *m, struct load *loads, const char *host)
 {
 	return &loads[model_host_position(m, host)];
 }
 
-static void begin(struct model_apply *a, Gantry__Task *task)
+static void begin_migration(struct model_apply *a, Gantry__Task *task)
 {
 	const char *own = a->m->own_host;
 
 	task->stage = STAGE(PRE_MIGRATION);
 	KEEP_WHY(task, NULL);
-	model__replicas_awaited_no_more(a, task);
+	model__end_replica_wait(a, task);
 	/* The command that ended another migration may not concern the hosts of this one. */
-	if (own && (model_is(own, task->source) || model_is(own, task->destination)))
-		model__touch(a);
-	model__event(a, INFO, "domain", task->domain_name, "migration-started", "task %llu moves %s from %s to %s",
-		     (unsigned long long)task->id, task->domain_name, task->source, task->destination);
+	if (own && (model_str_equal(own, task->source) || model_str_equal(own, task->destination)))
+		model__mark_host_dirty(a);
+	model__log_event(a, INFO, "domain", task->domain_name, "migration-started", "task %llu moves %s from %s to %s",
+			 (unsigned long long)task->id, task->domain_name, task->source, task->destination);
 }
 
-static void wait_on(struct model_apply *a, Gantry__Task *task, const char *busy, struct load *load)
+static void set_queued_reason(struct model_apply *a, Gantry__Task *task, const char *busy, struct load *load)
 {
-	bool is_new = !task->why && model_empty(task->reason);
+	bool is_new = !task->why && model_str_empty(task->reason);
 	const char *moves = NUMBER(a, load->moves);
 	const struct why *why = load->waiting ? WHY(a, HOST_BUSY_BEHIND, busy, moves, NUMBER(a, load->waiting))
 					      : WHY(a, HOST_BUSY, busy, moves);
@@ -58,9 +58,9 @@ static void wait_on(struct model_apply *a, Gantry__Task *task, const char *busy,
 	load->waiting++;
 	KEEP_WHY(task, why);
 	if (is_new)
-		model__event(a, INFO, "domain", task->domain_name, "migration-waits", "task %llu, %s from %s to %s, %s",
-			     (unsigned long long)task->id, task->domain_name, task->source, task->destination,
-			     why->words);
+		model__log_event(a, INFO, "domain", task->domain_name, "migration-waits",
+				 "task %llu, %s from %s to %s, %s", (unsigned long long)task->id, task->domain_name,
+				 task->source, task->destination, why->text);
 }
 
 static void count_move(const Gantry__Task *task, struct load *load)
@@ -70,37 +70,37 @@ static void count_move(const Gantry__Task *task, struct load *load)
 }
 
 /* A limit set by an administrator applies to all. */
-static bool is_busy(const Gantry__ClusterModel *s, const Gantry__Task *task, const struct load *load)
+static bool is_at_migration_limit(const Gantry__ClusterModel *s, const Gantry__Task *task, const struct load *load)
 {
-	return load->moves >= model_migrations_at_once(s) &&
+	return load->moves >= model_max_parallel_migrations(s) &&
 	       (SETTING(s, MIGRATION_CONCURRENT) || (load->moves >= task->at_once && load->moves >= load->most));
 }
 
-void model__migrations_next(struct model_apply *a)
+void model__start_queued_migrations(struct model_apply *a)
 {
 	_cleanup_free_ struct load *loads = mem_alloc((a->s->n_hosts + 1) * sizeof(*loads));
 
 	MODEL_EACH (i, a->m, MODEL_SET_MIGRATIONS) {
-		if (!is_under_way(a->s->tasks[i]))
+		if (!is_migration_active(a->s->tasks[i]))
 			continue;
-		count_move(a->s->tasks[i], load_of(a->m, loads, a->s->tasks[i]->source));
-		count_move(a->s->tasks[i], load_of(a->m, loads, a->s->tasks[i]->destination));
+		count_move(a->s->tasks[i], host_migration_load(a->m, loads, a->s->tasks[i]->source));
+		count_move(a->s->tasks[i], host_migration_load(a->m, loads, a->s->tasks[i]->destination));
 	}
 	MODEL_EACH (i, a->m, MODEL_SET_MIGRATIONS) {
 		Gantry__Task *task = a->s->tasks[i];
 		struct load *source, *destination;
 
-		if (!model__migration_waits(task) || !model__disks_are_made(a->m, task) || peer_is_awaited(task) ||
-		    !model__replicas_have_followed(a, task))
+		if (!model__migration_is_queued(task) || !model__are_target_disks_ready(a->m, task) ||
+		    peer_is_awaited(task) || !model__are_replicas_on_target(a, task))
 			continue;
-		source = load_of(a->m, loads, task->source);
-		destination = load_of(a->m, loads, task->destination);
-		if (is_busy(a->s, task, source)) {
-			wait_on(a, task, task->source, source);
-		} else if (is_busy(a->s, task, destination)) {
-			wait_on(a, task, task->destination, destination);
+		source = host_migration_load(a->m, loads, task->source);
+		destination = host_migration_load(a->m, loads, task->destination);
+		if (is_at_migration_limit(a->s, task, source)) {
+			set_queued_reason(a, task, task->source, source);
+		} else if (is_at_migration_limit(a->s, task, destination)) {
+			set_queued_reason(a, task, task->destination, destination);
 		} else {
-			begin(a, task);
+			begin_migration(a, task);
 			count_move(task, source);
 			count_move(task, destination);
 		}
@@ -112,15 +112,15 @@ uint64_t model__migration_bandwidth(const struct model *m, const Gantry__Task *t
 {
 	uint64_t host = SETTING(m->state, MIGRATION_BANDWIDTH),
 		 own = task->options ? task->options->bandwidth_bytes_per_s : 0;
-	uint64_t senders = !is_under_way(task), share; /* a migration that has not begun counts, too */
+	uint64_t senders = !is_migration_active(task), share; /* a migration that has not begun counts, too */
 
 	if (!host)
 		return own;
 	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
 		const Gantry__Task *other = m->state->tasks[i];
 
-		senders += is_under_way(other) && (!other->committed || other->post_copy) &&
-			   model_is(other->source, task->source);
+		senders += is_migration_active(other) && (!other->committed || other->post_copy) &&
+			   model_str_equal(other->source, task->source);
 	}
 	share = host / (senders ? senders : 1);
 	return own && own < share ? own : share;

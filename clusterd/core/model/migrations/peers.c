@@ -16,7 +16,7 @@
 Gantry__Peer *model_peer(const struct model *m, const char *name)
 {
 	for (size_t i = 0; i < m->state->n_peers; i++)
-		if (model_is(m->state->peers[i]->name, name))
+		if (model_str_equal(m->state->peers[i]->name, name))
 			return m->state->peers[i];
 	return NULL;
 }
@@ -24,7 +24,7 @@ Gantry__Peer *model_peer(const struct model *m, const char *name)
 Gantry__Peer *model_peer_by_hash(const struct model *m, const char *secret_hash)
 {
 	for (size_t i = 0; *secret_hash && i < m->state->n_peers; i++)
-		if (model_is(m->state->peers[i]->secret_hash, secret_hash))
+		if (model_str_equal(m->state->peers[i]->secret_hash, secret_hash))
 			return m->state->peers[i];
 	return NULL;
 }
@@ -37,7 +37,7 @@ bool model_peers_may_send(const struct model *m)
 	return false;
 }
 
-const char *model__peer_text(const char *text, char ret[ERR_TEXT_MAX])
+const char *model__sanitize_peer_text(const char *text, char ret[ERR_TEXT_MAX])
 {
 	snprintf(ret, ERR_TEXT_MAX, "%s", *text ? text : "no reason was given");
 	for (char *c = ret; *c; c++)
@@ -46,7 +46,7 @@ const char *model__peer_text(const char *text, char ret[ERR_TEXT_MAX])
 	return ret;
 }
 
-void model__peer_place(char **field, const char *peer, const char *host)
+void model__set_peer_location(char **field, const char *peer, const char *host)
 {
 	_cleanup_free_ char *place = str_printf("%s/%s", peer, host);
 
@@ -61,7 +61,7 @@ bool model__peer_address_ok(const char *address)
 	return *address && strlen(address) <= ADDRESS_CHARS;
 }
 
-int model__doubt_refuse(struct model_apply *a, const Gantry__Task *task)
+int model__refuse_abort_in_doubt(struct model_apply *a, const Gantry__Task *task)
 {
 	if (!peer_in_doubt(task) || (MUTANT(doubt_aborted) && a->cmd->body_case != GANTRY__COMMAND__BODY_DOMAIN_GOAL))
 		return 0;
@@ -71,7 +71,7 @@ int model__doubt_refuse(struct model_apply *a, const Gantry__Task *task)
 			     task->domain_name, task->remote->peer, (unsigned long long)task->id);
 }
 
-int model__peers_hold(struct model_apply *a)
+int model__refuse_if_in_transit(struct model_apply *a)
 {
 	struct access_object on = {0};
 	const Gantry__Domain *d;
@@ -79,7 +79,7 @@ int model__peers_hold(struct model_apply *a)
 
 	if (!a->s->n_peers || a->cmd->body_case == GANTRY__COMMAND__BODY_PEER_RESOLVE)
 		return 0;
-	access_of_command(a->cmd, &on);
+	access_right_for_command(a->cmd, &on);
 	d = on.named ? model_domain(a->m, *on.named) : NULL;
 	task = d ? model_domain_task(a->m, d) : NULL;
 	if (d && d->arriving)
@@ -87,7 +87,7 @@ int model__peers_hold(struct model_apply *a)
 				     "domain '%s' is still arriving from %s: wait for it, or cancel that ('clusterctl "
 				     "task cancel %llu')",
 				     d->spec->name, task->source, (unsigned long long)task->id);
-	return MUTANT(doubt_not_held) ? 0 : model__doubt_refuse(a, task);
+	return MUTANT(doubt_not_held) ? 0 : model__refuse_abort_in_doubt(a, task);
 }
 
 /* ---- commands ------------------------------------------------------------------------- */
@@ -107,7 +107,7 @@ static int check_name(struct model_apply *a, const char *name, bool has, bool ch
 	return 0;
 }
 
-static Gantry__Peer *find_or_add(struct model_apply *a, const char *name)
+static Gantry__Peer *find_or_add_peer(struct model_apply *a, const char *name)
 {
 	Gantry__Peer *peer = model_peer(a->m, name);
 	size_t at = 0;
@@ -147,20 +147,20 @@ int model__peer_add(struct model_apply *a, const Gantry__CmdPeerAdd *c)
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "peer '%s': invalid token: 'clusterctl peer allow' in that cluster prints one",
 				     c->name);
-	peer = find_or_add(a, c->name);
+	peer = find_or_add_peer(a, c->name);
 	pb_strings_set(&peer->addresses, &peer->n_addresses, c->addresses, c->n_addresses);
 	pb_set_string(&peer->secret, c->token + FINGERPRINT_HEX + 1);
 	pb_set_string(&peer->fingerprint, c->token);
 	peer->fingerprint[FINGERPRINT_HEX] = '\0';
-	model__event(a, INFO, "peer", c->name, "peer-added", "domains can be migrated to cluster %s", c->name);
+	model__log_event(a, INFO, "peer", c->name, "peer-added", "domains can be migrated to cluster %s", c->name);
 	return 0;
 }
 
 static bool label_ok(const char *label)
 {
-	_cleanup_free_ char *word = str_printf("@%s", label);
+	_cleanup_free_ char *name = str_printf("@%s", label);
 
-	return *label != '@' && !model_is(label, "all") && firewall_is_domains(word);
+	return *label != '@' && !model_str_equal(label, "all") && firewall_is_domain_selector(name);
 }
 
 static int check_allowed(struct model_apply *a, const Gantry__CmdPeerAllow *c)
@@ -200,23 +200,23 @@ int model__peer_allow(struct model_apply *a, const Gantry__CmdPeerAllow *c)
 
 	if (check_name(a, c->name, peer && peer->allowed, c->change) || check_allowed(a, c))
 		return (int)a->result->status;
-	peer = find_or_add(a, c->name);
+	peer = find_or_add_peer(a, c->name);
 	pb_set_string(&peer->secret_hash, c->secret_hash);
 	peer->allowed = true;
 	pb_strings_set(&peer->pools, &peer->n_pools, c->pools, c->n_pools);
 	pb_strings_set(&peer->networks, &peer->n_networks, c->networks, c->n_networks);
 	pb_strings_set(&peer->labels, &peer->n_labels, c->labels, c->n_labels);
-	model__event(a, INFO, "peer", c->name, "peer-allowed", "cluster %s may send domains here", c->name);
+	model__log_event(a, INFO, "peer", c->name, "peer-allowed", "cluster %s may send domains here", c->name);
 	return 0;
 }
 
 /* Returns a migration to or from the peer that is not decided yet, or NULL. */
-static Gantry__Task *undecided(const struct model *m, const char *peer, bool incoming)
+static Gantry__Task *find_undecided_migration(const struct model *m, const char *peer, bool incoming)
 {
 	for (size_t i = 0; i < m->state->n_tasks; i++) {
 		Gantry__Task *task = m->state->tasks[i];
 
-		if (task->remote && task->remote->incoming == incoming && model_is(task->remote->peer, peer) &&
+		if (task->remote && task->remote->incoming == incoming && model_str_equal(task->remote->peer, peer) &&
 		    task->state == TASK(RUNNING) && !task->committed)
 			return task;
 	}
@@ -225,23 +225,23 @@ static Gantry__Task *undecided(const struct model *m, const char *peer, bool inc
 
 int model__peer_delete(struct model_apply *a, const Gantry__CmdPeerDelete *c)
 {
-	Gantry__Task *task = undecided(a->m, c->name, false);
+	Gantry__Task *task = find_undecided_migration(a->m, c->name, false);
 	size_t at = 0;
 
 	if (!model_peer(a->m, c->name))
 		return model__refuse(a, STATUS(NO_SUCH), "no peer '%.200s'; see 'clusterctl peer list'", c->name);
-	if (task && model__doubt_refuse(a, task))
+	if (task && model__refuse_abort_in_doubt(a, task))
 		return (int)a->result->status;
 	if (task)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "peer '%s': domain '%s' is on its way there: wait for it, or cancel it "
 				     "('clusterctl task cancel %llu')",
 				     c->name, task->domain_name, (unsigned long long)task->id);
-	while ((task = undecided(a->m, c->name, true)))
+	while ((task = find_undecided_migration(a->m, c->name, true)))
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, PEER_REMOVED, c->name));
-	while (!model_is(a->s->peers[at]->name, c->name))
+	while (!model_str_equal(a->s->peers[at]->name, c->name))
 		at++;
 	PB_REMOVE(a->s, peers, at);
-	model__event(a, INFO, "peer", c->name, "peer-deleted", "cluster %s is no longer a peer", c->name);
+	model__log_event(a, INFO, "peer", c->name, "peer-deleted", "cluster %s is no longer a peer", c->name);
 	return 0;
 }

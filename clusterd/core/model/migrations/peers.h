@@ -29,19 +29,19 @@ bool model_peers_may_send(const struct model *m);
 
 /* ---- the source */
 /* Returns what the peer has to be asked about this task now; CHECK: nothing. */
-Gantry__PeerVerb peer_verb_due(const struct model *m, const Gantry__Task *task);
+Gantry__PeerVerb peer_next_request_type(const struct model *m, const Gantry__Task *task);
 /* Returns that request. The caller owns it. */
-Gantry__PeerAsk *peer_ask_due(const struct model *m, const Gantry__Task *task);
+Gantry__PeerRequest *peer_next_request(const struct model *m, const Gantry__Task *task);
 /* Returns whether the answer has to be proposed: otherwise it would change nothing. */
-bool peer_answer_is_news(const struct model *m, const Gantry__CmdPeerAnswer *c);
+bool peer_reply_changes_state(const struct model *m, const Gantry__CmdPeerReply *c);
 
 /* ---- the destination */
 /* Returns whether the request has to be proposed before it is answered. */
-bool peer_ask_is_news(const struct model *m, const Gantry__Peer *peer, const Gantry__PeerAsk *ask);
+bool peer_request_changes_state(const struct model *m, const Gantry__Peer *peer, const Gantry__PeerRequest *request);
 /* Returns what this cluster knows of the peer's migration. The caller owns it. */
-Gantry__PeerAnswer *peer_answer(const struct model *m, const Gantry__Peer *peer, const char *id);
+Gantry__PeerReply *peer_reply(const struct model *m, const Gantry__Peer *peer, const char *id);
 /* Returns the labels of the offer that the peer may not bring, as a text; empty: none. The caller owns it. */
-char *peer_labels_left(const Gantry__Peer *peer, const Gantry__PeerOffer *o);
+char *peer_rejected_labels(const Gantry__Peer *peer, const Gantry__PeerOffer *o);
 /* Returns the answer to a request that was refused with this text, without the names of this cluster's domains. The
  * caller owns it. */
-Gantry__PeerAnswer *peer_refusal(const struct model *m, const Gantry__PeerAsk *ask, const char *text);
+Gantry__PeerReply *peer_refusal(const struct model *m, const Gantry__PeerRequest *request, const char *text);

@@ -7,10 +7,10 @@
 /* Returns whether the domain may start from its replica on this host without an administrator. */
 bool model__async_replica_may_start(const struct model *m, const Gantry__DomainSpec *spec, const char *host);
 /* Returns whether the host has a replica of the domain's disks, and then says why the domain cannot start from it. */
-bool model__async_replica_say_why_not(const struct model *m, const Gantry__DomainSpec *spec, const char *host,
-				      char *buf, size_t size);
+bool model__async_replica_blocker(const struct model *m, const Gantry__DomainSpec *spec, const char *host, char *buf,
+				  size_t size);
 /* The domain gets this host as its owner, or none (""). Call it before the domain is changed. */
-void model__async_replica_moves(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host);
+void model__async_replica_on_owner(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host);
 /* Ends the domain's replica, if it has one. Its host deletes the volumes. */
 void model__async_replica_end(struct model_apply *a, Gantry__Domain *d);
 /* Refuses, with STATUS_NEEDS_FORCE, to end a replica that may be the last one of the domain's disks. remedy: how to do
@@ -22,12 +22,12 @@ void model__async_replica_volume_gone(struct model_apply *a, const Gantry__Volum
  * STATUS_CONSTRAINT. */
 int model__async_replica_check_remove(struct model_apply *a, const char *host);
 /* The host is removed. */
-void model__async_replica_without(struct model_apply *a, const char *host);
+void model__async_replica_drop_host(struct model_apply *a, const char *host);
 void model__goals_of_async_replica(const struct model *m, Gantry__AgentGoals *goals, const char *host);
 /* Returns the domain for whose replica the host creates a volume under this number, or NULL. */
 Gantry__Domain *model__async_replica_creating(const struct model *m, const char *host, uint64_t task_id);
 /* Handles the VOLUME_REPORT for it. Cannot fail. */
 int model__async_replica_volume_report(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdVolumeReport *c);
 /* Returns the command that the report of the domain's host asks for, or NULL. The caller owns it. */
-Gantry__CmdReplicationReport *model__async_replica_asked(const struct model *m, const Gantry__Domain *d,
-							 const Gantry__DomainReport *reported);
+Gantry__CmdReplicationReport *model__async_replica_report_cmd(const struct model *m, const Gantry__Domain *d,
+							      const Gantry__DomainReport *reported);

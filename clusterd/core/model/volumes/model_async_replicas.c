@@ -25,7 +25,7 @@
 /* ---- the volumes ----------------------------------------------------------------- */
 
 /* Returns the volume of a disk, or NULL with the reason why it cannot be replicated. */
-static Gantry__Volume *replicable(const struct model *m, const Gantry__Disk *disk, struct err *why)
+static Gantry__Volume *replicable_volume(const struct model *m, const Gantry__Disk *disk, struct err *why)
 {
 	const Gantry__Pool *p = *disk->volume ? model_pool(m, disk->pool) : NULL;
 	Gantry__Volume *v = p ? model_volume(m, disk->pool, disk->volume) : NULL;
@@ -49,19 +49,19 @@ static Gantry__Volume *replicable(const struct model *m, const Gantry__Disk *dis
 }
 
 /* Returns the host of all disks that the domain writes, or NULL with the reason why they cannot be replicated. */
-static const char *home_of(const struct model *m, const Gantry__DomainSpec *spec, struct err *why)
+static const char *find_disks_host(const struct model *m, const Gantry__DomainSpec *spec, struct err *why)
 {
 	const char *home = NULL;
 
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Volume *v;
 
-		if (!derived_is_written(spec->disks[i]))
+		if (!derived_is_disk_writable(spec->disks[i]))
 			continue;
-		v = replicable(m, spec->disks[i], why);
+		v = replicable_volume(m, spec->disks[i], why);
 		if (!v)
 			return NULL;
-		if (home && !model_is(home, v->host)) {
+		if (home && !model_str_equal(home, v->host)) {
 			err_set(why, EINVAL, "its disks are on two hosts, %s and %s", home, v->host);
 			return NULL;
 		}
@@ -74,30 +74,31 @@ static const char *home_of(const struct model *m, const Gantry__DomainSpec *spec
 
 static bool is_replica_of(const Gantry__ReplicatedVolume *c, const Gantry__Volume *v)
 {
-	return model_is(c->pool, v->pool) && model_is(c->name, v->name) && c->format == v->format &&
+	return model_str_equal(c->pool, v->pool) && model_str_equal(c->name, v->name) && c->format == v->format &&
 	       c->size_bytes == v->size_bytes;
 }
 
 /* Returns whether the replica has exactly the volumes that the domain writes, from the host that has them now. */
-static bool async_replica_fits(const struct model *m, const Gantry__Domain *d)
+static bool async_replica_matches(const struct model *m, const Gantry__Domain *d)
 {
-	const char *home = home_of(m, d->spec, NULL);
+	const char *home = find_disks_host(m, d->spec, NULL);
 	size_t n = 0;
 
-	if (!home || !model_is(home, d->replica->from))
+	if (!home || !model_str_equal(home, d->replica->from))
 		return false;
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
 
-		if (derived_is_written(disk) &&
-		    (n == d->replica->n_volumes || !is_replica_of(d->replica->volumes[n++], replicable(m, disk, NULL))))
+		if (derived_is_disk_writable(disk) &&
+		    (n == d->replica->n_volumes ||
+		     !is_replica_of(d->replica->volumes[n++], replicable_volume(m, disk, NULL))))
 			return false;
 	}
 	return n == d->replica->n_volumes;
 }
 
 /* Lets the host of the replica delete its volume i. */
-static void leave_volume(struct model_apply *a, Gantry__AsyncReplica *replica, size_t i)
+static void drop_replica_volume(struct model_apply *a, Gantry__AsyncReplica *replica, size_t i)
 {
 	const Gantry__ReplicatedVolume *c = replica->volumes[i];
 
@@ -116,24 +117,24 @@ static void leave_volume(struct model_apply *a, Gantry__AsyncReplica *replica, s
 	PB_REMOVE(replica, volumes, i);
 }
 
-static void leave_volumes(struct model_apply *a, Gantry__AsyncReplica *replica)
+static void drop_replica_volumes(struct model_apply *a, Gantry__AsyncReplica *replica)
 {
 	while (replica->n_volumes)
-		leave_volume(a, replica, replica->n_volumes - 1);
+		drop_replica_volume(a, replica, replica->n_volumes - 1);
 }
 
 /* What the host has is no moment of the domain any more. */
-static void begin_again(struct model_apply *a, Gantry__AsyncReplica *replica)
+static void reset_replica(struct model_apply *a, Gantry__AsyncReplica *replica)
 {
 	replica->id = a->s->next_task_id++;
 	replica->time_ms = replica->sent_bytes = replica->read_bytes = 0;
 	pb_set_string(&replica->reason, NULL);
-	model__touch(a);
+	model__mark_host_dirty(a);
 }
 
 /* Takes the entry of the volume out of the list, or makes a new one. */
-static Gantry__ReplicatedVolume *entry_for(struct model_apply *a, Gantry__AsyncReplica *replica,
-					   const Gantry__Volume *v)
+static Gantry__ReplicatedVolume *take_volume_entry(struct model_apply *a, Gantry__AsyncReplica *replica,
+						   const Gantry__Volume *v)
 {
 	Gantry__ReplicatedVolume *c;
 
@@ -154,48 +155,50 @@ static Gantry__ReplicatedVolume *entry_for(struct model_apply *a, Gantry__AsyncR
 }
 
 /* Gives the replica the volumes that the domain has on `home`. Those that it has already are kept. */
-static void follow(struct model_apply *a, Gantry__Domain *d, const char *home)
+static void sync_replica_volumes(struct model_apply *a, Gantry__Domain *d, const char *home)
 {
 	Gantry__AsyncReplica *replica = d->replica, next = GANTRY__ASYNC_REPLICA__INIT;
 
 	/* The domain has migrated there with its disks. */
-	if (model_is(home, replica->host)) {
-		leave_volumes(a, replica);
+	if (model_str_equal(home, replica->host)) {
+		drop_replica_volumes(a, replica);
 		pb_set_string(&replica->host, replica->from);
 	}
 	pb_set_string(&replica->from, home);
 	for (size_t i = 0; i < d->spec->n_disks; i++)
-		if (derived_is_written(d->spec->disks[i]))
-			PB_APPEND(&next, volumes, entry_for(a, replica, replicable(a->m, d->spec->disks[i], NULL)));
-	leave_volumes(a, replica);
+		if (derived_is_disk_writable(d->spec->disks[i]))
+			PB_APPEND(&next, volumes,
+				  take_volume_entry(a, replica, replicable_volume(a->m, d->spec->disks[i], NULL)));
+	drop_replica_volumes(a, replica);
 	free(replica->volumes);
 	replica->volumes = next.volumes;
 	replica->n_volumes = next.n_volumes;
-	begin_again(a, replica);
+	reset_replica(a, replica);
 }
 
 void model__async_replica_end(struct model_apply *a, Gantry__Domain *d)
 {
 	if (!d->replica)
 		return;
-	leave_volumes(a, d->replica);
+	drop_replica_volumes(a, d->replica);
 	gantry__async_replica__free_unpacked(TAKE_PTR(d->replica), NULL);
-	model__touch(a);
+	model__mark_host_dirty(a);
 }
 
-static void forget_used(struct model_apply *a, Gantry__Domain *d)
+static void clear_promoted_replica(struct model_apply *a, Gantry__Domain *d)
 {
 	if (!d->promoted_replica)
 		return;
 	gantry__async_replica__free_unpacked(TAKE_PTR(d->promoted_replica), NULL);
-	model__touch(a);
+	model__mark_host_dirty(a);
 }
 
 /* Returns the position of the volume in the replica, or -1. replica may be NULL. */
-static int position_in(const Gantry__AsyncReplica *replica, const Gantry__Volume *v)
+static int replica_volume_index(const Gantry__AsyncReplica *replica, const Gantry__Volume *v)
 {
 	for (size_t i = 0; replica && i < replica->n_volumes; i++)
-		if (model_is(replica->volumes[i]->pool, v->pool) && model_is(replica->volumes[i]->name, v->name))
+		if (model_str_equal(replica->volumes[i]->pool, v->pool) &&
+		    model_str_equal(replica->volumes[i]->name, v->name))
 			return (int)i;
 	return -1;
 }
@@ -204,14 +207,14 @@ void model__async_replica_volume_gone(struct model_apply *a, const Gantry__Volum
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
-		int k = position_in(d->replica, v);
+		int k = replica_volume_index(d->replica, v);
 
-		if (position_in(d->promoted_replica, v) >= 0)
-			forget_used(a, d);
+		if (replica_volume_index(d->promoted_replica, v) >= 0)
+			clear_promoted_replica(a, d);
 		if (k < 0)
 			continue;
-		leave_volume(a, d->replica, (size_t)k);
-		begin_again(a, d->replica);
+		drop_replica_volume(a, d->replica, (size_t)k);
+		reset_replica(a, d->replica);
 	}
 }
 
@@ -225,13 +228,13 @@ static bool is_in_state(const struct model *m, const char *host, Gantry__HostSta
 }
 
 /* Returns why not even an administrator can make the replica the domain's disks, or NULL. */
-static const char *unusable(const struct model *m, const Gantry__Domain *d)
+static const char *replica_unusable_reason(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
 
 	if (!d->replica->time_ms)
 		return "is not complete";
-	if (!async_replica_fits(m, d))
+	if (!async_replica_matches(m, d))
 		return "has other disks than the domain has now";
 	if (*d->host || !is_in_state(m, d->replica->from, HOST(DEAD)))
 		return "is used only when the host of the disks is confirmed dead";
@@ -252,7 +255,7 @@ static const Gantry__Domain *replicated_to(const struct model *m, const Gantry__
 {
 	const Gantry__Domain *d = model_domain_by_uuid(m, spec->uuid);
 
-	return d && d->replica && model_is(d->replica->host, host) ? d : NULL;
+	return d && d->replica && model_str_equal(d->replica->host, host) ? d : NULL;
 }
 
 /* Only for a domain that waits to run: a backup of a stopped one is no reason to lose anything. */
@@ -260,27 +263,27 @@ bool model__async_replica_may_start(const struct model *m, const Gantry__DomainS
 {
 	const Gantry__Domain *d = replicated_to(m, spec, host);
 
-	return d && d->goal != GOAL(STOPPED) && !unusable(m, d) && async_replica_is_allowed(d, 0);
+	return d && d->goal != GOAL(STOPPED) && !replica_unusable_reason(m, d) && async_replica_can_fail_over(d, 0);
 }
 
-bool model__async_replica_say_why_not(const struct model *m, const Gantry__DomainSpec *spec, const char *host,
-				      char *buf, size_t size)
+bool model__async_replica_blocker(const struct model *m, const Gantry__DomainSpec *spec, const char *host, char *buf,
+				  size_t size)
 {
 	const Gantry__Domain *d = replicated_to(m, spec, host);
 	_cleanup_free_ char *lacks = NULL, *limit = NULL, *rule = NULL;
 
 	if (!d || model__async_replica_may_start(m, spec, host))
 		return false;
-	if (unusable(m, d)) {
+	if (replica_unusable_reason(m, d)) {
 		snprintf(buf, size, "the disks are on %s, and its replica of them %s", d->replica->from,
-			 unusable(m, d));
+			 replica_unusable_reason(m, d));
 		return true;
 	}
-	lacks = units_format_ms(async_replica_lacks_ms(d, 0));
+	lacks = units_format_ms(async_replica_lag_ms(d, 0));
 	limit = units_format_seconds(d->replica->rpo_s);
-	rule = async_replica_is_allowed(d, 0) ? str_dup("")
-	       : d->replica->rpo_s	      ? str_printf(", more than --rpo %s", limit)
-					      : str_dup(", and no --rpo allows a loss");
+	rule = async_replica_can_fail_over(d, 0) ? str_dup("")
+	       : d->replica->rpo_s		 ? str_printf(", more than --rpo %s", limit)
+						 : str_dup(", and no --rpo allows a loss");
 	snprintf(buf, size,
 		 "its replica of the disks lacks the last %s%s: wait for %s, or 'clusterctl replication promote %s'",
 		 lacks, rule, d->replica->from, spec->name);
@@ -288,59 +291,60 @@ bool model__async_replica_say_why_not(const struct model *m, const Gantry__Domai
 }
 
 /* Snapshots are inside the volumes, and a replica has only their present content. */
-static void lose_snapshots(struct model_apply *a, const Gantry__Domain *d)
+static void mark_snapshots_lost(struct model_apply *a, const Gantry__Domain *d)
 {
-	const Gantry__Disk *disk = derived_written_disk(d->spec);
+	const Gantry__Disk *disk = derived_first_writable_disk(d->spec);
 
 	for (size_t i = 0; i < a->s->n_snapshots; i++) {
 		Gantry__Snapshot *s = a->s->snapshots[i];
 
-		if (!model_is(s->domain_uuid, d->spec->uuid) || s->state != SNAP(READY))
+		if (!model_str_equal(s->domain_uuid, d->spec->uuid) || s->state != SNAP(READY))
 			continue;
 		s->state = SNAP(INCOMPLETE);
 		KEEP_WHY(s, WHY(a, DISK_OF_SNAPSHOT_LOST, disk->vdev, disk->pool, disk->volume, d->replica->from));
 	}
 }
 
-static void take_over(struct model_apply *a, Gantry__Domain *d, const char *allowed)
+static void promote_replica(struct model_apply *a, Gantry__Domain *d, const char *allowed)
 {
 	Gantry__AsyncReplica *replica = d->replica;
-	_cleanup_free_ char *lost = units_format_ms(async_replica_lacks_ms(d, 0));
+	_cleanup_free_ char *lost = units_format_ms(async_replica_lag_ms(d, 0));
 	unsigned second = (unsigned)(replica->time_ms / 1000 % 86400);
 	char *dead = replica->from;
 
-	model__event(a, WARNING, "domain", d->spec->name, "replica-promoted",
-		     "%s continues from its replica on %s, of %02u:%02u:%02u UTC: what it wrote in the last %s on %s "
-		     "is lost, as %s",
-		     d->spec->name, replica->host, second / 3600, second / 60 % 60, second % 60, lost, dead, allowed);
-	lose_snapshots(a, d);
+	model__log_event(
+		a, WARNING, "domain", d->spec->name, "replica-promoted",
+		"%s continues from its replica on %s, of %02u:%02u:%02u UTC: what it wrote in the last %s on %s "
+		"is lost, as %s",
+		d->spec->name, replica->host, second / 3600, second / 60 % 60, second % 60, lost, dead, allowed);
+	mark_snapshots_lost(a, d);
 	pb_set_string(&d->half_reverted, NULL);
 	for (size_t i = 0; i < replica->n_volumes; i++)
 		pb_set_string(&model_volume(a->m, replica->volumes[i]->pool, replica->volumes[i]->name)->host,
 			      replica->host);
-	forget_used(a, d);
+	clear_promoted_replica(a, d);
 	d->promoted_replica = pb_clone(replica);
 	replica->from = replica->host;
 	replica->host = dead;
-	begin_again(a, replica);
+	reset_replica(a, replica);
 }
 
-void model__async_replica_moves(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host)
+void model__async_replica_on_owner(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host)
 {
 	if (to == DOM(RUNNING) || to == DOM(PAUSED))
-		forget_used(a, d);
-	if (!d->replica || model_is(host, d->host))
+		clear_promoted_replica(a, d);
+	if (!d->replica || model_str_equal(host, d->host))
 		return;
 	if (!*host && !d->disks_only)
 		d->replica->ended_ms = a->cmd->time_ms;
 	if (model__async_replica_may_start(a->m, d->spec, host))
-		take_over(a, d, "--rpo allows");
-	model__touch(a);
+		promote_replica(a, d, "--rpo allows");
+	model__mark_host_dirty(a);
 }
 
 /* ---- commands of users ----------------------------------------------------------------- */
 
-static int find(struct model_apply *a, const char *name, bool with_replica, Gantry__Domain **ret)
+static int find_domain(struct model_apply *a, const char *name, bool with_replica, Gantry__Domain **ret)
 {
 	*ret = model_domain(a->m, name);
 	if (!*ret)
@@ -363,7 +367,7 @@ int model__async_replica_check_end(struct model_apply *a, const Gantry__Domain *
 }
 
 /* Returns a port that no other replica has, or 0. */
-static uint32_t free_port(const struct model *m)
+static uint32_t find_unused_port(const struct model *m)
 {
 	bool taken[PORT_ASYNC_REPLICA_N] = {0};
 
@@ -398,18 +402,18 @@ static int check_host(struct model_apply *a, const Gantry__Domain *d, const char
 	if (!h)
 		return model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'; see 'clusterctl host list'",
 				     d->spec->name, host);
-	if (model_is(host, home))
+	if (model_str_equal(host, home))
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' has its disks on %s: choose another host",
 				     d->spec->name, home);
-	if (d->replica && model_is(d->replica->host, host))
+	if (d->replica && model_str_equal(d->replica->host, host))
 		return 0;
 	for (size_t i = 0; i < d->spec->n_disks; i++)
-		if (derived_is_written(d->spec->disks[i]) &&
-		    pb_string_among(h->lost_pools, h->n_lost_pools, d->spec->disks[i]->pool))
+		if (derived_is_disk_writable(d->spec->disks[i]) &&
+		    pb_strings_contain(h->lost_pools, h->n_lost_pools, d->spec->disks[i]->pool))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "domain '%s': %s does not have pool '%s'; see 'clusterctl pool check %s'",
 					     d->spec->name, host, d->spec->disks[i]->pool, d->spec->disks[i]->pool);
-	if (!d->replica && !free_port(a->m))
+	if (!d->replica && !find_unused_port(a->m))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': a cluster has at most %d asynchronous replicas", d->spec->name,
 				     PORT_ASYNC_REPLICA_N);
@@ -430,11 +434,11 @@ int model__replication_set(struct model_apply *a, const Gantry__CmdReplicationSe
 	Gantry__Domain *d;
 	const char *home;
 	struct err why;
-	int rc = find(a, c->domain, false, &d);
+	int rc = find_domain(a, c->domain, false, &d);
 
 	if (rc)
 		return rc;
-	home = home_of(a->m, d->spec, &why);
+	home = find_disks_host(a->m, d->spec, &why);
 	if (!home || d->is_template)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' cannot be replicated: %s", d->spec->name,
 				     d->is_template ? "it is a template, and never runs" : why.text);
@@ -446,35 +450,35 @@ int model__replication_set(struct model_apply *a, const Gantry__CmdReplicationSe
 	rc = check_times(a, d, c) ?: check_host(a, d, c->host, home);
 	if (rc)
 		return rc;
-	if (!d->replica || !model_is(d->replica->host, c->host)) {
-		uint32_t port = d->replica ? d->replica->port : free_port(a->m);
+	if (!d->replica || !model_str_equal(d->replica->host, c->host)) {
+		uint32_t port = d->replica ? d->replica->port : find_unused_port(a->m);
 
 		model__async_replica_end(a, d);
 		d->replica = PB_NEW(Gantry__AsyncReplica, gantry__async_replica__init);
 		d->replica->port = port;
 		pb_set_string(&d->replica->host, c->host);
-		follow(a, d, home);
+		sync_replica_volumes(a, d, home);
 	}
 	d->replica->every_s = c->every_s;
 	d->replica->rpo_s = c->rpo_s;
 	retry_volumes(a, d->replica);
-	model__event(a, INFO, "domain", d->spec->name, "replication-set",
-		     "%s is replicated to %s every %s; a failover may lose %s", d->spec->name, c->host, every,
-		     c->rpo_s ? rpo : "nothing, so only an administrator uses it");
+	model__log_event(a, INFO, "domain", d->spec->name, "replication-set",
+			 "%s is replicated to %s every %s; a failover may lose %s", d->spec->name, c->host, every,
+			 c->rpo_s ? rpo : "nothing, so only an administrator uses it");
 	return 0;
 }
 
 int model__replication_delete(struct model_apply *a, const Gantry__CmdReplicationDelete *c)
 {
 	Gantry__Domain *d;
-	int rc = find(a, c->domain, true, &d);
+	int rc = find_domain(a, c->domain, true, &d);
 
 	if (!rc && !c->force)
 		rc = model__async_replica_check_end(a, d, "'replication delete --force' deletes it");
 	if (rc)
 		return rc;
-	model__event(a, INFO, "domain", d->spec->name, "replication-ended",
-		     "%s is no longer replicated; %s deletes its replica", d->spec->name, d->replica->host);
+	model__log_event(a, INFO, "domain", d->spec->name, "replication-ended",
+			 "%s is no longer replicated; %s deletes its replica", d->spec->name, d->replica->host);
 	model__async_replica_end(a, d);
 	return 0;
 }
@@ -482,18 +486,19 @@ int model__replication_delete(struct model_apply *a, const Gantry__CmdReplicatio
 int model__replication_promote(struct model_apply *a, const Gantry__CmdReplicationPromote *c)
 {
 	Gantry__Domain *d;
-	int rc = find(a, c->domain, true, &d);
+	int rc = find_domain(a, c->domain, true, &d);
 
 	if (rc)
 		return rc;
-	if (unusable(a->m, d))
+	if (replica_unusable_reason(a->m, d))
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' has its disks on %s, and the replica on %s %s",
-				     d->spec->name, d->replica->from, d->replica->host, unusable(a->m, d));
+				     d->spec->name, d->replica->from, d->replica->host,
+				     replica_unusable_reason(a->m, d));
 	if (!is_in_state(a->m, d->replica->host, HOST(ONLINE)))
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s': its replica is on %s, which is not online: start it", d->spec->name,
 				     d->replica->host);
-	take_over(a, d, "an administrator has accepted");
+	promote_replica(a, d, "an administrator has accepted");
 	return 0;
 }
 
@@ -502,25 +507,26 @@ int model__replication_promote(struct model_apply *a, const Gantry__CmdReplicati
 static void disks_changed(struct model_apply *a, Gantry__Domain *d)
 {
 	struct err why;
-	const char *home = home_of(a->m, d->spec, &why);
+	const char *home = find_disks_host(a->m, d->spec, &why);
 
 	if (!home) {
-		model__event(a, ERROR, "domain", d->spec->name, "replication-ended", "%s is no longer replicated: %s",
-			     d->spec->name, why.text);
+		model__log_event(a, ERROR, "domain", d->spec->name, "replication-ended",
+				 "%s is no longer replicated: %s", d->spec->name, why.text);
 		model__async_replica_end(a, d);
 		return;
 	}
-	follow(a, d, home);
-	model__event(a, WARNING, "domain", d->spec->name, "replica-renewed",
-		     "the disks of %s have changed: it has no complete replica until the next round to %s has ended",
-		     d->spec->name, d->replica->host);
+	sync_replica_volumes(a, d, home);
+	model__log_event(
+		a, WARNING, "domain", d->spec->name, "replica-renewed",
+		"the disks of %s have changed: it has no complete replica until the next round to %s has ended",
+		d->spec->name, d->replica->host);
 }
 
-static void round_failed(struct model_apply *a, Gantry__Domain *d, const char *reason)
+static void on_replication_failed(struct model_apply *a, Gantry__Domain *d, const char *reason)
 {
 	if (!*d->replica->reason)
-		model__event(a, ERROR, "domain", d->spec->name, "replica-failed",
-			     "%s could not be replicated to %s: %s", d->spec->name, d->replica->host, reason);
+		model__log_event(a, ERROR, "domain", d->spec->name, "replica-failed",
+				 "%s could not be replicated to %s: %s", d->spec->name, d->replica->host, reason);
 	pb_set_string(&d->replica->reason, reason);
 }
 
@@ -529,19 +535,19 @@ int model__replication_report(struct model_apply *a, const Gantry__CmdReplicatio
 	Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
 	Gantry__AsyncReplica *replica = d ? d->replica : NULL;
 
-	if (!replica || replica->id != c->id || !*c->host || !model_is(d->host, c->host))
+	if (!replica || replica->id != c->id || !*c->host || !model_str_equal(d->host, c->host))
 		return model__refuse(a, STATUS(RETRY), "domain '%s': %s does not send this replica (any more)", c->uuid,
 				     c->host);
-	if (!async_replica_fits(a->m, d)) {
+	if (!async_replica_matches(a->m, d)) {
 		disks_changed(a, d);
 	} else if (*c->reason) {
-		round_failed(a, d, c->reason);
+		on_replication_failed(a, d, c->reason);
 	} else if (c->time_ms) {
 		if (!replica->time_ms || *replica->reason)
-			model__event(a, INFO, "domain", d->spec->name, "replica-complete",
-				     "%s has a %s replica on %s%s", d->spec->name,
-				     replica->time_ms ? "new" : "complete", replica->host,
-				     replica->time_ms ? " again" : "");
+			model__log_event(a, INFO, "domain", d->spec->name, "replica-complete",
+					 "%s has a %s replica on %s%s", d->spec->name,
+					 replica->time_ms ? "new" : "complete", replica->host,
+					 replica->time_ms ? " again" : "");
 		replica->time_ms = c->time_ms;
 		replica->sent_bytes = c->sent_bytes;
 		replica->read_bytes = c->read_bytes;
@@ -557,22 +563,23 @@ int model__async_replica_check_remove(struct model_apply *a, const char *host)
 	int rc = 0;
 
 	for (size_t i = 0; !rc && i < a->s->n_domains; i++)
-		if (a->s->domains[i]->replica && model_is(a->s->domains[i]->replica->from, host))
+		if (a->s->domains[i]->replica && model_str_equal(a->s->domains[i]->replica->from, host))
 			rc = model__async_replica_check_end(a, a->s->domains[i],
 							    "'replication delete --force' deletes it");
 	/* The force of a host's removal does not help. */
 	return rc ? (int)(a->result->status = STATUS(CONSTRAINT)) : 0;
 }
 
-void model__async_replica_without(struct model_apply *a, const char *host)
+void model__async_replica_drop_host(struct model_apply *a, const char *host)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
 
-		if (!d->replica || (!model_is(d->replica->host, host) && !model_is(d->replica->from, host)))
+		if (!d->replica ||
+		    (!model_str_equal(d->replica->host, host) && !model_str_equal(d->replica->from, host)))
 			continue;
-		model__event(a, WARNING, "domain", d->spec->name, "replication-ended",
-			     "%s is no longer replicated, because %s is removed", d->spec->name, host);
+		model__log_event(a, WARNING, "domain", d->spec->name, "replication-ended",
+				 "%s is no longer replicated, because %s is removed", d->spec->name, host);
 		model__async_replica_end(a, d);
 	}
 }
@@ -588,12 +595,13 @@ struct volume_goal {
 };
 
 /* An earlier replica of that name has to be deleted first. */
-static bool is_in_the_way(const struct model *m, const Gantry__ReplicatedVolume *c, const char *host)
+static bool has_stale_replica(const struct model *m, const Gantry__ReplicatedVolume *c, const char *host)
 {
 	for (size_t i = 0; i < m->state->n_former_replicas; i++) {
 		const Gantry__FormerReplica *left = m->state->former_replicas[i];
 
-		if (model_is(left->pool, c->pool) && model_is(left->volume, c->name) && model_is(left->host, host))
+		if (model_str_equal(left->pool, c->pool) && model_str_equal(left->volume, c->name) &&
+		    model_str_equal(left->host, host))
 			return true;
 	}
 	return false;
@@ -616,8 +624,8 @@ static void add_volume(Gantry__AgentGoals *goals, const Gantry__ReplicatedVolume
 	PB_APPEND(goals, volumes, &g->goal);
 }
 
-static Gantry__ReplicationGoal *add_side(Gantry__AgentGoals *goals, const Gantry__Domain *d,
-					 Gantry__ReplicationRole role)
+static Gantry__ReplicationGoal *add_replication_goal(Gantry__AgentGoals *goals, const Gantry__Domain *d,
+						     Gantry__ReplicationRole role)
 {
 	const Gantry__AsyncReplica *replica = role == ROLE(FINISH) ? d->promoted_replica : d->replica;
 	Gantry__ReplicationGoal *g = PB_NEW(Gantry__ReplicationGoal, gantry__replication_goal__init);
@@ -638,19 +646,19 @@ static void goals_of_replica(const struct model *m, Gantry__AgentGoals *goals, c
 			     const char *host)
 {
 	const Gantry__Host *other = model_host(m, d->replica->host);
-	bool receives = model_is(d->replica->host, host), made = true;
+	bool receives = model_str_equal(d->replica->host, host), made = true;
 
 	for (size_t i = 0; i < d->replica->n_volumes; i++) {
 		const Gantry__ReplicatedVolume *c = d->replica->volumes[i];
 
 		made &= c->made;
-		if (receives && c->task_id && !is_in_the_way(m, c, host))
+		if (receives && c->task_id && !has_stale_replica(m, c, host))
 			add_volume(goals, c, d->replica->host);
 	}
 	if (receives && made && d->replica->n_volumes)
-		add_side(goals, d, ROLE(RECEIVE))->complete = d->replica->time_ms != 0;
-	if (made && model_is(d->replica->from, host) && other && other->state == HOST(ONLINE))
-		add_side(goals, d, ROLE(SEND))->every_s = d->replica->every_s;
+		add_replication_goal(goals, d, ROLE(RECEIVE))->complete = d->replica->time_ms != 0;
+	if (made && model_str_equal(d->replica->from, host) && other && other->state == HOST(ONLINE))
+		add_replication_goal(goals, d, ROLE(SEND))->every_s = d->replica->every_s;
 }
 
 void model__goals_of_async_replica(const struct model *m, Gantry__AgentGoals *goals, const char *host)
@@ -658,9 +666,10 @@ void model__goals_of_async_replica(const struct model *m, Gantry__AgentGoals *go
 	MODEL_EACH (i, m, MODEL_SET_REPLICATED) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (d->promoted_replica && model_is(d->promoted_replica->host, host))
-			add_side(goals, d, ROLE(FINISH))->firmware_pool = (char *)firmware_store_pool(d->spec);
-		if (d->replica && (model_is(d->replica->host, host) || model_is(d->replica->from, host)))
+		if (d->promoted_replica && model_str_equal(d->promoted_replica->host, host))
+			add_replication_goal(goals, d, ROLE(FINISH))->firmware_pool =
+				(char *)firmware_store_pool(d->spec);
+		if (d->replica && (model_str_equal(d->replica->host, host) || model_str_equal(d->replica->from, host)))
 			goals_of_replica(m, goals, d, host);
 	}
 }
@@ -680,7 +689,7 @@ Gantry__Domain *model__async_replica_creating(const struct model *m, const char 
 	MODEL_EACH (i, m, MODEL_SET_REPLICATED) {
 		Gantry__Domain *d = m->state->domains[i];
 
-		if (d->replica && model_is(d->replica->host, host) && created_by(d->replica, task_id))
+		if (d->replica && model_str_equal(d->replica->host, host) && created_by(d->replica, task_id))
 			return d;
 	}
 	return NULL;
@@ -694,7 +703,7 @@ int model__async_replica_volume_report(struct model_apply *a, Gantry__Domain *d,
 	v->made = c->ok;
 	if (c->ok)
 		return 0;
-	model__event(
+	model__log_event(
 		a, ERROR, "domain", d->spec->name, "replica-failed",
 		"%s could not create its replica of %s/%s: %s; 'clusterctl replication set %s --to %s' tries again",
 		c->host, v->pool, v->name, c->reason, d->spec->name, c->host);
@@ -702,18 +711,18 @@ int model__async_replica_volume_report(struct model_apply *a, Gantry__Domain *d,
 	return 0;
 }
 
-Gantry__CmdReplicationReport *model__async_replica_asked(const struct model *m, const Gantry__Domain *d,
-							 const Gantry__DomainReport *reported)
+Gantry__CmdReplicationReport *model__async_replica_report_cmd(const struct model *m, const Gantry__Domain *d,
+							      const Gantry__DomainReport *reported)
 {
 	const Gantry__CmdReplicationReport *round = reported->replication_round;
 	Gantry__CmdReplicationReport *c;
 
 	if (!d->replica)
 		return NULL;
-	if (!async_replica_fits(m, d))
+	if (!async_replica_matches(m, d))
 		c = PB_NEW(Gantry__CmdReplicationReport, gantry__cmd_replication_report__init);
 	else if (round && round->id == d->replica->id &&
-		 (*round->reason ? !model_is(round->reason, d->replica->reason)
+		 (*round->reason ? !model_str_equal(round->reason, d->replica->reason)
 				 : round->time_ms && round->time_ms != d->replica->time_ms))
 		c = pb_clone(round);
 	else

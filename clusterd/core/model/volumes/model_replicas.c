@@ -21,18 +21,18 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/paths.h"
 
-#define NAMES_SAID 5
+#define MAX_NAMES_SHOWN 5
 #define RACK "rack=" /* the label of hosts that fail together */
 
 /* ---- questions --------------------------------------------------------------------- */
 
-bool model_volume_is_on(const Gantry__Volume *v, const char *host)
+bool model_volume_is_on_host(const Gantry__Volume *v, const char *host)
 {
 	const Gantry__VolumeReplica *replica = v->replica;
 
-	if (model_is(v->host, host))
+	if (model_str_equal(v->host, host))
 		return true;
-	return replica && model_is(replica->host, host) &&
+	return replica && model_str_equal(replica->host, host) &&
 	       (replica->state == SECONDARY(CURRENT) || MUTANT(replica_old_starts));
 }
 
@@ -43,20 +43,20 @@ const Gantry__Volume *model__replica_being_made(const struct model *m, const Gan
 		const Gantry__Volume *v = *disk->volume ? model_volume(m, disk->pool, disk->volume) : NULL;
 
 		if (v && v->unwritten && v->replica && v->replica->state == SECONDARY(NEW) &&
-		    model_can_work(model_host(m, v->replica->host)))
+		    model_is_host_ready(model_host(m, v->replica->host)))
 			return v;
 	}
 	return NULL;
 }
 
-void model__volume_say_where(const Gantry__Volume *v, const char *host, char *buf, size_t size)
+void model__describe_volume_location(const Gantry__Volume *v, const char *host, char *buf, size_t size)
 {
 	const Gantry__VolumeReplica *replica = v->replica;
 	unsigned minutes = replica ? (unsigned)(replica->since_ms / 60000 % (24 * 60)) : 0;
 
 	if (!replica)
 		snprintf(buf, size, "its volume %s/%s is only on %s", v->pool, v->name, v->host);
-	else if (!model_is(replica->host, host))
+	else if (!model_str_equal(replica->host, host))
 		snprintf(buf, size, "its volume %s/%s is only on %s and %s", v->pool, v->name, v->host, replica->host);
 	else if (replica->state == SECONDARY(NEW))
 		snprintf(buf, size, "its replica of volume %s/%s is still being created", v->pool, v->name);
@@ -67,13 +67,14 @@ void model__volume_say_where(const Gantry__Volume *v, const char *host, char *bu
 }
 
 /* Returns the former replica of the volume that the host still has, or NULL. */
-static const Gantry__FormerReplica *replica_left(const struct model *m, const char *pool, const char *name,
-						 const char *host)
+static const Gantry__FormerReplica *find_leftover_replica(const struct model *m, const char *pool, const char *name,
+							  const char *host)
 {
 	for (size_t i = 0; i < m->state->n_former_replicas; i++) {
 		const Gantry__FormerReplica *left = m->state->former_replicas[i];
 
-		if (model_is(left->pool, pool) && model_is(left->volume, name) && model_is(left->host, host))
+		if (model_str_equal(left->pool, pool) && model_str_equal(left->volume, name) &&
+		    model_str_equal(left->host, host))
 			return left;
 	}
 	return NULL;
@@ -83,7 +84,7 @@ int model__replica_check_new(struct model_apply *a, const Gantry__Volume *v)
 {
 	const Gantry__Pool *p = model_pool(a->m, v->pool);
 
-	if (replica_left(a->m, v->pool, v->name, v->host))
+	if (find_leftover_replica(a->m, v->pool, v->name, v->host))
 		return model__refuse(a, STATUS(RETRY),
 				     "volume '%s/%s': %s is still deleting a replica of an earlier volume of that "
 				     "name: try again in a moment",
@@ -103,7 +104,7 @@ int model__replica_check_new(struct model_apply *a, const Gantry__Volume *v)
 	return 0;
 }
 
-int model__replicas_stay(struct model_apply *a, const Gantry__Volume *v, const char *to)
+int model__refuse_replicated_move(struct model_apply *a, const Gantry__Volume *v, const char *to)
 {
 	const char *pool = pool_is_replicated(model_pool(a->m, v->pool)) ? v->pool
 			   : pool_is_replicated(model_pool(a->m, to))	 ? to
@@ -126,12 +127,12 @@ static const char *rack_of(const Gantry__Host *h)
 	return "";
 }
 
-static const char *replica_no_room(const struct model *m, const Gantry__Volume *v, const Gantry__Host *h);
+static const char *replica_no_space_reason(const struct model *m, const Gantry__Volume *v, const Gantry__Host *h);
 
 static bool can_have_replica(const struct model *m, const Gantry__Host *h, const Gantry__Volume *v)
 {
-	return model_can_work(h) && !model_is_cordoned(h) && !model_is(h->name, v->host) &&
-	       !pb_string_among(h->lost_pools, h->n_lost_pools, v->pool) && !replica_no_room(m, v, h);
+	return model_is_host_ready(h) && !model_is_cordoned(h) && !model_str_equal(h->name, v->host) &&
+	       !pb_strings_contain(h->lost_pools, h->n_lost_pools, v->pool) && !replica_no_space_reason(m, v, h);
 }
 
 struct choice {
@@ -142,7 +143,7 @@ struct choice {
 	uint64_t used_bytes; /* by volumes of this pool */
 };
 
-static bool is_better(const struct choice *a, const struct choice *b)
+static bool is_better_replica_host(const struct choice *a, const struct choice *b)
 {
 	if (!b->host || a->beside != b->beside)
 		return !b->host || a->beside > b->beside;
@@ -153,14 +154,14 @@ static bool is_better(const struct choice *a, const struct choice *b)
 
 /* Returns whether the two are disks of the same domain. Before a domain has them, volumes that were created on one host
  * are expected to become those of one domain. */
-static bool belong_together(const Gantry__Domain *d, const Gantry__Volume *v, const Gantry__Volume *other)
+static bool are_sibling_volumes(const Gantry__Domain *d, const Gantry__Volume *v, const Gantry__Volume *other)
 {
-	if (!model_is(v->host, other->host) || v == other)
+	if (!model_str_equal(v->host, other->host) || v == other)
 		return false;
-	return d ? derived_disk_of(d->spec, other) != NULL : v->unwritten && other->unwritten;
+	return d ? derived_disk_of_volume(d->spec, other) != NULL : v->unwritten && other->unwritten;
 }
 
-const char *model_replica_host(const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d)
+const char *model_choose_replica_host(const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d)
 {
 	const char *rack = rack_of(model_host(m, v->host));
 	struct choice best = {0};
@@ -170,17 +171,18 @@ const char *model_replica_host(const struct model *m, const Gantry__Volume *v, c
 
 		if (!can_have_replica(m, c.host, v))
 			continue;
-		c.has_former = replica_left(m, v->pool, v->name, c.host->name) != NULL;
-		c.other_rack = !model_is(rack_of(c.host), rack);
+		c.has_former = find_leftover_replica(m, v->pool, v->name, c.host->name) != NULL;
+		c.other_rack = !model_str_equal(rack_of(c.host), rack);
 		for (size_t k = 0; k < m->state->n_volumes; k++) {
 			const Gantry__Volume *other = m->state->volumes[k];
-			bool second = other->replica && model_is(other->replica->host, c.host->name);
+			bool second = other->replica && model_str_equal(other->replica->host, c.host->name);
 
-			if (model_is(other->pool, v->pool) && (second || model_is(other->host, c.host->name)))
+			if (model_str_equal(other->pool, v->pool) &&
+			    (second || model_str_equal(other->host, c.host->name)))
 				c.used_bytes += other->size_bytes;
-			c.beside += second && belong_together(d, v, other);
+			c.beside += second && are_sibling_volumes(d, v, other);
 		}
-		if (is_better(&c, &best))
+		if (is_better_replica_host(&c, &best))
 			best = c;
 	}
 	return best.host ? best.host->name : NULL;
@@ -193,8 +195,8 @@ static bool port_taken(const struct model *m, const Gantry__Volume *v, const cha
 		const Gantry__Volume *other = m->state->volumes[i];
 
 		if (other != v && other->replica && other->replica->id % PORT_REPLICAS_N == id % PORT_REPLICAS_N &&
-		    (model_is(other->host, host) || model_is(other->replica->host, host) ||
-		     model_is(other->host, v->host) || model_is(other->replica->host, v->host)))
+		    (model_str_equal(other->host, host) || model_str_equal(other->replica->host, host) ||
+		     model_str_equal(other->host, v->host) || model_str_equal(other->replica->host, v->host)))
 			return true;
 	}
 	return false;
@@ -221,7 +223,7 @@ static void replica_begin(struct model_apply *a, Gantry__Volume *v, const char *
 	replica->index = a->index;
 	replica->id = new_id(a, v, host);
 	v->replica = replica;
-	model__touch(a);
+	model__mark_host_dirty(a);
 }
 
 void model__replica_create(struct model_apply *a, Gantry__Volume *v)
@@ -235,12 +237,12 @@ void model__replica_create(struct model_apply *a, Gantry__Volume *v)
 	if (!pool_is_replicated(model_pool(a->m, v->pool)))
 		return;
 	v->unwritten = !*v->copy_of && !v->file && !v->backup && !v->move_task;
-	host = model_replica_host(a->m, v, NULL);
+	host = model_choose_replica_host(a->m, v, NULL);
 	if (host)
 		replica_begin(a, v, host);
 }
 
-static void leave(struct model_apply *a, Gantry__Volume *v, bool kept)
+static void queue_replica_deletion(struct model_apply *a, Gantry__Volume *v, bool kept)
 {
 	Gantry__FormerReplica *left;
 
@@ -255,15 +257,15 @@ static void leave(struct model_apply *a, Gantry__Volume *v, bool kept)
 	PB_APPEND(a->s, former_replicas, left);
 	gantry__volume_replica__free_unpacked(v->replica, NULL);
 	v->replica = NULL;
-	model__touch(a);
+	model__mark_host_dirty(a);
 }
 
-static void replica_keep_no_more(struct model_apply *a, const Gantry__Volume *v);
+static void drop_former_replica(struct model_apply *a, const Gantry__Volume *v);
 
-void model__replica_leave(struct model_apply *a, Gantry__Volume *v)
+void model__drop_secondary(struct model_apply *a, Gantry__Volume *v)
 {
-	replica_keep_no_more(a, v);
-	leave(a, v, false);
+	drop_former_replica(a, v);
+	queue_replica_deletion(a, v, false);
 }
 
 /* Gives the secondary replica to another host, which is not the volume's. The former one is kept if it was ever
@@ -272,16 +274,16 @@ static void replica_replace(struct model_apply *a, Gantry__Volume *v, const char
 {
 	bool whole = v->replica && !v->replica->partial, is_there = false;
 
-	model__event(a, INFO, "volume", v->name, "replica-placed", "%s gets a replica of %s/%s%s%s", host, v->pool,
-		     v->name, v->replica ? " instead of " : "", v->replica ? v->replica->host : "");
+	model__log_event(a, INFO, "volume", v->name, "replica-placed", "%s gets a replica of %s/%s%s%s", host, v->pool,
+			 v->name, v->replica ? " instead of " : "", v->replica ? v->replica->host : "");
 	for (size_t i = 0; i < a->s->n_former_replicas && !is_there; i++) {
-		is_there = a->s->former_replicas[i] == replica_left(a->m, v->pool, v->name, host);
+		is_there = a->s->former_replicas[i] == find_leftover_replica(a->m, v->pool, v->name, host);
 		if (is_there)
 			PB_REMOVE(a->s, former_replicas, i);
 	}
 	if (whole)
-		replica_keep_no_more(a, v);
-	leave(a, v, whole);
+		drop_former_replica(a, v);
+	queue_replica_deletion(a, v, whole);
 	replica_begin(a, v, host);
 	if (!is_there)
 		return;
@@ -296,15 +298,15 @@ int model__secondary_place(struct model_apply *a, const Gantry__CmdSecondaryPlac
 	const Gantry__Host *h = model_host(a->m, c->host);
 
 	if (!v || v->state != VOL(READY) || !pool_is_replicated(model_pool(a->m, c->pool)) ||
-	    !model_is(v->replica ? v->replica->host : "", c->instead_of))
+	    !model_str_equal(v->replica ? v->replica->host : "", c->instead_of))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' needs no other host for its replica (any more)",
 				     c->pool, c->volume);
-	if (!h || !can_have_replica(a->m, h, v) || model_is(h->name, c->instead_of))
+	if (!h || !can_have_replica(a->m, h, v) || model_str_equal(h->name, c->instead_of))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': %s cannot have a replica of it now", c->pool,
 				     c->volume, c->host);
 	/* The domain could not run there. */
 	for (size_t i = 0; i < a->s->n_domains; i++)
-		if (model_domain_migration(a->m, a->s->domains[i]) && derived_disk_of(a->s->domains[i]->spec, v))
+		if (model_domain_migration(a->m, a->s->domains[i]) && derived_disk_of_volume(a->s->domains[i]->spec, v))
 			return model__refuse(a, STATUS(RETRY), "volume '%s/%s': domain '%s' is being migrated", c->pool,
 					     c->volume, a->s->domains[i]->spec->name);
 	replica_replace(a, v, h->name);
@@ -313,8 +315,8 @@ int model__secondary_place(struct model_apply *a, const Gantry__CmdSecondaryPlac
 
 /* ---- its state --------------------------------------------------------------------------- */
 
-static void set_state(struct model_apply *a, Gantry__VolumeReplica *replica, Gantry__SecondaryState state,
-		      const char *reason)
+static void set_secondary_state(struct model_apply *a, Gantry__VolumeReplica *replica, Gantry__SecondaryState state,
+				const char *reason)
 {
 	if (replica->state != state)
 		replica->since_ms = a->cmd->time_ms;
@@ -322,29 +324,29 @@ static void set_state(struct model_apply *a, Gantry__VolumeReplica *replica, Gan
 	replica->partial = replica->partial && state != SECONDARY(CURRENT);
 	replica->index = a->index;
 	pb_set_string(&replica->reason, reason);
-	model__touch(a);
+	model__mark_host_dirty(a);
 }
 
 /* The destination of a migration would continue the guest with an old disk. One that has not begun waits. */
-static void end_migrations(struct model_apply *a, const Gantry__Volume *v)
+static void abort_migrations(struct model_apply *a, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
 		Gantry__Task *task = model_domain_migration(a->m, d);
 
-		if (!task || task->committed || model__migration_waits(task) ||
-		    !model_is(task->destination, v->replica->host) || !derived_disk_of(d->spec, v) ||
+		if (!task || task->committed || model__migration_is_queued(task) ||
+		    !model_str_equal(task->destination, v->replica->host) || !derived_disk_of_volume(d->spec, v) ||
 		    MUTANT(migrates_to_old_replica))
 			continue;
-		model__event(a, ERROR, "domain", d->spec->name, "migration-failed",
-			     "task %" PRIu64 ", %s to %s: the replica of volume %s/%s there is old now", task->id,
-			     task->source, task->destination, v->pool, v->name);
+		model__log_event(a, ERROR, "domain", d->spec->name, "migration-failed",
+				 "task %" PRIu64 ", %s to %s: the replica of volume %s/%s there is old now", task->id,
+				 task->source, task->destination, v->pool, v->name);
 		model__task_end(a, task, TASK(FAILED), WHY(a, REPLICA_OLD, v->pool, v->name, v->replica->host));
 	}
 }
 
-static void replica_changed(struct model_apply *a, const Gantry__Volume *v);
-static void replica_stuck(struct model_apply *a, const Gantry__Volume *v, const char *reason);
+static void on_replica_changed(struct model_apply *a, const Gantry__Volume *v);
+static void on_replica_stuck(struct model_apply *a, const Gantry__Volume *v, const char *reason);
 
 int model__secondary_state(struct model_apply *a, const Gantry__CmdSecondaryState *c)
 {
@@ -353,7 +355,8 @@ int model__secondary_state(struct model_apply *a, const Gantry__CmdSecondaryStat
 	char name[2 * LIMIT_NAME_CHARS + 2];
 
 	/* The host knew another state: what it says may have been overtaken. */
-	if (!replica || !model_is(v->host, c->host) || replica->state == SECONDARY(NEW) || replica->index != c->index)
+	if (!replica || !model_str_equal(v->host, c->host) || replica->state == SECONDARY(NEW) ||
+	    replica->index != c->index)
 		return model__refuse(a, STATUS(RETRY),
 				     "volume '%s/%s': the state of its replicas has changed meanwhile", c->pool,
 				     c->volume);
@@ -362,19 +365,19 @@ int model__secondary_state(struct model_apply *a, const Gantry__CmdSecondaryStat
 				     c->volume, c->state);
 	snprintf(name, sizeof(name), "%s/%s", v->pool, v->name);
 	if (c->state == SECONDARY(OLD) && replica->state != c->state)
-		model__event(a, WARNING, "volume", name, "replica-old",
-			     "only %s has the present content of %s; the replica on %s is old%s%s", v->host, name,
-			     replica->host, *c->reason ? ": " : "", c->reason);
+		model__log_event(a, WARNING, "volume", name, "replica-old",
+				 "only %s has the present content of %s; the replica on %s is old%s%s", v->host, name,
+				 replica->host, *c->reason ? ": " : "", c->reason);
 	else if (replica->state != c->state)
-		model__event(a, INFO, "volume", name, "replica-current", "%s is on %s and %s again", name, v->host,
-			     replica->host);
-	set_state(a, replica, c->state, c->state == SECONDARY(OLD) ? c->reason : NULL);
+		model__log_event(a, INFO, "volume", name, "replica-current", "%s is on %s and %s again", name, v->host,
+				 replica->host);
+	set_secondary_state(a, replica, c->state, c->state == SECONDARY(OLD) ? c->reason : NULL);
 	if (c->state == SECONDARY(OLD))
-		end_migrations(a, v);
+		abort_migrations(a, v);
 	if (c->state == SECONDARY(OLD) && c->stuck)
-		replica_stuck(a, v, c->reason);
+		on_replica_stuck(a, v, c->reason);
 	else
-		replica_changed(a, v);
+		on_replica_changed(a, v);
 	return 0;
 }
 
@@ -388,7 +391,7 @@ static Gantry__Volume *replicated_disk(const struct model *m, const Gantry__Disk
 }
 
 /* The primary replica becomes the secondary. */
-static void change_sides(struct model_apply *a, Gantry__Volume *v)
+static void swap_replica_roles(struct model_apply *a, Gantry__Volume *v)
 {
 	const Gantry__Host *was = model_host(a->m, v->host);
 	bool away = !was || was->state != HOST(ONLINE);
@@ -397,14 +400,16 @@ static void change_sides(struct model_apply *a, Gantry__Volume *v)
 	v->host = v->replica->host;
 	v->replica->host = host;
 	if (away || v->replica->torn)
-		set_state(a, v->replica, SECONDARY(OLD),
-			  away ? "its host was not online when the domain started on the other one"
-			       : "the domain did not end properly there");
-	model__event(a, INFO, "volume", v->name, "replica-switched", "%s/%s is written on %s now, and replicated to %s",
-		     v->pool, v->name, v->host, v->replica->host);
+		set_secondary_state(a, v->replica, SECONDARY(OLD),
+				    away ? "its host was not online when the domain started on the other one"
+					 : "the domain did not end properly there");
+	model__log_event(a, INFO, "volume", v->name, "replica-switched",
+			 "%s/%s is written on %s now, and replicated to %s", v->pool, v->name, v->host,
+			 v->replica->host);
 }
 
-void model__replicas_take(struct model_apply *a, const Gantry__DomainSpec *spec, const char *host, uint64_t generation)
+void model__replicas_make_primary(struct model_apply *a, const Gantry__DomainSpec *spec, const char *host,
+				  uint64_t generation)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		Gantry__Volume *v = replicated_disk(a->m, spec->disks[i]);
@@ -414,12 +419,12 @@ void model__replicas_take(struct model_apply *a, const Gantry__DomainSpec *spec,
 		v->unwritten = false;
 		if (!v->replica)
 			continue;
-		if (!model_is(v->host, host) && model_volume_is_on(v, host) && !MUTANT(replica_sides_stay))
-			change_sides(a, v);
+		if (!model_str_equal(v->host, host) && model_volume_is_on_host(v, host) && !MUTANT(replica_sides_stay))
+			swap_replica_roles(a, v);
 		v->replica->torn = false;
 		v->replica->generation = generation;
 		v->replica->index = a->index;
-		model__touch(a);
+		model__mark_host_dirty(a);
 	}
 }
 
@@ -431,7 +436,7 @@ void model__replicas_release(struct model_apply *a, const Gantry__DomainSpec *sp
 		if (!v || !v->replica)
 			continue;
 		v->replica->torn = true;
-		model__touch(a);
+		model__mark_host_dirty(a);
 	}
 }
 
@@ -447,25 +452,26 @@ void model__replicas_recovered(struct model_apply *a)
 		if (!v->replica || ((!first || !first->given_up) && (!second || !second->given_up)))
 			continue;
 		v->replica->id = new_id(a, v, v->replica->host);
-		set_state(a, v->replica, v->replica->state == SECONDARY(NEW) ? SECONDARY(NEW) : SECONDARY(OLD),
-			  "the cluster was recovered without one of its hosts");
+		set_secondary_state(a, v->replica,
+				    v->replica->state == SECONDARY(NEW) ? SECONDARY(NEW) : SECONDARY(OLD),
+				    "the cluster was recovered without one of its hosts");
 	}
 }
 
-void model__replicas_without(struct model_apply *a, const char *host)
+void model__replicas_drop_host(struct model_apply *a, const char *host)
 {
 	for (size_t i = a->s->n_former_replicas; i-- > 0;)
-		if (model_is(a->s->former_replicas[i]->host, host))
+		if (model_str_equal(a->s->former_replicas[i]->host, host))
 			PB_REMOVE(a->s, former_replicas, i);
 	for (size_t i = 0; i < a->s->n_volumes; i++) {
 		Gantry__Volume *v = a->s->volumes[i];
 
-		if (!v->replica || (!model_is(v->host, host) && !model_is(v->replica->host, host)))
+		if (!v->replica || (!model_str_equal(v->host, host) && !model_str_equal(v->replica->host, host)))
 			continue;
-		if (model_is(v->host, host)) {
+		if (model_str_equal(v->host, host)) {
 			pb_set_string(&v->host, v->replica->host);
 			if (v->replica->state == SECONDARY(OLD))
-				model__event(
+				model__log_event(
 					a, WARNING, "volume", v->name, "replica-old-used",
 					"%s/%s has the old content of its replica on %s now, because %s is removed",
 					v->pool, v->name, v->host, host);
@@ -475,14 +481,14 @@ void model__replicas_without(struct model_apply *a, const char *host)
 	}
 }
 
-size_t model_replicas_with(const struct model *m, const char *host, struct buf *ret_domains)
+size_t model_count_host_replicas(const struct model *m, const char *host, struct buf *ret_domains)
 {
 	size_t domains = 0, volumes = 0;
 
 	for (size_t i = 0; i < m->state->n_volumes; i++) {
 		const Gantry__Volume *v = m->state->volumes[i];
 
-		volumes += v->replica && (model_is(v->host, host) || model_is(v->replica->host, host));
+		volumes += v->replica && (model_str_equal(v->host, host) || model_str_equal(v->replica->host, host));
 	}
 	for (size_t i = 0; volumes && i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
@@ -491,13 +497,14 @@ size_t model_replicas_with(const struct model *m, const char *host, struct buf *
 		for (size_t k = 0; k < d->spec->n_disks; k++) {
 			const Gantry__Volume *v = replicated_disk(m, d->spec->disks[k]);
 
-			has |= v && v->replica && (model_is(v->host, host) || model_is(v->replica->host, host));
+			has |= v && v->replica &&
+			       (model_str_equal(v->host, host) || model_str_equal(v->replica->host, host));
 		}
-		if (has && domains++ < NAMES_SAID)
+		if (has && domains++ < MAX_NAMES_SHOWN)
 			buf_printf(ret_domains, "%s%s", domains > 1 ? ", " : "", d->spec->name);
 	}
-	if (domains > NAMES_SAID)
-		buf_printf(ret_domains, " and %zu more", domains - NAMES_SAID);
+	if (domains > MAX_NAMES_SHOWN)
+		buf_printf(ret_domains, " and %zu more", domains - MAX_NAMES_SHOWN);
 	return volumes;
 }
 
@@ -533,7 +540,7 @@ static void add_goal(Gantry__AgentGoals *goals, const char *pool, const char *na
 	PB_APPEND(goals, volumes, &g->goal);
 }
 
-static void add_left_goal(Gantry__AgentGoals *goals, const Gantry__FormerReplica *left)
+static void add_replica_delete_goal(Gantry__AgentGoals *goals, const Gantry__FormerReplica *left)
 {
 	Gantry__Volume *v;
 
@@ -550,16 +557,18 @@ void model__goals_of_replicas(const struct model *m, Gantry__AgentGoals *goals, 
 	for (size_t i = 0; i < m->state->n_former_replicas; i++) {
 		const Gantry__FormerReplica *left = m->state->former_replicas[i];
 
-		if (model_is(left->host, host) && !left->kept)
-			add_left_goal(goals, left);
+		if (model_str_equal(left->host, host) && !left->kept)
+			add_replica_delete_goal(goals, left);
 	}
 	MODEL_EACH (i, m, MODEL_SET_VOLUMES) {
 		Gantry__Volume *v = m->state->volumes[i];
 		const Gantry__VolumeReplica *replica = v->replica;
 
-		if (replica && replica->state == SECONDARY(NEW) && model_is(replica->host, host) && v->size_bytes)
+		if (replica && replica->state == SECONDARY(NEW) && model_str_equal(replica->host, host) &&
+		    v->size_bytes)
 			add_goal(goals, v->pool, v->name, host, replica->id, v);
-		if (v->state == VOL(READY) && (model_is(v->host, host) || (replica && model_is(replica->host, host))) &&
+		if (v->state == VOL(READY) &&
+		    (model_str_equal(v->host, host) || (replica && model_str_equal(replica->host, host))) &&
 		    pool_is_replicated(model_pool(m, v->pool)))
 			PB_APPEND(goals, replicas, v);
 	}
@@ -568,31 +577,31 @@ void model__goals_of_replicas(const struct model *m, Gantry__AgentGoals *goals, 
 static bool is_new_replica(const Gantry__Volume *v, const char *host, uint64_t id)
 {
 	return v && v->replica && v->replica->id == id && v->replica->state == SECONDARY(NEW) &&
-	       model_is(v->replica->host, host);
+	       model_str_equal(v->replica->host, host);
 }
 
-bool model__replica_is_in_work(const struct model *m, const char *pool, const char *name, const char *host, uint64_t id)
+bool model__replica_is_busy(const struct model *m, const char *pool, const char *name, const char *host, uint64_t id)
 {
-	const Gantry__FormerReplica *left = replica_left(m, pool, name, host);
+	const Gantry__FormerReplica *left = find_leftover_replica(m, pool, name, host);
 
 	return (left && left->id == id) || is_new_replica(model_volume(m, pool, name), host, id);
 }
 
-static void replica_made(struct model_apply *a, Gantry__Volume *v, const Gantry__CmdVolumeReport *c)
+static void on_replica_created(struct model_apply *a, Gantry__Volume *v, const Gantry__CmdVolumeReport *c)
 {
 	if (c->ok) {
-		set_state(a, v->replica,
-			  v->unwritten || MUTANT(new_replica_current) ? SECONDARY(CURRENT) : SECONDARY(OLD),
-			  v->unwritten ? NULL : "it is new");
-		replica_changed(a, v);
+		set_secondary_state(a, v->replica,
+				    v->unwritten || MUTANT(new_replica_current) ? SECONDARY(CURRENT) : SECONDARY(OLD),
+				    v->unwritten ? NULL : "it is new");
+		on_replica_changed(a, v);
 		return;
 	}
-	model__event(a, ERROR, "volume", v->name, "replica-failed", "%s could not create its replica of %s/%s: %s",
-		     c->host, v->pool, v->name, c->reason);
+	model__log_event(a, ERROR, "volume", v->name, "replica-failed", "%s could not create its replica of %s/%s: %s",
+			 c->host, v->pool, v->name, c->reason);
 	gantry__volume_replica__free_unpacked(v->replica, NULL);
 	v->replica = NULL;
-	model__touch(a);
-	replica_stuck(a, v, c->reason);
+	model__mark_host_dirty(a);
+	on_replica_stuck(a, v, c->reason);
 }
 
 int model__replica_report(struct model_apply *a, const Gantry__CmdVolumeReport *c)
@@ -600,27 +609,27 @@ int model__replica_report(struct model_apply *a, const Gantry__CmdVolumeReport *
 	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
 
 	if (is_new_replica(v, c->host, c->task_id)) {
-		replica_made(a, v, c);
+		on_replica_created(a, v, c);
 		return 0;
 	}
 	for (size_t i = 0; i < a->s->n_former_replicas && c->ok; i++) {
 		if (a->s->former_replicas[i]->id != c->task_id)
 			continue;
 		PB_REMOVE(a->s, former_replicas, i);
-		model__touch(a);
+		model__mark_host_dirty(a);
 		break;
 	}
 	return 0;
 }
 
-Gantry__CmdSecondaryState *model__replica_asked(const struct model *m, const char *host,
-						const Gantry__SecondaryReport *reported)
+Gantry__CmdSecondaryState *model__replica_report_cmd(const struct model *m, const char *host,
+						     const Gantry__SecondaryReport *reported)
 {
 	const Gantry__Volume *v = model_volume(m, reported->pool, reported->volume);
 	Gantry__CmdSecondaryState *c;
 
-	if (!v || !v->replica || !model_is(v->host, host) || !reported->index || v->replica->index != reported->index ||
-	    v->replica->state == SECONDARY(NEW))
+	if (!v || !v->replica || !model_str_equal(v->host, host) || !reported->index ||
+	    v->replica->index != reported->index || v->replica->state == SECONDARY(NEW))
 		return NULL;
 	c = PB_NEW(Gantry__CmdSecondaryState, gantry__cmd_secondary_state__init);
 	pb_set_string(&c->pool, v->pool);
@@ -650,25 +659,25 @@ static Gantry__FormerReplica *kept_replica(const struct model *m, const Gantry__
 	for (size_t i = 0; i < m->state->n_former_replicas; i++) {
 		Gantry__FormerReplica *left = m->state->former_replicas[i];
 
-		if (left->kept && model_is(left->pool, v->pool) && model_is(left->volume, v->name))
+		if (left->kept && model_str_equal(left->pool, v->pool) && model_str_equal(left->volume, v->name))
 			return left;
 	}
 	return NULL;
 }
 
 /* Lets the host of the volume's former replica delete it. */
-static void replica_keep_no_more(struct model_apply *a, const Gantry__Volume *v)
+static void drop_former_replica(struct model_apply *a, const Gantry__Volume *v)
 {
 	Gantry__FormerReplica *left = kept_replica(a->m, v);
 
 	if (!left)
 		return;
 	left->kept = false;
-	model__touch(a);
+	model__mark_host_dirty(a);
 }
 
 /* Returns false if no former replica was kept. */
-static bool take_back(struct model_apply *a, Gantry__Volume *v)
+static bool reinstate_former_replica(struct model_apply *a, Gantry__Volume *v)
 {
 	const Gantry__FormerReplica *left = kept_replica(a->m, v);
 	const Gantry__Host *h = left ? model_host(a->m, left->host) : NULL;
@@ -683,31 +692,31 @@ void model__replicas_fall_back(struct model_apply *a, const char *host)
 	for (size_t i = 0; i < a->s->n_volumes; i++) {
 		Gantry__Volume *v = a->s->volumes[i];
 
-		if (!model_is(v->host, host))
+		if (!model_str_equal(v->host, host))
 			continue;
-		if ((!v->replica || v->replica->partial) && !take_back(a, v))
-			model__replica_leave(a, v);
+		if ((!v->replica || v->replica->partial) && !reinstate_former_replica(a, v))
+			model__drop_secondary(a, v);
 	}
 }
 
 /* ---- may it go there? ----------------------------------------------------------------------- */
 
 /* Returns why the host's pool cannot take a replica of the volume, or NULL. */
-static const char *replica_no_room(const struct model *m, const Gantry__Volume *v, const Gantry__Host *h)
+static const char *replica_no_space_reason(const struct model *m, const Gantry__Volume *v, const Gantry__Host *h)
 {
-	const Gantry__FormerReplica *left = replica_left(m, v->pool, v->name, h->name);
+	const Gantry__FormerReplica *left = find_leftover_replica(m, v->pool, v->name, h->name);
 
 	if (left && !left->kept)
 		return "its former replica is still being deleted there";
-	return pb_string_among(h->full_pools, h->n_full_pools, v->pool) ? "the pool is nearly full there" : NULL;
+	return pb_strings_contain(h->full_pools, h->n_full_pools, v->pool) ? "the pool is nearly full there" : NULL;
 }
 
 static bool has_replica_on(const Gantry__Volume *v, const char *host)
 {
-	return v->replica && model_is(v->replica->host, host);
+	return v->replica && model_str_equal(v->replica->host, host);
 }
 
-static const char *cannot_follow(const struct model *m, const Gantry__Volume *v, const Gantry__Host *h)
+static const char *replica_move_blocker(const struct model *m, const Gantry__Volume *v, const Gantry__Host *h)
 {
 	const Gantry__Host *from = model_host(m, v->host);
 
@@ -715,11 +724,11 @@ static const char *cannot_follow(const struct model *m, const Gantry__Volume *v,
 		return "another task works on the volume";
 	if (from && from->mode_until_boot)
 		return "the domain's host is going down and cannot wait for it";
-	return has_replica_on(v, h->name) ? NULL : replica_no_room(m, v, h);
+	return has_replica_on(v, h->name) ? NULL : replica_no_space_reason(m, v, h);
 }
 
 /* Returns the volume of a disk if its pool is not shared, otherwise NULL. */
-static Gantry__Volume *own_volume(const struct model *m, const Gantry__Disk *disk)
+static Gantry__Volume *local_volume(const struct model *m, const Gantry__Disk *disk)
 {
 	const Gantry__Pool *p = *disk->volume ? model_pool(m, disk->pool) : NULL;
 
@@ -728,25 +737,25 @@ static Gantry__Volume *own_volume(const struct model *m, const Gantry__Disk *dis
 
 static Gantry__Volume *replicated_volume(const struct model *m, const Gantry__Disk *disk)
 {
-	Gantry__Volume *v = own_volume(m, disk);
+	Gantry__Volume *v = local_volume(m, disk);
 
 	return v && pool_is_replicated(model_pool(m, v->pool)) ? v : NULL;
 }
 
-const Gantry__Volume *model__volume_stays(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Host *h,
-					  char *buf, size_t size)
+const Gantry__Volume *model__find_unmovable_volume(const struct model *m, const Gantry__DomainSpec *spec,
+						   const Gantry__Host *h, char *buf, size_t size)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
-		const Gantry__Volume *v = own_volume(m, spec->disks[i]);
+		const Gantry__Volume *v = local_volume(m, spec->disks[i]);
 		const char *why;
 
-		if (!v || model_volume_is_on(v, h->name))
+		if (!v || model_volume_is_on_host(v, h->name))
 			continue;
 		if (!pool_is_replicated(model_pool(m, v->pool))) {
-			model__volume_say_where(v, h->name, buf, size);
+			model__describe_volume_location(v, h->name, buf, size);
 			return v;
 		}
-		why = cannot_follow(m, v, h);
+		why = replica_move_blocker(m, v, h);
 		if (!why)
 			continue;
 		snprintf(buf, size, "it needs a current replica of volume %s/%s, but %s", v->pool, v->name, why);
@@ -758,7 +767,7 @@ const Gantry__Volume *model__volume_stays(const struct model *m, const Gantry__D
 const char *model_replicas_host(const struct model *m, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
-		const Gantry__Volume *v = own_volume(m, spec->disks[i]);
+		const Gantry__Volume *v = local_volume(m, spec->disks[i]);
 
 		if (v && v->replica)
 			return v->replica->host;
@@ -768,7 +777,7 @@ const char *model_replicas_host(const struct model *m, const Gantry__DomainSpec 
 
 /* ---- the migration --------------------------------------------------------------------------- */
 
-void model__replicas_follow(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
+void model__replicas_move_to_target(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		Gantry__Volume *v = replicated_volume(a->m, d->spec->disks[i]);
@@ -778,78 +787,81 @@ void model__replicas_follow(struct model_apply *a, const Gantry__Domain *d, cons
 		if (!has_replica_on(v, task->destination))
 			replica_replace(a, v, task->destination);
 		v->replica->awaited = true;
-		model__touch(a);
+		model__mark_host_dirty(a);
 	}
 }
 
-static bool are_current(const struct model *m, const Gantry__Domain *d, const char *host)
+static bool are_replicas_in_sync(const struct model *m, const Gantry__Domain *d, const char *host)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Volume *v = replicated_volume(m, d->spec->disks[i]);
 
-		if (v && !model_volume_is_on(v, host))
+		if (v && !model_volume_is_on_host(v, host))
 			return false;
 	}
 	return true;
 }
 
 /* goes_back: to the former replicas. */
-static void await_no_more(struct model_apply *a, const Gantry__Domain *d, bool goes_back)
+static void end_replica_wait(struct model_apply *a, const Gantry__Domain *d, bool goes_back)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		Gantry__Volume *v = replicated_volume(a->m, d->spec->disks[i]);
 
-		if (!v || (v->replica && !v->replica->awaited) || (goes_back && take_back(a, v)) || !v->replica)
+		if (!v || (v->replica && !v->replica->awaited) || (goes_back && reinstate_former_replica(a, v)) ||
+		    !v->replica)
 			continue;
 		v->replica->awaited = false;
-		replica_changed(a, v);
-		model__touch(a);
+		on_replica_changed(a, v);
+		model__mark_host_dirty(a);
 	}
 }
 
-bool model__replicas_have_followed(struct model_apply *a, Gantry__Task *task)
+bool model__are_replicas_on_target(struct model_apply *a, Gantry__Task *task)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 
-	if (!d || are_current(a->m, d, task->destination))
+	if (!d || are_replicas_in_sync(a->m, d, task->destination))
 		return true;
 	KEEP_WHY(task, WHY(a, REPLICAS_AWAITED, task->destination));
 	return false;
 }
 
-void model__replicas_awaited_no_more(struct model_apply *a, const Gantry__Task *task)
+void model__end_replica_wait(struct model_apply *a, const Gantry__Task *task)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 	const Gantry__Host *source = model_host(a->m, task->source);
 
 	/* If the source has failed, a complete new replica may be the newest one that is left. */
 	if (d)
-		await_no_more(a, d,
-			      source && source->state == HOST(ONLINE) && !are_current(a->m, d, task->destination));
+		end_replica_wait(a, d,
+				 source && source->state == HOST(ONLINE) &&
+					 !are_replicas_in_sync(a->m, d, task->destination));
 }
 
 /* The secondary replica has another state. */
-static void replica_changed(struct model_apply *a, const Gantry__Volume *v)
+static void on_replica_changed(struct model_apply *a, const Gantry__Volume *v)
 {
 	if (v->replica->awaited)
 		a->migrations_changed = true;
 	else if (v->replica->state == SECONDARY(CURRENT))
-		replica_keep_no_more(a, v);
+		drop_former_replica(a, v);
 }
 
 /* The secondary replica will not become current: a migration that waits for it fails. */
-static void replica_stuck(struct model_apply *a, const Gantry__Volume *v, const char *reason)
+static void on_replica_stuck(struct model_apply *a, const Gantry__Volume *v, const char *reason)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Task *task = model_domain_migration(a->m, a->s->domains[i]);
 		const struct why *why;
 
-		if (!task || !model__migration_waits(task) || !derived_disk_of(a->s->domains[i]->spec, v))
+		if (!task || !model__migration_is_queued(task) || !derived_disk_of_volume(a->s->domains[i]->spec, v))
 			continue;
 		why = WHY(a, REPLICA_STUCK, v->pool, v->name, task->destination,
 			  *reason ? reason : "it receives nothing");
-		model__event(a, ERROR, "domain", task->domain_name, "migration-failed",
-			     "task %" PRIu64 ", %s to %s: %s", task->id, task->source, task->destination, why->words);
+		model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed",
+				 "task %" PRIu64 ", %s to %s: %s", task->id, task->source, task->destination,
+				 why->text);
 		model__task_end(a, task, TASK(FAILED), why);
 	}
 }

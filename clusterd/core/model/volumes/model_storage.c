@@ -23,7 +23,7 @@
 
 bool model__is_new_sanlock(const Gantry__Pool *p, const char *target)
 {
-	return p && pool_kind_needs_corosync(p) && model_is(p->target, target);
+	return p && pool_kind_needs_corosync(p) && model_str_equal(p->target, target);
 }
 
 static int pool_has_sanlock(struct model_apply *a, Gantry__Pool *p, const Gantry__CmdPoolDisk *c)
@@ -33,7 +33,7 @@ static int pool_has_sanlock(struct model_apply *a, Gantry__Pool *p, const Gantry
 				     "pool '%s': its lock manager is known, or it has another volume group by now",
 				     c->pool);
 	p->sanlock = true;
-	model__event(a, INFO, "pool", p->name, "pool-disk", "pool %s has the locks of sanlock", p->name);
+	model__log_event(a, INFO, "pool", p->name, "pool-disk", "pool %s has the locks of sanlock", p->name);
 	return 0;
 }
 
@@ -54,13 +54,13 @@ int model__pool_disk(struct model_apply *a, const Gantry__CmdPoolDisk *c)
 {
 	Gantry__Pool *p = model_pool(a->m, c->pool);
 
-	if (!model_empty(c->sanlock_group))
+	if (!model_str_empty(c->sanlock_group))
 		return pool_has_sanlock(a, p, c);
-	if (!p || !model_is(p->lun, c->lun) || !model_empty(p->wwid))
+	if (!p || !model_str_equal(p->lun, c->lun) || !model_str_empty(p->wwid))
 		return model__refuse(a, STATUS(RETRY), "pool '%s': its disk is known, or it has another one by now",
 				     c->pool);
 	pb_set_string(&p->wwid, c->wwid);
-	model__event(a, INFO, "pool", p->name, "pool-disk", "pool %s is on the disk %s", p->name, p->wwid);
+	model__log_event(a, INFO, "pool", p->name, "pool-disk", "pool %s is on the disk %s", p->name, p->wwid);
 	return 0;
 }
 
@@ -82,12 +82,12 @@ static int pool_has_image(struct model_apply *a, const Gantry__SavedImage *image
 			     image->pool, h->name, image->place, model_host_state_string(h->state), h->name);
 }
 
-static void forget(char **names, size_t *n, const char *name)
+static void remove_name(char **names, size_t *n, const char *name)
 {
 	size_t kept = 0;
 
 	for (size_t i = 0; i < *n; i++) {
-		if (model_is(names[i], name))
+		if (model_str_equal(names[i], name))
 			free(names[i]);
 		else
 			names[kept++] = names[i];
@@ -106,26 +106,26 @@ int model__pool_remove(struct model_apply *a, const Gantry__CmdPoolRemove *c)
 	if (c->forget && pool_forget_all(a, p))
 		return (int)a->result->status;
 	for (size_t i = 0; i < a->s->n_volumes; i++)
-		if (model_is(a->s->volumes[i]->pool, c->name))
+		if (model_str_equal(a->s->volumes[i]->pool, c->name))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "pool '%s' has the volume '%s': delete its volumes first; if the storage "
 					     "is gone for good, 'clusterctl pool forget %s'",
 					     c->name, a->s->volumes[i]->name, c->name);
 	for (size_t i = 0; i < a->s->n_images; i++)
-		if (model_is(a->s->images[i]->pool, c->name))
+		if (model_str_equal(a->s->images[i]->pool, c->name))
 			return pool_has_image(a, a->s->images[i]);
-	if (model__host_fenced_by(a->m, c->name))
+	if (model__host_fenced_by_pool(a->m, c->name))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "pool '%s' fences host %s: take that device away first, with 'clusterctl fence "
 				     "set' or 'fence delete'",
-				     c->name, model__host_fenced_by(a->m, c->name)->name);
+				     c->name, model__host_fenced_by_pool(a->m, c->name)->name);
 	/* A later pool of this name is a different one. */
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
-		forget(a->s->hosts[i]->lost_pools, &a->s->hosts[i]->n_lost_pools, c->name);
-		forget(a->s->hosts[i]->full_pools, &a->s->hosts[i]->n_full_pools, c->name);
+		remove_name(a->s->hosts[i]->lost_pools, &a->s->hosts[i]->n_lost_pools, c->name);
+		remove_name(a->s->hosts[i]->full_pools, &a->s->hosts[i]->n_full_pools, c->name);
 	}
-	model__event(a, INFO, "pool", c->name, "pool-removed", "pool %s is not used any more; what is in it stays",
-		     c->name);
+	model__log_event(a, INFO, "pool", c->name, "pool-removed", "pool %s is not used any more; what is in it stays",
+			 c->name);
 	for (size_t i = 0; i < a->s->n_pools; i++) {
 		if (a->s->pools[i] == p) {
 			PB_REMOVE(a->s, pools, i);
@@ -137,67 +137,67 @@ int model__pool_remove(struct model_apply *a, const Gantry__CmdPoolRemove *c)
 
 /* ---- users of a volume --------------------------------------------------------- */
 
-static bool disk_is(const Gantry__Disk *disk, const char *pool, const char *name)
+static bool disk_uses_volume(const Gantry__Disk *disk, const char *pool, const char *name)
 {
-	return *disk->volume && model_is(disk->volume, name) && model_is(disk->pool, pool);
+	return *disk->volume && model_str_equal(disk->volume, name) && model_str_equal(disk->pool, pool);
 }
 
-static bool disk_writes(const Gantry__Disk *disk)
+static bool is_disk_writable(const Gantry__Disk *disk)
 {
 	return !disk->readonly && !disk->cdrom;
 }
 
-static int volume_check_others(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
+static int volume_check_other_users(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
 {
 	char way_on[MODEL_WAY_ON_MAX];
 	/* Two readers might need the volume on different hosts. */
 	bool replicas = pool_is_replicated(model_pool(a->m, disk->pool));
 
-	for (size_t i = model__next_user(a->m, disk->volume, 0); i != SIZE_MAX;
-	     i = model__next_user(a->m, disk->volume, i + 1)) {
+	for (size_t i = model__next_volume_user(a->m, disk->volume, 0); i != SIZE_MAX;
+	     i = model__next_volume_user(a->m, disk->volume, i + 1)) {
 		/* Includes volumes that are being attached or detached. */
 		const Gantry__Domain *d = a->s->domains[i];
 		const Gantry__DomainSpec *other =
 			d->change && d->change->n_disks > d->spec->n_disks ? d->change : d->spec;
 
 		for (size_t k = 0; k < other->n_disks; k++) {
-			if (!disk_is(other->disks[k], disk->pool, disk->volume) ||
-			    (!disk_writes(other->disks[k]) && !disk_writes(disk) && !replicas) ||
-			    model_is(other->uuid, spec->uuid))
+			if (!disk_uses_volume(other->disks[k], disk->pool, disk->volume) ||
+			    (!is_disk_writable(other->disks[k]) && !is_disk_writable(disk) && !replicas) ||
+			    model_str_equal(other->uuid, spec->uuid))
 				continue;
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "domain '%s': volume '%s/%s' is used%s by domain '%s': %s%s", spec->name,
 					     disk->pool, disk->volume,
-					     disk_writes(other->disks[k]) ? " for writing" : "", other->name,
+					     is_disk_writable(other->disks[k]) ? " for writing" : "", other->name,
 					     replicas ? "a volume with two replicas belongs to one domain"
 						      : "one writer has a volume to itself",
-					     model__way_on(a, d, way_on));
+					     model__lost_host_hint(a, d, way_on));
 		}
 	}
 	return 0;
 }
 
 /* Returns a copy of the volume that is being made, or NULL. */
-static const Gantry__Volume *copy_under_way(const struct model *m, const char *pool, const char *name)
+static const Gantry__Volume *find_running_copy(const struct model *m, const char *pool, const char *name)
 {
 	MODEL_EACH (i, m, MODEL_SET_VOLUMES) {
 		const Gantry__Volume *v = m->state->volumes[i];
 
-		if (v->state == VOL(CREATING) && model_is(*v->copy_from ? v->copy_from : v->pool, pool) &&
-		    model_is(v->copy_of, name))
+		if (v->state == VOL(CREATING) && model_str_equal(*v->copy_from ? v->copy_from : v->pool, pool) &&
+		    model_str_equal(v->copy_of, name))
 			return v;
 	}
 	return NULL;
 }
 
-static int volume_bears_none(struct model_apply *a, const Gantry__Volume *v);
+static int volume_check_no_overlays(struct model_apply *a, const Gantry__Volume *v);
 
-int model__volume_is_free(struct model_apply *a, const Gantry__Volume *v)
+int model__volume_check_unused(struct model_apply *a, const Gantry__Volume *v)
 {
-	const Gantry__Volume *copy = copy_under_way(a->m, v->pool, v->name);
+	const Gantry__Volume *copy = find_running_copy(a->m, v->pool, v->name);
 
 	if (!copy && !v->move_task)
-		return volume_bears_none(a, v);
+		return volume_check_no_overlays(a, v);
 	return model__refuse(a, STATUS(RETRY),
 			     "volume '%s/%s' is being %s by task %llu: wait for it ('clusterctl task watch %llu')",
 			     v->pool, v->name, v->move_task ? "moved" : "copied",
@@ -225,25 +225,25 @@ static int volume_check(struct model_apply *a, const Gantry__DomainSpec *spec, s
 			disk->volume);
 	if (v->state != VOL(READY))
 		return model__refuse(a, STATUS(RETRY), "domain '%s', disk %s: volume '%s/%s' is being %s%s", spec->name,
-				     disk->vdev, v->pool, v->name, model_volume_doing(v),
+				     disk->vdev, v->pool, v->name, model_volume_activity_string(v),
 				     v->state == VOL(DELETING) ? "" : ": wait for it");
 	if (v->move_task)
-		return model__volume_is_free(a, v);
-	if (disk_writes(disk) && copy_under_way(a->m, v->pool, v->name))
+		return model__volume_check_unused(a, v);
+	if (is_disk_writable(disk) && find_running_copy(a->m, v->pool, v->name))
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s', disk %s: volume '%s/%s' is being copied by task %llu: wait for it",
 				     spec->name, disk->vdev, v->pool, v->name,
-				     (unsigned long long)copy_under_way(a->m, v->pool, v->name)->task_id);
+				     (unsigned long long)find_running_copy(a->m, v->pool, v->name)->task_id);
 	self = model_domain_by_uuid(a->m, spec->uuid);
-	if (disk_writes(disk) && !(self && self->is_template) && volume_bears_none(a, v))
+	if (is_disk_writable(disk) && !(self && self->is_template) && volume_check_no_overlays(a, v))
 		return (int)a->result->status;
 	for (size_t i = 0; i < n; i++)
-		if (disk_is(spec->disks[i], disk->pool, disk->volume) &&
-		    (disk_writes(disk) || disk_writes(spec->disks[i])))
+		if (disk_uses_volume(spec->disks[i], disk->pool, disk->volume) &&
+		    (is_disk_writable(disk) || is_disk_writable(spec->disks[i])))
 			return model__refuse(a, STATUS(BAD_DATA),
 					     "domain '%s': volume '%s/%s' is two of its disks (%s, %s)", spec->name,
 					     v->pool, v->name, spec->disks[i]->vdev, disk->vdev);
-	return volume_check_others(a, spec, disk);
+	return volume_check_other_users(a, spec, disk);
 }
 
 int model__volumes_check(struct model_apply *a, const Gantry__DomainSpec *spec)
@@ -256,7 +256,7 @@ int model__volumes_check(struct model_apply *a, const Gantry__DomainSpec *spec)
 	return rc;
 }
 
-void model__volumes_take_formats(const struct model *m, Gantry__DomainSpec *spec)
+void model__set_disk_formats(const struct model *m, Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Volume *v =
@@ -267,16 +267,17 @@ void model__volumes_take_formats(const struct model *m, Gantry__DomainSpec *spec
 	}
 }
 
-const Gantry__Volume *model__volume_elsewhere(const struct model *m, const Gantry__DomainSpec *spec, const char *host)
+const Gantry__Volume *model__find_host_local_volume(const struct model *m, const Gantry__DomainSpec *spec,
+						    const char *host)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
 		const Gantry__Pool *p = *disk->volume ? model_pool(m, disk->pool) : NULL;
 		const Gantry__Volume *v = p && !p->shared ? model_volume(m, disk->pool, disk->volume) : NULL;
 
-		if (!v || (host && model_volume_is_on(v, host)))
+		if (!v || (host && model_volume_is_on_host(v, host)))
 			continue;
-		if (!host || !disk_writes(disk) || !model__async_replica_may_start(m, spec, host))
+		if (!host || !is_disk_writable(disk) || !model__async_replica_may_start(m, spec, host))
 			return v;
 	}
 	return NULL;
@@ -287,7 +288,7 @@ const Gantry__Volume *model__volume_elsewhere(const struct model *m, const Gantr
 
 #define SECTOR_BYTES 512u
 
-const char *model_volume_doing(const Gantry__Volume *v)
+const char *model_volume_activity_string(const Gantry__Volume *v)
 {
 	switch (v->state) {
 	case VOL(CREATING):
@@ -301,7 +302,7 @@ const char *model_volume_doing(const Gantry__Volume *v)
 	}
 }
 
-const Gantry__Volume *model__volume_resizing(const struct model *m, const Gantry__DomainSpec *spec)
+const Gantry__Volume *model__find_resizing_disk(const struct model *m, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_disks && !model__volumes_are_plain(m); i++) {
 		const Gantry__Disk *disk = spec->disks[i];
@@ -313,9 +314,9 @@ const Gantry__Volume *model__volume_resizing(const struct model *m, const Gantry
 	return NULL;
 }
 
-int model__volumes_at_rest(struct model_apply *a, const Gantry__DomainSpec *spec)
+int model__volumes_check_idle(struct model_apply *a, const Gantry__DomainSpec *spec)
 {
-	const Gantry__Volume *v = model__volume_resizing(a->m, spec);
+	const Gantry__Volume *v = model__find_resizing_disk(a->m, spec);
 
 	return v ? model__refuse(a, STATUS(RETRY),
 				 "domain '%s': volume '%s/%s' is being resized: wait for it ('clusterctl task watch "
@@ -331,8 +332,8 @@ static int check_ready(struct model_apply *a, const Gantry__Volume *v, const cha
 		return model__refuse(a, STATUS(NO_SUCH), "no volume '%s/%s'; see 'clusterctl vol list'", pool, name);
 	if (v->state != VOL(READY))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being %s by task %llu: wait for it", pool,
-				     name, model_volume_doing(v), (unsigned long long)v->task_id);
-	return model__volume_is_filled(a, v);
+				     name, model_volume_activity_string(v), (unsigned long long)v->task_id);
+	return model__volume_check_restored(a, v);
 }
 
 /* ---- resize --------------------------------------------------------------------------- */
@@ -341,7 +342,7 @@ static int check_ready(struct model_apply *a, const Gantry__Volume *v, const cha
 static int check_snapshots(struct model_apply *a, const Gantry__Domain *d, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < a->s->n_snapshots; i++)
-		if (model_is(a->s->snapshots[i]->domain_uuid, d->spec->uuid))
+		if (model_str_equal(a->s->snapshots[i]->domain_uuid, d->spec->uuid))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "volume '%s/%s': domain '%s' has the snapshot '%s', in which it has its "
 					     "present size: delete that first ('clusterctl snapshot delete %s %s')",
@@ -359,14 +360,14 @@ static int check_domain(struct model_apply *a, const Gantry__Domain *d, const Ga
 
 	task = task ? task : model_domain_task(a->m, d);
 	if (task)
-		return model__in_hand(a, d, task);
+		return model__refuse_busy(a, d, task);
 	if (model_image_saved(a->m, d))
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
 			"volume '%s/%s' cannot be changed while domain '%s' is saved, because the saved memory depends "
 			"on the contents of the disk: restore the domain first ('clusterctl restore %s')",
 			v->pool, v->name, d->spec->name, d->spec->name);
-	if (model__half_reverted(a, d) || model__volumes_at_rest(a, d->spec))
+	if (model__refuse_partial_revert(a, d) || model__volumes_check_idle(a, d->spec))
 		return (int)a->result->status;
 	if (!*d->host)
 		return disk->readonly || disk->cdrom ? 0 : check_snapshots(a, d, v);
@@ -403,13 +404,13 @@ static int check_size(struct model_apply *a, const Gantry__Volume *v, const Gant
 
 static int check_use(struct model_apply *a, const Gantry__Volume *v, const Gantry__Host **ret)
 {
-	int rc = model__volume_is_free(a, v);
+	int rc = model__volume_check_unused(a, v);
 
 	for (size_t i = 0; !rc && i < a->s->n_domains; i++) {
 		const Gantry__Domain *d = a->s->domains[i];
-		const Gantry__Disk *disk = derived_disk_of(d->change ? d->change : d->spec, v);
+		const Gantry__Disk *disk = derived_disk_of_volume(d->change ? d->change : d->spec, v);
 
-		disk = disk ? disk : derived_disk_of(d->spec, v);
+		disk = disk ? disk : derived_disk_of_volume(d->spec, v);
 		if (disk)
 			rc = check_domain(a, d, disk, v, ret);
 	}
@@ -439,13 +440,13 @@ int model__volume_resize(struct model_apply *a, const Gantry__CmdVolumeResize *c
 	}
 	if (check_use(a, v, &h))
 		return (int)a->result->status;
-	h = h ? h : model__volume_worker(a->m, v);
+	h = h ? h : model__volume_choose_host(a->m, v);
 	if (!h)
-		return model__volume_no_worker(a, v);
+		return model__volume_refuse_no_host(a, v);
 	v->state = VOL(RESIZING);
 	v->new_size_bytes = size;
 	pb_set_string(&v->host, h->name);
-	model__volume_task(a, v, KIND(VOLUME_RESIZE));
+	model__volume_task_new(a, v, KIND(VOLUME_RESIZE));
 	return 0;
 }
 
@@ -462,13 +463,13 @@ static int check_exporter(struct model_apply *a, const Gantry__Volume *v, const 
 				     "volume '%s/%s': the agent of %s is not connected: see the service gantry-agent "
 				     "there",
 				     v->pool, v->name, host);
-	if (!(p && p->shared) && !model_is(v->host, host))
+	if (!(p && p->shared) && !model_str_equal(v->host, host))
 		return model__refuse(a, STATUS(CONSTRAINT), "volume '%s/%s' is on %s alone: give the command there",
 				     v->pool, v->name, v->host);
 	return 0;
 }
 
-static int volume_not_written(struct model_apply *a, const Gantry__Volume *v, const char *done);
+static int volume_check_no_writer(struct model_apply *a, const Gantry__Volume *v, const char *done);
 
 int model__volume_export(struct model_apply *a, const Gantry__CmdVolumeExport *c)
 {
@@ -476,22 +477,22 @@ int model__volume_export(struct model_apply *a, const Gantry__CmdVolumeExport *c
 
 	if (check_ready(a, v, c->pool, c->name))
 		return (int)a->result->status;
-	if (!c->file || !image_file_path_ok(c->file->path) || !image_file_format_ok(c->file->format))
+	if (!c->file || !image_file_path_is_valid(c->file->path) || !image_file_format_is_valid(c->file->format))
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "volume '%s/%s': no file to export it to, of a format that is one of %s", c->pool,
 				     c->name, IMAGE_FILE_FORMATS);
-	if (volume_not_written(a, v, "exported") || check_exporter(a, v, c->host))
+	if (volume_check_no_writer(a, v, "exported") || check_exporter(a, v, c->host))
 		return (int)a->result->status;
 	v->state = VOL(EXPORTING);
 	v->file = pb_clone(c->file);
 	pb_set_string(&v->host, c->host);
-	model__volume_task(a, v, KIND(VOLUME_EXPORT));
+	model__volume_task_new(a, v, KIND(VOLUME_EXPORT));
 	return 0;
 }
 
 /* ---- volumes ---------------------------------------------------------------------- */
 
-void model__volume_take_format(const struct model *m, Gantry__Volume *v)
+void model__volume_default_format(const struct model *m, Gantry__Volume *v)
 {
 	if (pool_is_replicated(model_pool(m, v->pool)))
 		v->format = GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
@@ -502,7 +503,7 @@ int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 	const Gantry__Volume *same;
 	const Gantry__Host *h;
 
-	if (!v || !volume_name_ok(v->name))
+	if (!v || !volume_name_is_valid(v->name))
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "invalid volume name '%.60s': use " VOLUME_NAME_RULE ", at most %d characters",
 				     v ? v->name : "", LIMIT_NAME_CHARS);
@@ -519,9 +520,9 @@ int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 				     (unsigned long long)same->task_id);
 	if (same)
 		return model__refuse(a, STATUS(EXISTS), "volume '%s/%s' exists already", v->pool, v->name);
-	if (v->file && (!image_file_path_ok(v->file->path) || *v->copy_of || v->adopt))
+	if (v->file && (!image_file_path_is_valid(v->file->path) || *v->copy_of || v->adopt))
 		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s': invalid file to import", v->pool, v->name);
-	if (v->backup && (!model_repository(a->m, v->backup->repository) || !uuid_is(v->backup->domain_uuid) ||
+	if (v->backup && (!model_repository(a->m, v->backup->repository) || !uuid_is_valid(v->backup->domain_uuid) ||
 			  (*v->backup->domain_name && !model__name_ok(v->backup->domain_name)) || v->file ||
 			  *v->copy_of || v->adopt))
 		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s': invalid backup to restore", v->pool,
@@ -544,7 +545,7 @@ int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 	return model__replica_check_new(a, v);
 }
 
-Gantry__Task *model__volume_task(struct model_apply *a, Gantry__Volume *v, Gantry__TaskKind kind)
+Gantry__Task *model__volume_task_new(struct model_apply *a, Gantry__Volume *v, Gantry__TaskKind kind)
 {
 	Gantry__Task *task = model__task_new(a, kind, NULL);
 	char *name = str_printf("%s/%s", v->pool, v->name);
@@ -559,19 +560,20 @@ Gantry__Task *model__volume_task(struct model_apply *a, Gantry__Volume *v, Gantr
 }
 
 /* Refuses if a domain writes to the volume or is about to. done: "copied". */
-static int volume_not_written(struct model_apply *a, const Gantry__Volume *v, const char *done)
+static int volume_check_no_writer(struct model_apply *a, const Gantry__Volume *v, const char *done)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		const Gantry__Domain *d = a->s->domains[i];
 
 		for (size_t k = 0; k < d->spec->n_disks; k++)
-			if (disk_is(d->spec->disks[k], v->pool, v->name) && disk_writes(d->spec->disks[k]) &&
-			    (*d->host || model_domain_wants_place(d)))
+			if (disk_uses_volume(d->spec->disks[k], v->pool, v->name) &&
+			    is_disk_writable(d->spec->disks[k]) && (*d->host || model_domain_needs_placement(d)))
 				return model__refuse(
 					a, STATUS(CONSTRAINT),
 					"volume '%s/%s' cannot be %s while domain '%s' is %s: stop it first", v->pool,
 					v->name, done, d->spec->name, model__domain_state_string(d->state));
-			else if (disk_is(d->spec->disks[k], v->pool, v->name) && model__half_reverted(a, d))
+			else if (disk_uses_volume(d->spec->disks[k], v->pool, v->name) &&
+				 model__refuse_partial_revert(a, d))
 				return (int)a->result->status;
 	}
 	return 0;
@@ -590,12 +592,12 @@ static int volume_check_copy(struct model_apply *a, Gantry__Volume *v)
 				     v->copy_of);
 	if (source->state != VOL(READY))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being %s by task %llu", pool, v->copy_of,
-				     model_volume_doing(source), (unsigned long long)source->task_id);
+				     model_volume_activity_string(source), (unsigned long long)source->task_id);
 	if (source->move_task)
-		return model__volume_is_free(a, source);
-	if (model__volume_is_filled(a, source))
+		return model__volume_check_unused(a, source);
+	if (model__volume_check_restored(a, source))
 		return (int)a->result->status;
-	if (volume_not_written(a, source, "copied"))
+	if (volume_check_no_writer(a, source, "copied"))
 		return (int)a->result->status;
 	v->format = source->format;
 	v->size_bytes = source->size_bytes;
@@ -608,7 +610,7 @@ static int volume_check_copy(struct model_apply *a, Gantry__Volume *v)
 void model__volume_insert(struct model_apply *a, Gantry__Volume *v)
 {
 	size_t at = model__volume_position(a->m, v->pool, v->name);
-	Gantry__DiskFormat format = pool_kind_format(model_pool(a->m, v->pool), v->format);
+	Gantry__DiskFormat format = pool_kind_volume_format(model_pool(a->m, v->pool), v->format);
 
 	v->copy_of_qcow2 = *v->copy_of && v->format != format;
 	v->format = format;
@@ -626,7 +628,7 @@ static int volume_begin(struct model_apply *a, Gantry__Volume *v)
 	int rc = v && *v->copy_of ? volume_check_copy(a, v) : 0;
 
 	if (v && !*v->copy_of)
-		model__volume_take_format(a->m, v);
+		model__volume_default_format(a->m, v);
 	if (!rc)
 		rc = model__volume_check_new(a, v);
 	if (rc) {
@@ -643,7 +645,7 @@ static int volume_begin(struct model_apply *a, Gantry__Volume *v)
 	v->void_generation = 0;
 	v->move_task = v->fill_task = 0;
 	model__volume_insert(a, v);
-	model__volume_task(a, v, KIND(VOLUME_CREATE));
+	model__volume_task_new(a, v, KIND(VOLUME_CREATE));
 	return 0;
 }
 
@@ -668,7 +670,7 @@ int model__volume_adopt(struct model_apply *a, const Gantry__CmdVolumeAdopt *c)
 	return volume_begin(a, v);
 }
 
-const Gantry__Host *model__volume_worker(const struct model *m, const Gantry__Volume *v)
+const Gantry__Host *model__volume_choose_host(const struct model *m, const Gantry__Volume *v)
 {
 	const Gantry__Pool *p = model_pool(m, v->pool);
 	const Gantry__Host *own = model_host(m, v->host);
@@ -681,7 +683,7 @@ const Gantry__Host *model__volume_worker(const struct model *m, const Gantry__Vo
 	return NULL;
 }
 
-int model__volume_no_worker(struct model_apply *a, const Gantry__Volume *v)
+int model__volume_refuse_no_host(struct model_apply *a, const Gantry__Volume *v)
 {
 	const Gantry__Pool *p = model_pool(a->m, v->pool);
 	const Gantry__Host *h = model_host(a->m, v->host);
@@ -715,29 +717,29 @@ int model__volume_delete(struct model_apply *a, const Gantry__CmdVolumeDelete *c
 				     c->name);
 	if (v->state != VOL(READY))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being %s by task %llu", c->pool, c->name,
-				     model_volume_doing(v), (unsigned long long)v->task_id);
+				     model_volume_activity_string(v), (unsigned long long)v->task_id);
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		const Gantry__Domain *d = a->s->domains[i];
 		const Gantry__DomainSpec *spec =
 			d->change && d->change->n_disks > d->spec->n_disks ? d->change : d->spec;
 
 		for (size_t k = 0; k < spec->n_disks; k++)
-			if (disk_is(spec->disks[k], c->pool, c->name))
+			if (disk_uses_volume(spec->disks[k], c->pool, c->name))
 				return model__refuse(
 					a, STATUS(CONSTRAINT),
 					"volume '%s/%s' is disk %s of domain '%s': undefine the domain first%s",
 					c->pool, c->name, spec->disks[k]->vdev, spec->name,
-					model__way_on(a, d, way_on));
+					model__lost_host_hint(a, d, way_on));
 	}
-	if (model__volume_is_free(a, v))
+	if (model__volume_check_unused(a, v))
 		return (int)a->result->status;
-	h = model__volume_worker(a->m, v);
+	h = model__volume_choose_host(a->m, v);
 	if (!h)
-		return model__volume_no_worker(a, v);
-	model__replica_leave(a, v);
+		return model__volume_refuse_no_host(a, v);
+	model__drop_secondary(a, v);
 	v->state = VOL(DELETING);
 	pb_set_string(&v->host, h->name);
-	model__volume_task(a, v, KIND(VOLUME_DELETE));
+	model__volume_task_new(a, v, KIND(VOLUME_DELETE));
 	return 0;
 }
 
@@ -745,7 +747,7 @@ void model__volume_remove(struct model_apply *a, const Gantry__Volume *v)
 {
 	size_t at = model__volume_position(a->m, v->pool, v->name);
 
-	model__replica_leave(a, a->s->volumes[at]);
+	model__drop_secondary(a, a->s->volumes[at]);
 	model__async_replica_volume_gone(a, v);
 	PB_REMOVE(a->s, volumes, at);
 	model__index_volumes_shifted(a->m, at, false);
@@ -758,15 +760,15 @@ bool model_volume_waits_for_host(const struct model *m, const Gantry__Volume *v)
 	const Gantry__Pool *p = model_pool(m, v->pool);
 
 	return !(p && p->shared) &&
-	       (v->state == VOL(RESIZING) || (v->state == VOL(DELETING) && !model_empty(v->dead_holder)));
+	       (v->state == VOL(RESIZING) || (v->state == VOL(DELETING) && !model_str_empty(v->dead_holder)));
 }
 
-/* ---- Marks of directories (storage/pool_mark.h), void leases, and storage
+/* ---- Marks of directories (storage/pool_marker.h), void leases, and storage
  * that is permanently lost. */
 
-#define USERS_SAID 5
+#define MAX_USERS_SHOWN 5
 
-static bool mark_ok(const struct model *m, const char *mark)
+static bool is_valid_pool_mark(const struct model *m, const char *mark)
 {
 	size_t len = strlen(m->state->cluster_uuid);
 
@@ -777,7 +779,7 @@ static bool mark_ok(const struct model *m, const char *mark)
 /* Refuses a pool that belongs to another cluster. An empty mark is valid. */
 static int pool_check_mark(struct model_apply *a, const Gantry__Pool *p)
 {
-	if (model_empty(p->mark) || mark_ok(a->m, p->mark))
+	if (model_str_empty(p->mark) || is_valid_pool_mark(a->m, p->mark))
 		return 0;
 	return model__refuse(a, STATUS(BAD_DATA), "pool '%s': '%.100s' is not a marker of this cluster", p->name,
 			     p->mark);
@@ -787,7 +789,8 @@ int model__pool_mark(struct model_apply *a, const Gantry__CmdPoolMark *c)
 {
 	Gantry__Pool *p = model_pool(a->m, c->pool);
 
-	if (!p || !model_is(p->target, c->target) || !model_empty(p->mark) || !mark_ok(a->m, c->mark))
+	if (!p || !model_str_equal(p->target, c->target) || !model_str_empty(p->mark) ||
+	    !is_valid_pool_mark(a->m, c->mark))
 		return model__refuse(a, STATUS(RETRY), "pool '%s': its mark is known, or it is another one by now",
 				     c->pool);
 	pb_set_string(&p->mark, c->mark);
@@ -799,8 +802,8 @@ Gantry__CmdPoolMark *model__pool_mark_found(const struct model *m, const Gantry_
 	const Gantry__Pool *p = model_pool(m, reported->name);
 	Gantry__CmdPoolMark *c;
 
-	if (!p || !reported->ok || !model_empty(p->mark) || !mark_ok(m, reported->mark) ||
-	    !model_is(reported->target, p->target))
+	if (!p || !reported->ok || !model_str_empty(p->mark) || !is_valid_pool_mark(m, reported->mark) ||
+	    !model_str_equal(reported->target, p->target))
 		return NULL;
 	c = PB_NEW(Gantry__CmdPoolMark, gantry__cmd_pool_mark__init);
 	pb_set_string(&c->pool, p->name);
@@ -809,12 +812,12 @@ Gantry__CmdPoolMark *model__pool_mark_found(const struct model *m, const Gantry_
 	return c;
 }
 
-static Gantry__Volume *first_ready(const struct model *m, const char *pool)
+static Gantry__Volume *first_ready_volume(const struct model *m, const char *pool)
 {
 	Gantry__Volume **all = m->state->volumes;
 
-	for (size_t i = model__volume_position(m, pool, ""); i < m->state->n_volumes && model_is(all[i]->pool, pool);
-	     i++)
+	for (size_t i = model__volume_position(m, pool, "");
+	     i < m->state->n_volumes && model_str_equal(all[i]->pool, pool); i++)
 		if (all[i]->state == VOL(READY))
 			return all[i];
 	return NULL;
@@ -823,20 +826,20 @@ static Gantry__Volume *first_ready(const struct model *m, const char *pool)
 void model__goals_of_known_volumes(const struct model *m, Gantry__AgentGoals *goals)
 {
 	MODEL_EACH (i, m, MODEL_SET_VOLUMES)
-		if (m->state->volumes[i]->state == VOL(READY) && !model_empty(m->state->volumes[i]->void_uuid))
+		if (m->state->volumes[i]->state == VOL(READY) && !model_str_empty(m->state->volumes[i]->void_uuid))
 			PB_APPEND(goals, known_volumes, m->state->volumes[i]);
 	for (size_t i = 0; i < m->state->n_pools; i++) {
 		const Gantry__Pool *p = m->state->pools[i];
-		Gantry__Volume *v = p->shared && model_empty(p->mark) ? first_ready(m, p->name) : NULL;
+		Gantry__Volume *v = p->shared && model_str_empty(p->mark) ? first_ready_volume(m, p->name) : NULL;
 
-		if (v && model_empty(v->void_uuid))
+		if (v && model_str_empty(v->void_uuid))
 			PB_APPEND(goals, known_volumes, v);
 	}
 }
 
 /* ---- void leases */
 
-void model__leases_void(struct model_apply *a, const Gantry__Domain *d)
+void model__invalidate_leases(struct model_apply *a, const Gantry__Domain *d)
 {
 	for (size_t i = 0; d->generation && i < d->spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
@@ -849,14 +852,14 @@ void model__leases_void(struct model_apply *a, const Gantry__Domain *d)
 	}
 }
 
-uint64_t model__generation_of_void(const struct model *m, const Gantry__DomainSpec *spec)
+uint64_t model__void_lease_generation(const struct model *m, const Gantry__DomainSpec *spec)
 {
 	uint64_t last = 0;
 
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Volume *v = model_volume(m, spec->disks[i]->pool, spec->disks[i]->volume);
 
-		if (v && model_is(v->void_uuid, spec->uuid) && v->void_generation > last)
+		if (v && model_str_equal(v->void_uuid, spec->uuid) && v->void_generation > last)
 			last = v->void_generation;
 	}
 	return last;
@@ -864,14 +867,15 @@ uint64_t model__generation_of_void(const struct model *m, const Gantry__DomainSp
 
 /* ---- permanently lost storage */
 
-static const Gantry__Domain *user_of(const struct model *m, const Gantry__Volume *v)
+static const Gantry__Domain *find_volume_user(const struct model *m, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
 		for (const Gantry__DomainSpec *s = d->spec; s; s = s == d->spec ? d->change : NULL)
 			for (size_t k = 0; k < s->n_disks; k++)
-				if (model_is(s->disks[k]->volume, v->name) && model_is(s->disks[k]->pool, v->pool))
+				if (model_str_equal(s->disks[k]->volume, v->name) &&
+				    model_str_equal(s->disks[k]->pool, v->pool))
 					return d;
 	}
 	return NULL;
@@ -879,7 +883,7 @@ static const Gantry__Domain *user_of(const struct model *m, const Gantry__Volume
 
 static int check_forget(struct model_apply *a, const Gantry__Volume *v)
 {
-	const Gantry__Domain *d = user_of(a->m, v);
+	const Gantry__Domain *d = find_volume_user(a->m, v);
 
 	if (d)
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -887,7 +891,7 @@ static int check_forget(struct model_apply *a, const Gantry__Volume *v)
 				     "disk from it ('clusterctl vol detach %s/%s')",
 				     v->pool, v->name, d->spec->name, v->pool, v->name);
 	/* Creating or deleting it may never end. */
-	return v->state == VOL(READY) || v->move_task ? model__volume_is_free(a, v) : 0;
+	return v->state == VOL(READY) || v->move_task ? model__volume_check_unused(a, v) : 0;
 }
 
 /* Returns whether a copy of it is being made in another pool. */
@@ -896,28 +900,28 @@ static bool is_copied_out(const struct model *m, const Gantry__Volume *v)
 	for (size_t i = 0; i < m->state->n_volumes; i++) {
 		const Gantry__Volume *copy = m->state->volumes[i];
 
-		if (copy->state == VOL(CREATING) && model_is(copy->copy_from, v->pool) &&
-		    model_is(copy->copy_of, v->name) && !model_is(copy->pool, v->pool))
+		if (copy->state == VOL(CREATING) && model_str_equal(copy->copy_from, v->pool) &&
+		    model_str_equal(copy->copy_of, v->name) && !model_str_equal(copy->pool, v->pool))
 			return true;
 	}
 	return false;
 }
 
-static void forget_lost(struct model_apply *a, Gantry__Volume *v)
+static void forget_lost_volume(struct model_apply *a, Gantry__Volume *v)
 {
 	Gantry__Task *task = v->task_id ? model_task(a->m, v->task_id) : NULL;
 
 	if (task && task->state == TASK(RUNNING))
 		model__task_end(a, task, TASK(FAILED), WHY(a, VOLUME_FORGOTTEN));
-	model__event(a, WARNING, "volume", v->name, "volume-forgotten",
-		     "volume %s/%s is forgotten; what may be left of it was not touched", v->pool, v->name);
+	model__log_event(a, WARNING, "volume", v->name, "volume-forgotten",
+			 "volume %s/%s is forgotten; what may be left of it was not touched", v->pool, v->name);
 	if (v->replica)
 		gantry__volume_replica__free_unpacked(v->replica, NULL);
 	v->replica = NULL;
 	for (size_t i = a->s->n_former_replicas; i-- > 0;) {
 		const Gantry__FormerReplica *left = a->s->former_replicas[i];
 
-		if (left->kept && model_is(left->pool, v->pool) && model_is(left->volume, v->name))
+		if (left->kept && model_str_equal(left->pool, v->pool) && model_str_equal(left->volume, v->name))
 			PB_REMOVE(a->s, former_replicas, i);
 	}
 	model__volume_remove(a, v);
@@ -933,7 +937,7 @@ static int volume_forget(struct model_apply *a, const Gantry__CmdVolumeDelete *c
 				     c->name);
 	if (check_forget(a, v))
 		return (int)a->result->status;
-	forget_lost(a, v);
+	forget_lost_volume(a, v);
 	return 0;
 }
 
@@ -941,26 +945,27 @@ static int pool_forget_all(struct model_apply *a, const Gantry__Pool *p)
 {
 	const Gantry__ClusterModel *s = a->s;
 
-	if (model__host_fenced_by(a->m, p->name))
+	if (model__host_fenced_by_pool(a->m, p->name))
 		return 0; /* the caller refuses it */
 	for (size_t i = 0; i < s->n_volumes; i++) {
 		const Gantry__Volume *v = s->volumes[i];
 
-		if (model_is(v->pool, p->name) && (user_of(a->m, v) || v->move_task || is_copied_out(a->m, v)))
+		if (model_str_equal(v->pool, p->name) &&
+		    (find_volume_user(a->m, v) || v->move_task || is_copied_out(a->m, v)))
 			return check_forget(a, v);
 	}
 	for (size_t i = s->n_volumes; i-- > 0;)
-		if (model_is(s->volumes[i]->pool, p->name))
-			forget_lost(a, s->volumes[i]);
+		if (model_str_equal(s->volumes[i]->pool, p->name))
+			forget_lost_volume(a, s->volumes[i]);
 	for (size_t i = s->n_images; i-- > 0;)
-		if (model_is(s->images[i]->pool, p->name))
-			model__image_forget(a, s->images[i]);
+		if (model_str_equal(s->images[i]->pool, p->name))
+			model__image_unregister(a, s->images[i]);
 	return 0;
 }
 
 /* Counts the volumes that use it as their backing volume. names: the first ones, by their domain or else their own
  * name. */
-static size_t count_above(const struct model *m, const Gantry__Volume *v, struct buf *names)
+static size_t count_overlays(const struct model *m, const Gantry__Volume *v, struct buf *names)
 {
 	size_t n = 0;
 
@@ -968,24 +973,24 @@ static size_t count_above(const struct model *m, const Gantry__Volume *v, struct
 		const Gantry__Volume *above = m->state->volumes[i];
 		const Gantry__Domain *user;
 
-		if (!model_is(above->stands_on, v->name) || !model_is(above->pool, v->pool))
+		if (!model_str_equal(above->stands_on, v->name) || !model_str_equal(above->pool, v->pool))
 			continue;
-		if (n++ >= USERS_SAID)
+		if (n++ >= MAX_USERS_SHOWN)
 			continue;
-		user = user_of(m, above);
+		user = find_volume_user(m, above);
 		buf_printf(names, "%s%s%s%s", n > 1 ? ", " : "", user ? "" : above->pool, user ? "" : "/",
 			   user ? user->spec->name : above->name);
 	}
-	if (n > USERS_SAID)
-		buf_printf(names, " and %zu more", n - USERS_SAID);
+	if (n > MAX_USERS_SHOWN)
+		buf_printf(names, " and %zu more", n - MAX_USERS_SHOWN);
 	return n;
 }
 
 /* Refuses if the volume is a backing volume of others, because it must not change. */
-static int volume_bears_none(struct model_apply *a, const Gantry__Volume *v)
+static int volume_check_no_overlays(struct model_apply *a, const Gantry__Volume *v)
 {
 	struct buf names = {0};
-	int rc = count_above(a->m, v, &names)
+	int rc = count_overlays(a->m, v, &names)
 			 ? model__refuse(a, STATUS(CONSTRAINT),
 					 "volume '%s/%s' is a backing volume and cannot be changed while others depend "
 					 "on it: %s; 'clusterctl vol move' to another pool makes them independent",
@@ -996,7 +1001,7 @@ static int volume_bears_none(struct model_apply *a, const Gantry__Volume *v)
 	return rc;
 }
 
-int model__template_is_free(struct model_apply *a, const Gantry__Domain *d)
+int model__template_check_unused(struct model_apply *a, const Gantry__Domain *d)
 {
 	int rc = 0;
 
@@ -1005,7 +1010,7 @@ int model__template_is_free(struct model_apply *a, const Gantry__Domain *d)
 		const Gantry__Volume *v = *disk->volume ? model_volume(a->m, disk->pool, disk->volume) : NULL;
 		struct buf names = {0};
 
-		if (v && count_above(a->m, v, &names))
+		if (v && count_overlays(a->m, v, &names))
 			rc = model__refuse(a, STATUS(CONSTRAINT),
 					   "template '%s' is in use: %s ha%s only what differs from its disk %s; "
 					   "'clusterctl vol move' to another pool makes a disk whole",
@@ -1017,20 +1022,21 @@ int model__template_is_free(struct model_apply *a, const Gantry__Domain *d)
 }
 
 /* Two pools in the same place would both count its free space and use its locks. */
-static int pool_check_others(struct model_apply *a, const Gantry__Pool *p)
+static int pool_check_conflicts(struct model_apply *a, const Gantry__Pool *p)
 {
-	bool of_group = pool_kind_has_devices(p);
+	bool of_group = pool_kind_is_block(p);
 
 	for (size_t i = 0; i < a->s->n_pools; i++) {
 		const Gantry__Pool *other = a->s->pools[i];
 
-		if ((!model_empty(p->wwid) && model_is(other->wwid, p->wwid)) || iscsi_lun_same(other->lun, p->lun))
+		if ((!model_str_empty(p->wwid) && model_str_equal(other->wwid, p->wwid)) ||
+		    iscsi_lun_equal(other->lun, p->lun))
 			return model__refuse(a, STATUS(EXISTS), "pool '%s': pool '%s' is on that disk already", p->name,
 					     other->name);
 		if (p->type == GANTRY__POOL_TYPE__POOL_TYPE_CEPH && ceph_location_same_pool(p->target, other->target))
 			return model__refuse(a, STATUS(EXISTS), "pool '%s': pool '%s' is that pool of Ceph already",
 					     p->name, other->name);
-		if (of_group && model_is(other->target, p->target))
+		if (of_group && model_str_equal(other->target, p->target))
 			return model__refuse(a, STATUS(EXISTS),
 					     "pool '%s': pool '%s' has the volume group %s already; volume groups of "
 					     "different disks need different names",
@@ -1047,22 +1053,22 @@ int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct er
 		return err_set(err, EINVAL,
 			       "a pool needs a name of letters, digits and . _ - + : @, at most %d characters",
 			       LIMIT_NAME_CHARS);
-	if (!kind || model_level(m) < kind->level)
+	if (!kind || model_feature_level(m) < kind->level)
 		return err_set(err, EINVAL, "pool '%s': an unknown type (%d)", p->name, p->type);
-	if (!pool_kind_target_ok(kind, p->target))
+	if (!pool_kind_target_is_valid(kind, p->target))
 		return err_set(err, EINVAL, "pool '%s': '%s' is no target of one like %s", p->name, p->target,
 			       kind->form);
 	if (p->lun[0] != '\0' &&
 	    (kind->volumes != POOL_OF_DEVICES_OR_SAN || iscsi_lun_parse(p->lun, &(struct iscsi_lun){0}, NULL) < 0))
 		return err_set(err, EINVAL, "pool '%s': '%.200s' is no disk of a SAN", p->name, p->lun);
-	if (!iscsi_account_ok(p->chap_user, p->chap_secret) ||
-	    !iscsi_account_ok(p->chap_mutual_user, p->chap_mutual_secret) ||
+	if (!iscsi_account_is_valid(p->chap_user, p->chap_secret) ||
+	    !iscsi_account_is_valid(p->chap_mutual_user, p->chap_mutual_secret) ||
 	    (p->chap_mutual_user[0] && !p->chap_user[0]))
 		return err_set(err, EINVAL,
 			       "pool '%s': a CHAP account has a user and a secret, without blanks; 'clusterctl pool "
 			       "create --chap-user' asks for the secret",
 			       p->name);
-	if (!pool_kind_account_ok(p))
+	if (!pool_kind_account_is_valid(p))
 		return err_set(err, EINVAL,
 			       "pool '%s': a pool of a Ceph cluster, and only that, has a user and its key: "
 			       "'clusterctl pool create --user USER --key-file FILE'",
@@ -1083,7 +1089,7 @@ int model__pool_add(struct model_apply *a, const Gantry__CmdPoolAdd *c)
 	kind = pool_kind(c->pool->type);
 	if (model_pool(a->m, c->pool->name))
 		return model__refuse(a, STATUS(EXISTS), "pool '%s' exists already", c->pool->name);
-	rc = pool_check_others(a, c->pool);
+	rc = pool_check_conflicts(a, c->pool);
 	if (rc == 0)
 		rc = pool_check_mark(a, c->pool);
 	if (rc != 0)
@@ -1098,7 +1104,7 @@ int model__pool_add(struct model_apply *a, const Gantry__CmdPoolAdd *c)
 	while (at < a->s->n_pools && strcmp(a->s->pools[at]->name, p->name) < 0)
 		at++;
 	PB_INSERT(a->s, pools, at, p);
-	model__event(a, INFO, "pool", p->name, "pool-added", "pool %s is %s%s", p->name, p->target,
-		     p->shared ? ", shared by all hosts" : "");
+	model__log_event(a, INFO, "pool", p->name, "pool-added", "pool %s is %s%s", p->name, p->target,
+			 p->shared ? ", shared by all hosts" : "");
 	return 0;
 }

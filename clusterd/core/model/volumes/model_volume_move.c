@@ -22,7 +22,7 @@
 
 static bool is_volume(const Gantry__Disk *disk, const char *pool, const char *name)
 {
-	return model_is(disk->volume, name) && model_is(disk->pool, pool);
+	return model_str_equal(disk->volume, name) && model_str_equal(disk->pool, pool);
 }
 
 /* ---- checks ------------------------------------------------------------------------- */
@@ -32,7 +32,7 @@ static int check_state(struct model_apply *a, const Gantry__Volume *v)
 	if (v->state != VOL(READY))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being made or deleted by task %llu", v->pool,
 				     v->name, (unsigned long long)v->task_id);
-	return model__volume_is_filled(a, v) ? (int)a->result->status : model__volume_is_free(a, v);
+	return model__volume_check_restored(a, v) ? (int)a->result->status : model__volume_check_unused(a, v);
 }
 
 static int find_volume(struct model_apply *a, const Gantry__CmdVolumeMove *c, Gantry__Volume **ret)
@@ -42,23 +42,23 @@ static int find_volume(struct model_apply *a, const Gantry__CmdVolumeMove *c, Ga
 	if (!v)
 		return model__refuse(a, STATUS(NO_SUCH), "no volume '%s/%s'; see 'clusterctl vol list'", c->pool,
 				     c->name);
-	if (model_is(c->pool, c->to))
+	if (model_str_equal(c->pool, c->to))
 		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s' is in that pool already", c->pool, c->name);
 	if (v->state != VOL(READY))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being made or deleted by task %llu", c->pool,
 				     c->name, (unsigned long long)v->task_id);
 	*ret = v;
-	return model__volume_is_filled(a, v) ? (int)a->result->status : model__volume_is_free(a, v);
+	return model__volume_check_restored(a, v) ? (int)a->result->status : model__volume_check_unused(a, v);
 }
 
 /* Finds the only domain that uses the volume; NULL: none does. */
-static int find_user(struct model_apply *a, const Gantry__Volume *v, Gantry__Domain **ret)
+static int find_volume_user(struct model_apply *a, const Gantry__Volume *v, Gantry__Domain **ret)
 {
 	*ret = NULL;
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
 
-		if (!derived_disk_of(d->spec, v) && !(d->change && derived_disk_of(d->change, v)))
+		if (!derived_disk_of_volume(d->spec, v) && !(d->change && derived_disk_of_volume(d->change, v)))
 			continue;
 		if (*ret)
 			return model__refuse(a, STATUS(CONSTRAINT),
@@ -79,13 +79,13 @@ static bool has_firmware(const Gantry__Domain *d, const Gantry__Volume *v)
 }
 
 /* Refuses if files beside the volume would not be copied. */
-static int check_beside(struct model_apply *a, const Gantry__Domain *d, const Gantry__Volume *v, const char *to)
+static int check_sidecar_files(struct model_apply *a, const Gantry__Domain *d, const Gantry__Volume *v, const char *to)
 {
 	const char *name = d->spec->name;
 
 	for (size_t i = 0; i < a->s->n_snapshots; i++)
-		if (model_is(a->s->snapshots[i]->domain_uuid, d->spec->uuid) &&
-		    derived_disk_of(a->s->snapshots[i]->spec, v))
+		if (model_str_equal(a->s->snapshots[i]->domain_uuid, d->spec->uuid) &&
+		    derived_disk_of_volume(a->s->snapshots[i]->spec, v))
 			return model__refuse(
 				a, STATUS(CONSTRAINT),
 				"volume '%s/%s' has the snapshot '%s' of domain '%s', which would not move "
@@ -109,34 +109,34 @@ static int check_domain(struct model_apply *a, const Gantry__Domain *d, const Ga
 {
 	const Gantry__Task *task = model_domain_task(a->m, d);
 	const char *name = d->spec->name;
-	int rc = task ? model__in_hand(a, d, task) : model__half_reverted(a, d);
+	int rc = task ? model__refuse_busy(a, d, task) : model__refuse_partial_revert(a, d);
 
 	if (rc)
 		return rc;
-	if (derived_disk_of(d->spec, v)->cdrom)
+	if (derived_disk_of_volume(d->spec, v)->cdrom)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "volume '%s/%s' is an ISO image in a drive of domain '%s': eject it first "
 				     "('clusterctl cd-eject %s %s')",
-				     v->pool, v->name, name, name, derived_disk_of(d->spec, v)->vdev);
+				     v->pool, v->name, name, name, derived_disk_of_volume(d->spec, v)->vdev);
 	if (model_image_saved(a->m, d))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s' is saved, and its memory knows this disk: restore it first "
 				     "('clusterctl restore %s')",
 				     name, name);
-	if (*d->host ? d->state != DOM(RUNNING) && d->state != DOM(PAUSED) : model_domain_wants_place(d))
+	if (*d->host ? d->state != DOM(RUNNING) && d->state != DOM(PAUSED) : model_domain_needs_placement(d))
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s' is %s: its disks can move while it runs, or is stopped", name,
 				     model__domain_state_string(d->state));
-	return check_beside(a, d, v, to);
+	return check_sidecar_files(a, d, v, to);
 }
 
-int model__volume_may_leave(struct model_apply *a, const Gantry__Volume *v, const char *to)
+int model__volume_check_movable(struct model_apply *a, const Gantry__Volume *v, const char *to)
 {
 	Gantry__Domain *d = NULL;
 	int rc = check_state(a, v);
 
 	if (!rc)
-		rc = find_user(a, v, &d);
+		rc = find_volume_user(a, v, &d);
 	return !rc && d ? check_domain(a, d, v, to) : rc;
 }
 
@@ -144,13 +144,13 @@ int model__volume_may_leave(struct model_apply *a, const Gantry__Volume *v, cons
 static int find_host(struct model_apply *a, const Gantry__CmdVolumeMove *c, const Gantry__Domain *d,
 		     const Gantry__Volume *v, const Gantry__Host **ret)
 {
-	const Gantry__Host *h = d && *d->host ? model_host(a->m, d->host) : model__volume_worker(a->m, v);
+	const Gantry__Host *h = d && *d->host ? model_host(a->m, d->host) : model__volume_choose_host(a->m, v);
 
 	if (!h || h->state != HOST(ONLINE) || !h->agent_connected)
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': its host %s cannot work on it now", v->pool,
 				     v->name, h ? h->name : v->host);
 	for (size_t i = 0; i < h->n_lost_pools; i++)
-		if (model_is(h->lost_pools[i], c->to) || model_is(h->lost_pools[i], c->pool))
+		if (model_str_equal(h->lost_pools[i], c->to) || model_str_equal(h->lost_pools[i], c->pool))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "volume '%s/%s': %s cannot reach pool '%s'; see 'clusterctl pool list'",
 					     v->pool, v->name, h->name, h->lost_pools[i]);
@@ -187,11 +187,11 @@ int model__volume_move(struct model_apply *a, const Gantry__CmdVolumeMove *c)
 	int rc = find_volume(a, c, &old);
 
 	if (!rc)
-		rc = find_user(a, old, &d) ?: model__threads_keep_disks(a, d);
+		rc = find_volume_user(a, old, &d) ?: model__refuse_iothread_copy(a, d);
 	if (!rc && d)
 		rc = check_domain(a, d, old, c->to);
 	if (!rc && d && *d->host)
-		rc = model__replicas_stay(a, old, c->to);
+		rc = model__refuse_replicated_move(a, old, c->to);
 	if (!rc)
 		rc = find_host(a, c, d, old, &h);
 	if (rc)
@@ -220,23 +220,25 @@ int model__volume_move(struct model_apply *a, const Gantry__CmdVolumeMove *c)
 
 /* ---- the old and the new volume ----------------------------------------------------------- */
 
-static Gantry__Volume *old_of(const struct model *m, const Gantry__Task *task)
+static Gantry__Volume *source_volume(const struct model *m, const Gantry__Task *task)
 {
 	for (size_t i = 0; i < m->state->n_volumes; i++)
-		if (m->state->volumes[i]->move_task == task->id && !model_is(m->state->volumes[i]->pool, task->move_to))
+		if (m->state->volumes[i]->move_task == task->id &&
+		    !model_str_equal(m->state->volumes[i]->pool, task->move_to))
 			return m->state->volumes[i];
 	return NULL;
 }
 
-static Gantry__Volume *new_of(const struct model *m, const Gantry__Task *task)
+static Gantry__Volume *target_volume(const struct model *m, const Gantry__Task *task)
 {
 	for (size_t i = 0; i < m->state->n_volumes; i++)
-		if (m->state->volumes[i]->move_task == task->id && model_is(m->state->volumes[i]->pool, task->move_to))
+		if (m->state->volumes[i]->move_task == task->id &&
+		    model_str_equal(m->state->volumes[i]->pool, task->move_to))
 			return m->state->volumes[i];
 	return NULL;
 }
 
-static void take_new(Gantry__DomainSpec *spec, const Gantry__Volume *old, const Gantry__Volume *new)
+static void switch_to_new_volume(Gantry__DomainSpec *spec, const Gantry__Volume *old, const Gantry__Volume *new)
 {
 	for (size_t i = 0; spec && i < spec->n_disks; i++) {
 		if (!is_volume(spec->disks[i], old->pool, old->name))
@@ -246,40 +248,40 @@ static void take_new(Gantry__DomainSpec *spec, const Gantry__Volume *old, const 
 	}
 }
 
-static void commit(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
+static void commit_volume_move(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
-	const Gantry__Volume *old = old_of(a->m, task), *new = new_of(a->m, task);
+	const Gantry__Volume *old = source_volume(a->m, task), *new = target_volume(a->m, task);
 
 	if (d && old && new) {
-		take_new(d->spec, old, new);
-		take_new(d->next_spec, old, new);
+		switch_to_new_volume(d->spec, old, new);
+		switch_to_new_volume(d->next_spec, old, new);
 	}
 	task->committed = true;
 	task->committed_index = a->index;
-	model__event(a, INFO, "volume", task->volume, "volume-moved", "task %llu: %s is in pool %s now%s%s",
-		     (unsigned long long)task->id, task->volume, task->move_to, d ? ", as a disk of " : "",
-		     d ? d->spec->name : "");
-	model__touch(a);
+	model__log_event(a, INFO, "volume", task->volume, "volume-moved", "task %llu: %s is in pool %s now%s%s",
+			 (unsigned long long)task->id, task->volume, task->move_to, d ? ", as a disk of " : "",
+			 d ? d->spec->name : "");
+	model__mark_host_dirty(a);
 }
 
-const Gantry__Task *model__volume_moving(const struct model *m, const Gantry__Domain *d)
+const Gantry__Task *model__pending_volume_move(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
-	const Gantry__Volume *new = task && task->kind == KIND(VOLUME_MOVE) && *d->host ? new_of(m, task) : NULL;
+	const Gantry__Volume *new = task && task->kind == KIND(VOLUME_MOVE) && *d->host ? target_volume(m, task) : NULL;
 
 	return new &&new->state == VOL(READY) ? task : NULL;
 }
 
-int model__volume_move_made(struct model_apply *a, Gantry__Volume *new, Gantry__Task *task,
-			    const Gantry__CmdVolumeReport *c, const struct why *why)
+int model__on_move_target_created(struct model_apply *a, Gantry__Volume *new, Gantry__Task *task,
+				  const Gantry__CmdVolumeReport *c, const struct why *why)
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 
 	if (!c->ok) {
 		if (task->kind == KIND(MIGRATE))
-			model__event(a, ERROR, "domain", task->domain_name, "migration-failed",
-				     "task %llu, %s to %s: %s", (unsigned long long)task->id, task->source,
-				     task->destination, c->reason);
+			model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed",
+					 "task %llu, %s to %s: %s", (unsigned long long)task->id, task->source,
+					 task->destination, c->reason);
 		/* Nothing of it exists. */
 		model__volume_remove(a, new);
 		model__task_end(a, task, TASK(FAILED), why);
@@ -289,14 +291,14 @@ int model__volume_move_made(struct model_apply *a, Gantry__Volume *new, Gantry__
 	new->task_id = 0;
 	/* A migration that waited for it may begin. */
 	a->migrations_changed |= task->kind == KIND(MIGRATE);
-	model__touch(a);
+	model__mark_host_dirty(a);
 	if (task->cancel_requested) {
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, CANCELLED));
-	} else if (!model_empty(new->copy_of)) {
+	} else if (!model_str_empty(new->copy_of)) {
 		pb_set_string(&new->copy_of, NULL);
 		pb_set_string(&new->copy_from, NULL);
 		pb_set_string(&new->firmware_of, NULL);
-		commit(a, task, d);
+		commit_volume_move(a, task, d);
 		model__task_end(a, task, TASK(DONE), NULL);
 	}
 	return 0;
@@ -307,7 +309,7 @@ int model__volume_moved(struct model_apply *a, const Gantry__CmdVolumeMoved *c)
 	Gantry__Task *task = model_task(a->m, c->task_id);
 	Gantry__Domain *d = task ? model_domain_by_uuid(a->m, task->domain_uuid) : NULL;
 
-	if (!d || model__volume_moving(a->m, d) != task || !model_is(d->host, c->host) ||
+	if (!d || model__pending_volume_move(a->m, d) != task || !model_str_equal(d->host, c->host) ||
 	    d->generation != c->generation || task->committed != c->switched)
 		return model__refuse(a, STATUS(RETRY), "task %llu does not move a volume on %s (any more)",
 				     (unsigned long long)c->task_id, c->host);
@@ -317,7 +319,7 @@ int model__volume_moved(struct model_apply *a, const Gantry__CmdVolumeMoved *c)
 	else if (c->switched)
 		model__task_end(a, task, TASK(DONE), NULL);
 	else
-		commit(a, task, d);
+		commit_volume_move(a, task, d);
 	return 0;
 }
 
@@ -345,7 +347,7 @@ void model__volume_drop(struct model_apply *a, Gantry__Volume *v, const Gantry__
 	/* The host that uses the volume closes it first. */
 	else if (last && p && p->shared)
 		pb_set_string(&v->host, last->name);
-	h = model__volume_worker(a->m, v);
+	h = model__volume_choose_host(a->m, v);
 	if (h)
 		pb_set_string(&v->host, h->name);
 	pb_set_string(&v->copy_of, NULL);
@@ -365,14 +367,15 @@ void model__volume_drop(struct model_apply *a, Gantry__Volume *v, const Gantry__
 
 void model__volume_move_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
-	Gantry__Volume *old = old_of(a->m, task), *new = new_of(a->m, task), *loser = task->committed ? old : new;
+	Gantry__Volume *old = source_volume(a->m, task), *new = target_volume(a->m, task),
+		       *loser = task->committed ? old : new;
 	const Gantry__Host *last = model_host(a->m, task->source);
 	bool firmware = d && old && new &&has_firmware(d, task->committed ? new : old);
 
 	if (!task->committed)
-		model__event(a, task->state == TASK(CANCELLED) ? INFO : ERROR, "volume", task->volume,
-			     "volume-move-failed", "task %llu: %s stays where it is: %s", (unsigned long long)task->id,
-			     task->volume, WHY_OF(a, task)->words);
+		model__log_event(a, task->state == TASK(CANCELLED) ? INFO : ERROR, "volume", task->volume,
+				 "volume-move-failed", "task %llu: %s stays where it is: %s",
+				 (unsigned long long)task->id, task->volume, WHY_OF(a, task)->text);
 	if (old)
 		old->move_task = 0;
 	if (new)
@@ -381,6 +384,6 @@ void model__volume_move_ended(struct model_apply *a, Gantry__Task *task, Gantry_
 	if (loser)
 		model__volume_drop(a, loser, last);
 	if (loser && firmware)
-		model__firmware_drop_in(a, d, loser->pool, loser->host);
-	model__touch(a);
+		model__firmware_drop_in_pool(a, d, loser->pool, loser->host);
+	model__mark_host_dirty(a);
 }

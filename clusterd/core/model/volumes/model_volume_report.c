@@ -6,7 +6,7 @@
 
 #define MIB(bytes) ((unsigned long long)(bytes) >> 20)
 
-static void volume_no_file(Gantry__Volume *v)
+static void volume_clear_source(Gantry__Volume *v)
 {
 	if (v->file)
 		gantry__image_file__free_unpacked(v->file, NULL);
@@ -19,25 +19,25 @@ static void volume_no_file(Gantry__Volume *v)
 }
 
 /* Handles VOLUME_REPORT for a volume that was resized or exported, or the death of its host. */
-static int volume_worked(struct model_apply *a, Gantry__Volume *v, Gantry__Task *task, const Gantry__CmdVolumeReport *c,
-			 const struct why *why)
+static int on_volume_task_done(struct model_apply *a, Gantry__Volume *v, Gantry__Task *task,
+			       const Gantry__CmdVolumeReport *c, const struct why *why)
 {
 	if (!c->ok)
-		model__event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s by %s: %s",
-			     task->volume, model_volume_doing(v), c->host, c->reason);
+		model__log_event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s by %s: %s",
+				 task->volume, model_volume_activity_string(v), c->host, c->reason);
 	else if (v->state == VOL(EXPORTING))
-		model__event(a, INFO, "volume", task->volume, "volume-exported", "%s was exported on %s", task->volume,
-			     c->host);
+		model__log_event(a, INFO, "volume", task->volume, "volume-exported", "%s was exported on %s",
+				 task->volume, c->host);
 	if (c->ok && v->state == VOL(RESIZING)) {
 		v->size_bytes = c->size_bytes > v->size_bytes ? c->size_bytes : v->new_size_bytes;
-		model__event(a, INFO, "volume", task->volume, "volume-resized", "%s has %llu MiB now", task->volume,
-			     MIB(v->size_bytes));
+		model__log_event(a, INFO, "volume", task->volume, "volume-resized", "%s has %llu MiB now", task->volume,
+				 MIB(v->size_bytes));
 	}
 	model__task_end(a, task, c->ok ? TASK(DONE) : TASK(FAILED), why);
 	v->state = VOL(READY);
 	v->task_id = v->new_size_bytes = 0;
 	v->holder_dead = false;
-	volume_no_file(v);
+	volume_clear_source(v);
 	KEEP_WHY(v, c->ok ? NULL : why);
 	return 0;
 }
@@ -47,12 +47,12 @@ static const struct why *reported_reason(struct model_apply *a, const Gantry__Vo
 					 const Gantry__CmdVolumeReport *c)
 {
 	if (c->ok)
-		return SAID(a, c->reason);
+		return WHY_TEXT(a, c->reason);
 	if (v->give_up)
 		return WHY(a, CANCELLED);
 	return v->adopt ? WHY(a, ADOPT_FAILED, c->host, c->reason)
-			: model__why(a, NULL, model_task_facts(task)->failed,
-				     (const char *const[]){c->host, c->reason, NULL});
+			: model__reason_new(a, NULL, model_task_traits(task)->failed,
+					    (const char *const[]){c->host, c->reason, NULL});
 }
 
 int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c)
@@ -66,32 +66,33 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 
 	if (replicated)
 		return model__async_replica_volume_report(a, replicated, c);
-	if (model__replica_is_in_work(a->m, c->pool, c->name, c->host, c->task_id))
+	if (model__replica_is_busy(a->m, c->pool, c->name, c->host, c->task_id))
 		return model__replica_report(a, c);
-	if (v && model__volume_fills(v) && v->fill_task == c->task_id)
-		return model__volume_fill_report(a, v, c);
-	if (!v || v->task_id != c->task_id || !task || task->state != TASK(RUNNING) || !model_is(v->host, c->host))
+	if (v && model__volume_is_restoring(v) && v->fill_task == c->task_id)
+		return model__live_restore_report(a, v, c);
+	if (!v || v->task_id != c->task_id || !task || task->state != TASK(RUNNING) ||
+	    !model_str_equal(v->host, c->host))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': %s does nothing with it by task %llu", c->pool,
 				     c->name, c->host, (unsigned long long)c->task_id);
 	why = reported_reason(a, v, task, c);
 	if (v->state == VOL(RESIZING) || v->state == VOL(EXPORTING))
-		return volume_worked(a, v, task, c, why);
+		return on_volume_task_done(a, v, task, c, why);
 	creating = v->state == VOL(CREATING);
 	if (creating && v->move_task)
-		return model__volume_move_made(a, v, task, c, why);
+		return model__on_move_target_created(a, v, task, c, why);
 	did = v->adopt ? "taken over" : creating ? "made" : "deleted";
 	if (c->ok)
-		model__event(a, INFO, "volume", task->volume,
-			     v->adopt	? "volume-adopted"
-			     : creating ? "volume-created"
-					: "volume-deleted",
-			     "%s was %s by %s", task->volume, did, c->host);
+		model__log_event(a, INFO, "volume", task->volume,
+				 v->adopt   ? "volume-adopted"
+				 : creating ? "volume-created"
+					    : "volume-deleted",
+				 "%s was %s by %s", task->volume, did, c->host);
 	else if (v->give_up)
-		model__event(a, INFO, "volume", task->volume, "volume-cancelled", "%s is not made: it was cancelled",
-			     task->volume);
+		model__log_event(a, INFO, "volume", task->volume, "volume-cancelled",
+				 "%s is not made: it was cancelled", task->volume);
 	else
-		model__event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s by %s: %s",
-			     task->volume, did, c->host, c->reason);
+		model__log_event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s by %s: %s",
+				 task->volume, did, c->host, c->reason);
 	model__task_end(a, task, c->ok ? TASK(DONE) : v->give_up ? TASK(CANCELLED) : TASK(FAILED), why);
 	if (creating != c->ok || v->half) {
 		/* It was deleted or never created. */
@@ -109,7 +110,7 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 		v->format = c->format;
 	v->adopt = v->adopt_shared = false;
 	if (!v->fill_task)
-		volume_no_file(v);
+		volume_clear_source(v);
 	pb_set_string(&v->firmware_of, NULL);
 	KEEP_WHY(v, c->ok ? NULL : why);
 	return 0;
@@ -117,7 +118,7 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 
 /* No other host reaches the pool. A partial file may remain on the dead host's disk; the event tells how to remove
  * it. */
-static void volume_given_up(struct model_apply *a, Gantry__Volume *v, Gantry__Task *task, const Gantry__Host *next)
+static void abandon_volume(struct model_apply *a, Gantry__Volume *v, Gantry__Task *task, const Gantry__Host *next)
 {
 	bool creating = v->state == VOL(CREATING);
 	const struct why *why = v->file		   ? WHY(a, IMPORTER_DIED, v->host)
@@ -125,8 +126,8 @@ static void volume_given_up(struct model_apply *a, Gantry__Volume *v, Gantry__Ta
 				: creating	   ? WHY(a, MAKER_DIED, v->host)
 						   : WHY(a, DELETER_DIED, v->host, task->volume);
 
-	model__event(a, creating ? ERROR : WARNING, "volume", task->volume, "volume-failed", "%s: %s", task->volume,
-		     why->words);
+	model__log_event(a, creating ? ERROR : WARNING, "volume", task->volume, "volume-failed", "%s: %s", task->volume,
+			 why->text);
 	model__task_end(a, task, TASK(FAILED), why);
 	if (!next) {
 		model__volume_remove(a, v);
@@ -136,13 +137,13 @@ static void volume_given_up(struct model_apply *a, Gantry__Volume *v, Gantry__Ta
 	v->state = VOL(DELETING);
 	v->half = true;
 	v->half_of = task->id;
-	volume_no_file(v);
+	volume_clear_source(v);
 	pb_set_string(&v->host, next->name);
-	model__volume_task(a, v, KIND(VOLUME_DELETE));
+	model__volume_task_new(a, v, KIND(VOLUME_DELETE));
 }
 
 /* Returns whether only its host has the source of the volume. */
-static bool made_of_own(const struct model *m, const Gantry__Volume *v)
+static bool has_host_local_source(const struct model *m, const Gantry__Volume *v)
 {
 	const Gantry__Pool *from = model_pool(m, v->copy_from);
 
@@ -176,22 +177,22 @@ int model__volume_take_over(struct model_apply *a, const Gantry__CmdVolumeTakeOv
 	if (v->state == VOL(EXPORTING)) {
 		const struct why *why = WHY(a, EXPORTER_DIED);
 
-		return volume_worked(a, v, task,
-				     &(const Gantry__CmdVolumeReport){.host = v->host, .reason = why->words}, why);
+		return on_volume_task_done(a, v, task,
+					   &(const Gantry__CmdVolumeReport){.host = v->host, .reason = why->text}, why);
 	}
 	if (!p || !p->shared) {
-		volume_given_up(a, v, task, NULL);
+		abandon_volume(a, v, task, NULL);
 		return 0;
 	}
 	if (!next || next->state != HOST(ONLINE) || !next->agent_connected)
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': '%s' cannot continue with it now", c->pool,
 				     c->name, c->host);
-	if (made_of_own(a->m, v)) {
-		volume_given_up(a, v, task, next);
+	if (has_host_local_source(a->m, v)) {
+		abandon_volume(a, v, task, next);
 		return 0;
 	}
-	model__event(a, WARNING, "volume", task->volume, "volume-taken-over", "%s died while it %s %s: %s does it",
-		     v->host, model_volume_doing(v), task->volume, next->name);
+	model__log_event(a, WARNING, "volume", task->volume, "volume-taken-over", "%s died while it %s %s: %s does it",
+			 v->host, model_volume_activity_string(v), task->volume, next->name);
 	v->holder_dead = v->state == VOL(RESIZING);
 	pb_set_string(&v->host, next->name);
 	pb_set_string(&task->destination, next->name);

@@ -40,7 +40,7 @@ static void put_number(unsigned long long value, unsigned base)
 	put_text(digits + at);
 }
 
-void say(const char *format, ...)
+void print_line(const char *format, ...)
 {
 	va_list arguments;
 
@@ -60,24 +60,25 @@ void say(const char *format, ...)
 	put_text("\r\n");
 }
 
-static void verify_say(void)
+static void print_verify_result(void)
 {
 	unsigned long long bad = memory_verify(), pages = memory_pages();
 
 	if (guest.verify_errors == 0)
-		say("VERIFY ok pages=%llu", pages);
+		print_line("VERIFY ok pages=%llu", pages);
 	else
-		say("VERIFY BAD pages=%llu bad=%llu errors=%llu", pages, bad, (unsigned long long)guest.verify_errors);
+		print_line("VERIFY BAD pages=%llu bad=%llu errors=%llu", pages, bad,
+			   (unsigned long long)guest.verify_errors);
 }
 
-static void status_say(void)
+static void print_status(void)
 {
-	say("STATUS boot=%llx uptime_ms=%llu ticks=%llu pages=%llu rewritten=%llu verify_errors=%llu "
-	    "disk_mb=%llu",
-	    (unsigned long long)guest.boot_id, (unsigned long long)(machine_clock_ns() / 1000000),
-	    (unsigned long long)guest.ticks, (unsigned long long)memory_pages(),
-	    (unsigned long long)memory_pages_rewritten(), (unsigned long long)guest.verify_errors,
-	    (unsigned long long)disk_done_mb());
+	print_line("STATUS boot=%llx uptime_ms=%llu ticks=%llu pages=%llu rewritten=%llu verify_errors=%llu "
+		   "disk_mb=%llu",
+		   (unsigned long long)guest.boot_id, (unsigned long long)(machine_clock_ns() / 1000000),
+		   (unsigned long long)guest.ticks, (unsigned long long)memory_pages(),
+		   (unsigned long long)memory_pages_rewritten(), (unsigned long long)guest.verify_errors,
+		   (unsigned long long)disk_done_mb());
 }
 
 static bool line_is(const char *command)
@@ -92,9 +93,9 @@ static bool line_is(const char *command)
 static void line_act(void)
 {
 	if (line_is("verify"))
-		verify_say();
+		print_verify_result();
 	else if (line_is("status"))
-		status_say();
+		print_status();
 	else if (line_is("damage"))
 		memory_damage();
 	else if (line_is("fill"))
@@ -110,8 +111,9 @@ static void line_act(void)
 	else if (line_is("freeze"))
 		machine_freeze();
 	else if (line[0])
-		say("%s: unknown; there are verify, status, damage, fill, check, measure, poweroff, reboot, freeze",
-		    line);
+		print_line(
+			"%s: unknown; there are verify, status, damage, fill, check, measure, poweroff, reboot, freeze",
+			line);
 }
 
 void console_start(void)

@@ -10,7 +10,7 @@
 static enum { IDLE, FILLS, CHECKS, MEASURES } does;
 static uint8_t block[BLOCK_BYTES] __attribute__((aligned(4096)));
 static uint64_t size, at, bad, begun_ns;
-static bool asked;
+static bool requested;
 
 static uint64_t *mark(unsigned offset)
 {
@@ -26,7 +26,7 @@ static uint64_t value(unsigned offset)
 static void begin(int what)
 {
 	if (does != IDLE) {
-		say("DISK busy");
+		print_line("DISK busy");
 		return;
 	}
 	if (size == 0)
@@ -34,7 +34,7 @@ static void begin(int what)
 	does = size == 0 ? IDLE : what;
 	at = bad = 0;
 	begun_ns = machine_clock_ns();
-	say(size == 0 ? "DISK none" : "DISK begins");
+	print_line(size == 0 ? "DISK none" : "DISK begins");
 }
 
 void disk_fill(void)
@@ -58,11 +58,11 @@ static void finish_block(bool ok)
 		ok &= *mark(i) == value(i);
 	bad += !ok;
 	at += BLOCK_BYTES;
-	asked = false;
+	requested = false;
 	if (at < size)
 		return;
-	say("DISK %s mb=%llu bad=%llu", does == FILLS ? "filled" : "checked", (unsigned long long)(size >> 20),
-	    (unsigned long long)bad);
+	print_line("DISK %s mb=%llu bad=%llu", does == FILLS ? "filled" : "checked", (unsigned long long)(size >> 20),
+		   (unsigned long long)bad);
 	does = IDLE;
 }
 
@@ -73,8 +73,8 @@ void disk_work(void)
 
 	if (does == IDLE)
 		return;
-	if (asked) {
-		if (virtio_disk_answered(&ok) >= 0)
+	if (requested) {
+		if (virtio_disk_completed(&ok) >= 0)
 			finish_block(ok);
 		return;
 	}
@@ -82,8 +82,8 @@ void disk_work(void)
 		return;
 	for (unsigned i = 0; i < BLOCK_BYTES; i += MARK_EVERY)
 		*mark(i) = does == FILLS ? value(i) : 0;
-	virtio_disk_ask(0, does == FILLS, at, block, BLOCK_BYTES);
-	asked = true;
+	virtio_disk_submit(0, does == FILLS, at, block, BLOCK_BYTES);
+	requested = true;
 }
 
 /* Microseconds for MEASURED requests, of which so many as can be are always under way. */
@@ -94,7 +94,7 @@ static unsigned long long measure(bool write, bool anywhere)
 
 	while (done < MEASURED) {
 		bool ok = true;
-		int number = given < DISK_REQUESTS ? (int)given : virtio_disk_answered(&ok);
+		int number = given < DISK_REQUESTS ? (int)given : virtio_disk_completed(&ok);
 
 		if (number < 0) {
 			machine_wait();
@@ -105,8 +105,9 @@ static unsigned long long measure(bool write, bool anywhere)
 		if (given == MEASURED)
 			continue;
 		random = random * UINT64_C(6364136223846793005) + 1;
-		virtio_disk_ask((unsigned)number, write, (anywhere ? random >> 32 : given) % requests * REQUEST_BYTES,
-				block + (unsigned)number * REQUEST_BYTES, REQUEST_BYTES);
+		virtio_disk_submit((unsigned)number, write,
+				   (anywhere ? random >> 32 : given) % requests * REQUEST_BYTES,
+				   block + (unsigned)number * REQUEST_BYTES, REQUEST_BYTES);
 		given++;
 	}
 	return (machine_clock_ns() - begun) / 1000;
@@ -120,7 +121,7 @@ void disk_measure(void)
 	unsigned long long read = measure(false, false), write = measure(true, false);
 	unsigned long long random_read = measure(false, true), random_write = measure(true, true);
 
-	say("DISK measured read=%llu write=%llu random_read=%llu random_write=%llu bad=%llu", read, write, random_read,
-	    random_write, (unsigned long long)bad);
+	print_line("DISK measured read=%llu write=%llu random_read=%llu random_write=%llu bad=%llu", read, write,
+		   random_read, random_write, (unsigned long long)bad);
 	does = IDLE;
 }

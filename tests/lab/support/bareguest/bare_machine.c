@@ -45,7 +45,7 @@ struct gates_pointer {
 } __attribute__((packed));
 
 struct interrupt_frame {
-	uint64_t words[5]; /* address, segment, flags, stack, its segment; of some faults after a code */
+	uint64_t qwords[5]; /* address, segment, flags, stack, its segment; of some faults after a code */
 };
 
 static struct gate gates[VECTORS];
@@ -58,8 +58,8 @@ __attribute__((interrupt)) static void on_fault(struct interrupt_frame *frame)
 	uint64_t address;
 
 	__asm__ volatile("mov %%cr2, %0" : "=r"(address));
-	say("CRASH BAD fault at %llx/%llx, address %llx", (unsigned long long)frame->words[0],
-	    (unsigned long long)frame->words[1], (unsigned long long)address);
+	print_line("CRASH BAD fault at %llx/%llx, address %llx", (unsigned long long)frame->qwords[0],
+		   (unsigned long long)frame->qwords[1], (unsigned long long)address);
 	for (;;)
 		__asm__ volatile("cli; hlt");
 }
@@ -179,7 +179,7 @@ void machine_reboot(void)
 
 void machine_freeze(void)
 {
-	say("FROZEN");
+	print_line("FROZEN");
 	port_write8(PIT_CONTROL, 0x30); /* the timer waits for a number; it would wake QEMU's thread for nothing */
 	for (;;)
 		__asm__ volatile("cli; hlt");

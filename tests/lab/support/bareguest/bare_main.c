@@ -96,16 +96,16 @@ void bare_main(const struct multiboot_info *info)
 	machine_start();
 	guest.boot_id = machine_noise();
 	if (!memory_fill(info))
-		say("MEMORY BAD cannot have %llu MiB", (unsigned long long)guest.options.memory_mb);
+		print_line("MEMORY BAD cannot have %llu MiB", (unsigned long long)guest.options.memory_mb);
 	machine_timer_start(guest.options.tick_ms, net_start() ? net_tick : nothing);
-	say("READY boot=%llx", (unsigned long long)guest.boot_id);
+	print_line("READY boot=%llx", (unsigned long long)guest.boot_id);
 	for (;;) {
 		machine_wait();
 		memory_work();
 		console_work();
 		disk_work();
 		if (machine_button_pressed()) {
-			say("POWER button");
+			print_line("POWER button");
 			machine_power_off();
 		}
 	}

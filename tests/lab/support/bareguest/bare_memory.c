@@ -9,7 +9,7 @@
 #define PAGES ((uint64_t *)(UINT64_C(1) << 39))
 #define CHECKED_PER_S 400u  /* read back besides those that are rewritten, as in the Linux guest */
 #define SLICE_US_MAX 20000u /* a rate that cannot be kept is not caught up with later */
-#define FAULTS_SAID_MAX 10u
+#define FAULTS_PRINTED_MAX 10u
 
 /* A way over all pages, again and again. */
 struct cursor {
@@ -51,21 +51,21 @@ static size_t cursor_share(struct cursor *cursor, uint64_t pages_per_s, uint64_t
 
 static void page_write(size_t page)
 {
-	guest_page_write(PAGES + page * PAGE_WORDS, page, cursor_visits(&rewritten, page),
+	guest_page_write(PAGES + page * PAGE_QWORDS, page, cursor_visits(&rewritten, page),
 			 cursor_visits(&touched, page));
 }
 
 /* A bad page is counted and said once, then repaired: the next count is the next fault. */
 static bool page_check(size_t page)
 {
-	const uint64_t *words = PAGES + page * PAGE_WORDS;
+	const uint64_t *qwords = PAGES + page * PAGE_QWORDS;
 
-	if (guest_page_is_good(words, page, cursor_visits(&rewritten, page), cursor_visits(&touched, page)))
+	if (guest_page_is_good(qwords, page, cursor_visits(&rewritten, page), cursor_visits(&touched, page)))
 		return true;
-	if (guest.verify_errors++ < FAULTS_SAID_MAX)
-		say("MEMORY BAD page=%llu version=%llu found=%llu/%llu", (unsigned long long)page,
-		    (unsigned long long)cursor_visits(&rewritten, page), (unsigned long long)words[0],
-		    (unsigned long long)words[1]);
+	if (guest.verify_errors++ < FAULTS_PRINTED_MAX)
+		print_line("MEMORY BAD page=%llu version=%llu found=%llu/%llu", (unsigned long long)page,
+			   (unsigned long long)cursor_visits(&rewritten, page), (unsigned long long)qwords[0],
+			   (unsigned long long)qwords[1]);
 	page_write(page);
 	return false;
 }
@@ -109,7 +109,7 @@ size_t memory_verify(void)
 void memory_damage(void)
 {
 	if (page_count)
-		PAGES[page_count / 3 * PAGE_WORDS + 100] ^= 1;
+		PAGES[page_count / 3 * PAGE_QWORDS + 100] ^= 1;
 }
 
 /* What the rates ask for since the last call. */
@@ -127,12 +127,12 @@ void memory_work(void)
 		page_write(cursor_step(&rewritten));
 	}
 	for (size_t left = cursor_share(&touched, guest.options.touch_mb * PAGES_PER_MB, us); left > 0; left--) {
-		uint64_t *word = PAGES + touched.next * PAGE_WORDS + TOUCHED_WORD;
+		uint64_t *qword = PAGES + touched.next * PAGE_QWORDS + TOUCHED_QWORD;
 
-		if (*word != touched.rounds)
+		if (*qword != touched.rounds)
 			page_check(touched.next);
 		cursor_step(&touched);
-		(*word)++;
+		(*qword)++;
 	}
 	for (size_t left = cursor_share(&checked, CHECKED_PER_S, us); left > 0; left--)
 		page_check(cursor_step(&checked));

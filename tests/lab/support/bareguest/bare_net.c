@@ -13,7 +13,7 @@
 #define LINK_LOCAL 0x80fe
 #define IP_HOPS 64
 #define IP_UDP 17
-#define ASK_EVERY_MS 100u
+#define ARP_INTERVAL_MS 100u
 
 struct ethernet {
 	uint8_t to[6], from[6];
@@ -102,18 +102,18 @@ bool net_start(void)
 /* Look for the observer's answer; ask again from time to time. */
 static void observer_find(void)
 {
-	static struct arp_frame answer;
-	static unsigned since_asked_ms = ASK_EVERY_MS;
+	static struct arp_frame reply;
+	static unsigned since_arp_ms = ARP_INTERVAL_MS;
 
-	while (!observer_found && virtio_net_receive(&answer, sizeof(answer)) > 0)
-		if (answer.ethernet.type == TYPE_ARP && answer.operation == ARP_REPLY &&
-		    answer.from_address == guest.options.observer) {
-			__builtin_memcpy(frame.ethernet.to, answer.from, 6);
+	while (!observer_found && virtio_net_receive(&reply, sizeof(reply)) > 0)
+		if (reply.ethernet.type == TYPE_ARP && reply.operation == ARP_REPLY &&
+		    reply.from_address == guest.options.observer) {
+			__builtin_memcpy(frame.ethernet.to, reply.from, 6);
 			observer_found = true;
 		}
-	since_asked_ms += guest.options.tick_ms;
-	if (!observer_found && since_asked_ms >= ASK_EVERY_MS) {
-		since_asked_ms = 0;
+	since_arp_ms += guest.options.tick_ms;
+	if (!observer_found && since_arp_ms >= ARP_INTERVAL_MS) {
+		since_arp_ms = 0;
 		virtio_net_send(&request, sizeof(request));
 	}
 }

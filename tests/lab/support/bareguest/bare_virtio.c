@@ -1,7 +1,7 @@
-/* The bare guest's drivers of a virtio network card and a disk, by polling. See bareguest.h.
+/* The bare guest's drivers of a virtio NIC and a disk, by polling. See bareguest.h.
  *
- * Virtual I/O Device (VIRTIO) Version 1.1: section 2.6 split virtqueues, 4.1 over PCI, 5.1 network card, 5.2 disk. Only
- * what is not "legacy": a card behind a PCI Express port has no other interface.
+ * Virtual I/O Device (VIRTIO) Version 1.1: section 2.6 split virtqueues, 4.1 over PCI, 5.1 NIC, 5.2 disk. Only
+ * what is not "legacy": a NIC behind a PCI Express port has no other interface.
  */
 #include "tests/lab/support/bareguest/bareguest.h"
 
@@ -17,8 +17,8 @@
 #define PCI_CAPABILITIES 0x34
 #define PCI_CAPABILITIES_MAX 48u
 #define PCI_VENDOR_SPECIFIC 0x09
-#define NET_CARD 0x10411af4u
-#define NET_CARD_TRANSITIONAL 0x10001af4u
+#define NET_DEVICE 0x10411af4u
+#define NET_DEVICE_TRANSITIONAL 0x10001af4u
 #define DISK 0x10421af4u
 #define DISK_TRANSITIONAL 0x10011af4u
 
@@ -32,7 +32,7 @@
 #define STATUS_DRIVER 2u
 #define STATUS_DRIVER_OK 4u
 #define STATUS_FEATURES_OK 8u
-#define FEATURES_NET (1u << 5)	/* the card has an address */
+#define FEATURES_NET (1u << 5)	/* the NIC has an address */
 #define FEATURES_DISK (1u << 9) /* it can be told to flush; one that cannot does so after each write */
 #define FEATURES_HIGH (1u << 0) /* version 1 */
 
@@ -40,7 +40,7 @@
 #define QUEUE_SEND 1u
 #define QUEUE_BUFFERS 64u
 #define BUFFER_CONTINUES 1u
-#define BUFFER_WRITABLE 2u /* by the card */
+#define BUFFER_WRITABLE 2u /* by the NIC */
 #define NO_INTERRUPT 1u
 #define HEADER_BYTES 12u
 
@@ -95,7 +95,7 @@ static void pci_write(uint32_t function, unsigned offset, uint32_t value)
 }
 
 /* The first of its kind, whatever bus the firmware has given it; PCI_FUNCTIONS if there is none. */
-static uint32_t card_find(uint32_t kind, uint32_t transitional)
+static uint32_t pci_find_device(uint32_t kind, uint32_t transitional)
 {
 	uint32_t function = 0;
 
@@ -109,7 +109,7 @@ static uint32_t card_find(uint32_t kind, uint32_t transitional)
 	return function;
 }
 
-/* Where a part of the card's registers is in memory; NULL if it is out of reach. */
+/* Where a part of the NIC's registers is in memory; NULL if it is out of reach. */
 static volatile void *part_map(uint32_t function, unsigned capability)
 {
 	unsigned bar = PCI_BAR0 + 4 * (pci_read(function, capability + 4) & 0x7);
@@ -167,7 +167,7 @@ static void buffers_prepare(struct queue *queue, uint16_t flags)
 	}
 }
 
-/* Hand `count` more buffers to the card. It may always be told, also when it says that it looks by itself. */
+/* Hand `count` more buffers to the NIC. It may always be told, also when it says that it looks by itself. */
 static void queue_give(struct queue *queue, uint16_t number, uint16_t count)
 {
 	__atomic_store_n(&queue->available.index, (uint16_t)(queue->available.index + count), __ATOMIC_RELEASE);
@@ -177,7 +177,7 @@ static void queue_give(struct queue *queue, uint16_t number, uint16_t count)
 /* Up to where its queues are told to it. */
 static bool device_begin(struct device *device, uint32_t kind, uint32_t transitional, uint32_t features)
 {
-	uint32_t function = card_find(kind, transitional);
+	uint32_t function = pci_find_device(kind, transitional);
 	volatile struct common_config *common;
 
 	if (function == PCI_FUNCTIONS)
@@ -206,17 +206,17 @@ static void device_go(const struct device *device)
 
 bool virtio_net_start(uint8_t ret_mac[6])
 {
-	struct device card = {0};
+	struct device nic = {0};
 
-	if (!device_begin(&card, NET_CARD, NET_CARD_TRANSITIONAL, FEATURES_NET))
+	if (!device_begin(&nic, NET_DEVICE, NET_DEVICE_TRANSITIONAL, FEATURES_NET))
 		return false;
 	for (uint16_t number = 0; number < 2; number++) {
 		buffers_prepare(&queues[number], number == QUEUE_RECEIVE ? BUFFER_WRITABLE : 0);
-		queue_start(&card, number, &queues[number]);
+		queue_start(&nic, number, &queues[number]);
 	}
-	device_go(&card);
+	device_go(&nic);
 	for (unsigned i = 0; i < 6; i++)
-		ret_mac[i] = ((volatile uint8_t *)card.parts[PART_DEVICE])[i];
+		ret_mac[i] = ((volatile uint8_t *)nic.parts[PART_DEVICE])[i];
 	queue_give(&queues[QUEUE_RECEIVE], QUEUE_RECEIVE, QUEUE_BUFFERS);
 	return true;
 }
@@ -275,7 +275,7 @@ uint64_t virtio_disk_start(void)
 	return *(volatile uint64_t *)disk.parts[PART_DEVICE] * SECTOR_BYTES;
 }
 
-void virtio_disk_ask(unsigned number, bool write, uint64_t offset, void *data, uint32_t length)
+void virtio_disk_submit(unsigned number, bool write, uint64_t offset, void *data, uint32_t length)
 {
 	struct queue *queue = &disk_queue;
 	uint16_t first = (uint16_t)(number * PARTS_OF_REQUEST);
@@ -297,7 +297,7 @@ void virtio_disk_ask(unsigned number, bool write, uint64_t offset, void *data, u
 	queue_give(queue, 0, 1);
 }
 
-int virtio_disk_answered(bool *ret_ok)
+int virtio_disk_completed(bool *ret_ok)
 {
 	struct queue *queue = &disk_queue;
 	unsigned number;

@@ -96,7 +96,7 @@ void machine_reboot(void) __attribute__((noreturn));
 /* No interrupt reaches it any more. */
 void machine_freeze(void) __attribute__((noreturn));
 
-/* bare_paging.c: 2 MiB of physical memory at a virtual address; false when there is no room for tables. */
+/* bare_paging.c: 2 MiB of physical memory at a virtual address; false when there is no capacity for tables. */
 #define MAP_BYTES (UINT64_C(2) << 20)
 bool paging_map(uint64_t virtual_address, uint64_t physical_address);
 uint64_t paging_take(const struct multiboot_info *info, uint64_t virtual_address, uint64_t bytes); /* bytes it got */
@@ -109,7 +109,7 @@ uint64_t memory_pages_rewritten(void);
 size_t memory_verify(void); /* the number of bad pages */
 void memory_damage(void);
 
-/* bare_virtio.c: a network card. Frames without their checksum; full queues drop them. */
+/* bare_virtio.c: a NIC. Frames without their checksum; full queues drop them. */
 #define FRAME_BYTES_MAX 1536u
 bool virtio_net_start(uint8_t ret_mac[6]);
 void virtio_net_send(const void *frame, size_t length);
@@ -119,8 +119,8 @@ size_t virtio_net_receive(void *frame, size_t size); /* 0: nothing there */
 #define SECTOR_BYTES 512u
 #define DISK_REQUESTS 16u
 uint64_t virtio_disk_start(void);
-void virtio_disk_ask(unsigned number, bool write, uint64_t offset, void *data, uint32_t length);
-int virtio_disk_answered(bool *ret_ok); /* -1: none is */
+void virtio_disk_submit(unsigned number, bool write, uint64_t offset, void *data, uint32_t length);
+int virtio_disk_completed(bool *ret_ok); /* -1: none is */
 
 /* bare_disk.c */
 void disk_fill(void);
@@ -134,7 +134,7 @@ bool net_start(void);
 void net_tick(void);
 
 /* bare_console.c */
-void say(const char *format, ...) __attribute__((format(printf, 1, 2))); /* one line; only %s, %llu and %llx */
+void print_line(const char *format, ...) __attribute__((format(printf, 1, 2))); /* one line; only %s, %llu and %llx */
 void console_start(void);
 void console_work(void);
 

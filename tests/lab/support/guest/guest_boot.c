@@ -50,7 +50,7 @@ static void module_load(const char *name)
 	snprintf(path, sizeof(path), "/modules/%s", name);
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0 || (syscall(SYS_finit_module, fd, "", 0) < 0 && errno != EEXIST && errno != ENODEV))
-		guest_say("MODULE BAD %s: %s", name, strerror(errno));
+		guest_print("MODULE BAD %s: %s", name, strerror(errno));
 	if (fd >= 0)
 		close(fd);
 }

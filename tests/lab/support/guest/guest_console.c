@@ -19,7 +19,7 @@
 #define PROMPT "gw> "
 
 /* One line on the console, in one write so that lines of several threads do not mix. */
-void guest_say(const char *format, ...)
+void guest_print(const char *format, ...)
 {
 	char line[LINE_MAX_BYTES];
 	va_list arguments;
@@ -61,37 +61,37 @@ static void crash(void)
 
 	if (fd >= 0)
 		(void)!write(fd, "c", 1);
-	guest_say("CRASH BAD the kernel did not");
+	guest_print("CRASH BAD the kernel did not");
 }
 
-static void status_say(struct guest *guest)
+static void print_status(struct guest *guest)
 {
-	guest_say("STATUS boot=%016llx uptime_ms=%llu ticks=%llu pages=%zu rewritten=%llu verify_errors=%llu disk=%s "
-		  "disk_records=%llu disk_errors=%llu net=%s",
-		  (unsigned long long)guest->boot_id, (unsigned long long)(guest_clock_ns(CLOCK_BOOTTIME) / 1000000),
-		  atomic_load(&guest->ticks), guest_memory_pages(), atomic_load(&guest->pages_rewritten),
-		  atomic_load(&guest->verify_errors), atomic_load(&guest->disk_found) ? guest->options.disk : "none",
-		  atomic_load(&guest->disk_records), atomic_load(&guest->disk_errors),
-		  atomic_load(&guest->net_up) ? guest->options.address : "none");
+	guest_print("STATUS boot=%016llx uptime_ms=%llu ticks=%llu pages=%zu rewritten=%llu verify_errors=%llu disk=%s "
+		    "disk_records=%llu disk_errors=%llu net=%s",
+		    (unsigned long long)guest->boot_id, (unsigned long long)(guest_clock_ns(CLOCK_BOOTTIME) / 1000000),
+		    atomic_load(&guest->ticks), guest_memory_pages(), atomic_load(&guest->pages_rewritten),
+		    atomic_load(&guest->verify_errors), atomic_load(&guest->disk_found) ? guest->options.disk : "none",
+		    atomic_load(&guest->disk_records), atomic_load(&guest->disk_errors),
+		    atomic_load(&guest->net_up) ? guest->options.address : "none");
 }
 
-static void verify_say(struct guest *guest)
+static void print_verify_result(struct guest *guest)
 {
 	size_t bad = guest_memory_verify_all(guest);
 	unsigned long long before = atomic_load(&guest->verify_errors);
 
 	if (before == 0)
-		guest_say("VERIFY ok pages=%zu", guest_memory_pages());
+		guest_print("VERIFY ok pages=%zu", guest_memory_pages());
 	else
-		guest_say("VERIFY BAD pages=%zu bad=%zu errors=%llu", guest_memory_pages(), bad, before);
+		guest_print("VERIFY BAD pages=%zu bad=%zu errors=%llu", guest_memory_pages(), bad, before);
 }
 
 static void line_act(struct guest *guest, char *line)
 {
 	if (strcmp(line, "verify") == 0)
-		verify_say(guest);
+		print_verify_result(guest);
 	else if (strcmp(line, "status") == 0)
-		status_say(guest);
+		print_status(guest);
 	else if (strcmp(line, "damage") == 0)
 		guest_memory_damage();
 	else if (strcmp(line, "poweroff") == 0)
@@ -131,20 +131,20 @@ void *guest_console_run(void *argument)
 
 static int inputs_open(struct pollfd *inputs)
 {
-	DIR *folder = opendir("/dev/input");
+	DIR *directory = opendir("/dev/input");
 	int count = 0;
 	struct dirent *entry;
 
-	if (!folder)
+	if (!directory)
 		return 0;
-	while (count < INPUTS_MAX && (entry = readdir(folder))) {
+	while (count < INPUTS_MAX && (entry = readdir(directory))) {
 		if (strncmp(entry->d_name, "event", 5) != 0)
 			continue;
-		inputs[count].fd = openat(dirfd(folder), entry->d_name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+		inputs[count].fd = openat(dirfd(directory), entry->d_name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 		inputs[count].events = POLLIN;
 		count += inputs[count].fd >= 0;
 	}
-	closedir(folder);
+	closedir(directory);
 	return count;
 }
 
@@ -159,9 +159,9 @@ void *guest_button_run(void *unused)
 		for (int i = 0; i < count; i++)
 			while (read(inputs[i].fd, &event, sizeof(event)) == (ssize_t)sizeof(event))
 				if (event.type == EV_KEY && event.code == KEY_POWER && event.value == 1) {
-					guest_say("POWER button");
+					guest_print("POWER button");
 					guest_power_off();
 				}
-	guest_say("POWER BAD no button");
+	guest_print("POWER BAD no button");
 	return NULL;
 }

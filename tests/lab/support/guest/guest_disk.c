@@ -202,8 +202,8 @@ static void log_run(struct guest *guest, struct disk_log *log)
 		if (!retry && !log_is_ours(log)) {
 			count_error(guest);
 			if (!foreign)
-				guest_say("DISK BAD record %llu was changed by somebody else, or cannot be read",
-					  (unsigned long long)log->records);
+				guest_print("DISK BAD record %llu was changed by somebody else, or cannot be read",
+					    (unsigned long long)log->records);
 			foreign = true;
 		} else if (log_append(log, guest->boot_id) < 0) {
 			count_error(guest);
@@ -214,7 +214,7 @@ static void log_run(struct guest *guest, struct disk_log *log)
 		}
 		guest_sleep_ms(guest->options.disk_ms);
 	}
-	guest_say("DISK full, %llu records", (unsigned long long)log->records);
+	guest_print("DISK full, %llu records", (unsigned long long)log->records);
 }
 
 void *guest_disk_run(void *argument)
@@ -232,10 +232,10 @@ void *guest_disk_run(void *argument)
 	bad = log_replay(&log);
 	if (bad) {
 		atomic_fetch_add(&guest->disk_errors, 1);
-		guest_say("DISK BAD record %llu: %s", (unsigned long long)log.records, bad);
+		guest_print("DISK BAD record %llu: %s", (unsigned long long)log.records, bad);
 	} else {
-		guest_say("DISK ok %llu records boots %llu", (unsigned long long)log.records,
-			  (unsigned long long)log.boots);
+		guest_print("DISK ok %llu records boots %llu", (unsigned long long)log.records,
+			    (unsigned long long)log.boots);
 		atomic_store(&guest->disk_records, log.records);
 		log_run(guest, &log);
 	}

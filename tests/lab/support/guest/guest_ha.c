@@ -43,25 +43,25 @@ static bool file_is(const char *path, const char *wanted)
 /* No udev makes /dev/virtio-ports here. */
 static int agent_port_open(void)
 {
-	DIR *folder = opendir("/sys/class/virtio-ports");
+	DIR *directory = opendir("/sys/class/virtio-ports");
 	struct dirent *entry;
 	char path[320];
 	int fd = -1;
 
-	while (folder && fd < 0 && (entry = readdir(folder))) {
+	while (directory && fd < 0 && (entry = readdir(directory))) {
 		snprintf(path, sizeof(path), "/sys/class/virtio-ports/%s/name", entry->d_name);
 		if (!file_is(path, AGENT_PORT_NAME))
 			continue;
 		snprintf(path, sizeof(path), "/dev/%s", entry->d_name);
 		fd = open(path, O_RDWR | O_CLOEXEC);
 	}
-	if (folder)
-		closedir(folder);
+	if (directory)
+		closedir(directory);
 	return fd;
 }
 
 /* One file system of /proc/mounts; the disk behind it goes by its serial, as with the real agent. */
-static int agent_filesystem(char *answer, size_t size, char *mount)
+static int agent_filesystem(char *reply, size_t size, char *mount)
 {
 	char *device = strtok(mount, " "), *place = strtok(NULL, " "), path[320], serial[64];
 
@@ -69,43 +69,43 @@ static int agent_filesystem(char *answer, size_t size, char *mount)
 		return 0;
 	snprintf(path, sizeof(path), "/sys/block/%s/serial", device + 5);
 	first_line(path, serial, sizeof(serial));
-	return snprintf(answer, size, "%s{\"name\": \"%s\", \"mountpoint\": \"%s\", \"disk\": [{\"serial\": \"%s\"}]}",
-			answer[-1] == '[' ? "" : ", ", device + 5, place, serial);
+	return snprintf(reply, size, "%s{\"name\": \"%s\", \"mountpoint\": \"%s\", \"disk\": [{\"serial\": \"%s\"}]}",
+			reply[-1] == '[' ? "" : ", ", device + 5, place, serial);
 }
 
 static void agent_filesystems(int fd)
 {
-	char answer[AGENT_LINE_BYTES] = "{\"return\": [", mount[512];
-	size_t used = strlen(answer);
+	char reply[AGENT_LINE_BYTES] = "{\"return\": [", mount[512];
+	size_t used = strlen(reply);
 	FILE *mounts = fopen("/proc/mounts", "r");
 
-	while (mounts && fgets(mount, sizeof(mount), mounts) && used < sizeof(answer) - 1024)
-		used += (size_t)agent_filesystem(answer + used, sizeof(answer) - used, mount);
+	while (mounts && fgets(mount, sizeof(mount), mounts) && used < sizeof(reply) - 1024)
+		used += (size_t)agent_filesystem(reply + used, sizeof(reply) - used, mount);
 	if (mounts)
 		fclose(mounts);
-	used += (size_t)snprintf(answer + used, sizeof(answer) - used, "]}\n");
-	(void)!write(fd, answer, used);
+	used += (size_t)snprintf(reply + used, sizeof(reply) - used, "]}\n");
+	(void)!write(fd, reply, used);
 }
 
 /* One entry for each IPv4 address, including that of the loopback interface. */
 static void agent_interfaces(int fd)
 {
-	char answer[AGENT_LINE_BYTES] = "{\"return\": [", address[INET_ADDRSTRLEN];
-	size_t used = strlen(answer);
+	char reply[AGENT_LINE_BYTES] = "{\"return\": [", address[INET_ADDRSTRLEN];
+	size_t used = strlen(reply);
 	struct ifaddrs *all = NULL;
 
 	getifaddrs(&all);
-	for (struct ifaddrs *a = all; a && used < sizeof(answer) - 256; a = a->ifa_next) {
+	for (struct ifaddrs *a = all; a && used < sizeof(reply) - 256; a = a->ifa_next) {
 		if (!a->ifa_addr || a->ifa_addr->sa_family != AF_INET)
 			continue;
 		inet_ntop(AF_INET, &((struct sockaddr_in *)a->ifa_addr)->sin_addr, address, sizeof(address));
-		used += (size_t)snprintf(answer + used, sizeof(answer) - used,
+		used += (size_t)snprintf(reply + used, sizeof(reply) - used,
 					 "%s{\"name\": \"%s\", \"ip-addresses\": [{\"ip-address\": \"%s\"}]}",
-					 answer[used - 1] == '[' ? "" : ", ", a->ifa_name, address);
+					 reply[used - 1] == '[' ? "" : ", ", a->ifa_name, address);
 	}
 	freeifaddrs(all);
-	used += (size_t)snprintf(answer + used, sizeof(answer) - used, "]}\n");
-	(void)!write(fd, answer, used);
+	used += (size_t)snprintf(reply + used, sizeof(reply) - used, "]}\n");
+	(void)!write(fd, reply, used);
 }
 
 /* Freezing takes as long as the record that is being written. */
@@ -120,10 +120,10 @@ static bool agent_freezes(struct guest *guest, const char *line)
 	return atomic_load(&guest->frozen);
 }
 
-static void agent_answer(struct guest *guest, int fd, const char *line)
+static void agent_reply(struct guest *guest, int fd, const char *line)
 {
 	const char *id = strstr(line, "\"id\":");
-	char answer[128];
+	char reply[128];
 	int length;
 
 	if (strstr(line, "\"guest-get-fsinfo\"")) {
@@ -135,21 +135,21 @@ static void agent_answer(struct guest *guest, int fd, const char *line)
 		return;
 	}
 	if (strstr(line, "\"guest-sync-delimited\"") && id)
-		length = snprintf(answer, sizeof(answer), "\xff{\"return\": %lld}\n",
+		length = snprintf(reply, sizeof(reply), "\xff{\"return\": %lld}\n",
 				  strtoll(id + strlen("\"id\":"), NULL, 10));
 	else if (strstr(line, "\"guest-sync\"") && id)
-		length = snprintf(answer, sizeof(answer), "{\"return\": %lld}\n",
+		length = snprintf(reply, sizeof(reply), "{\"return\": %lld}\n",
 				  strtoll(id + strlen("\"id\":"), NULL, 10));
 	else if (strstr(line, "\"guest-fsfreeze-"))
-		length = snprintf(answer, sizeof(answer),
+		length = snprintf(reply, sizeof(reply),
 				  strstr(line, "-status\"") ? "{\"return\": \"%s\"}\n" : "{\"return\": 1}\n",
 				  agent_freezes(guest, line) ? "frozen" : "thawed");
 	else if (strstr(line, "\"guest-ping\""))
-		length = snprintf(answer, sizeof(answer), "{\"return\": {}}\n");
+		length = snprintf(reply, sizeof(reply), "{\"return\": {}}\n");
 	else
-		length = snprintf(answer, sizeof(answer),
+		length = snprintf(reply, sizeof(reply),
 				  "{\"error\": {\"class\": \"CommandNotFound\", \"desc\": \"not known\"}}\n");
-	(void)!write(fd, answer, (size_t)length);
+	(void)!write(fd, reply, (size_t)length);
 }
 
 static void agent_serve(struct guest *guest, int fd)
@@ -175,7 +175,7 @@ static void agent_serve(struct guest *guest, int fd)
 		} else {
 			line[used] = '\0';
 			if (!atomic_load(&guest->agent_hangs))
-				agent_answer(guest, fd, line);
+				agent_reply(guest, fd, line);
 			used = 0;
 		}
 	}
@@ -217,10 +217,10 @@ void *guest_listen_run(void *argument)
 
 	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
 	if (bind(fd, (const struct sockaddr *)&address, sizeof(address)) < 0 || listen(fd, 8) < 0) {
-		guest_say("LISTEN BAD %s", strerror(errno));
+		guest_print("LISTEN BAD %s", strerror(errno));
 		return NULL;
 	}
-	guest_say("LISTEN port=%u", guest->options.listen_port);
+	guest_print("LISTEN port=%u", guest->options.listen_port);
 	for (;;) {
 		int peer = accept(fd, NULL, NULL);
 
@@ -249,32 +249,32 @@ void *guest_listen_run(void *argument)
 #define ESB_STAGE_MS 1000
 #define ESB_FEED_MS 300
 
-static bool esb_find(char *ret_folder, size_t size)
+static bool esb_find(char *ret_directory, size_t size)
 {
-	DIR *folder = opendir("/sys/bus/pci/devices");
+	DIR *directory = opendir("/sys/bus/pci/devices");
 	struct dirent *entry;
 	bool found = false;
 	char path[320];
 
-	while (folder && !found && (entry = readdir(folder))) {
+	while (directory && !found && (entry = readdir(directory))) {
 		snprintf(path, sizeof(path), "/sys/bus/pci/devices/%s/vendor", entry->d_name);
 		found = file_is(path, ESB_VENDOR);
 		snprintf(path, sizeof(path), "/sys/bus/pci/devices/%s/device", entry->d_name);
 		found = found && file_is(path, ESB_DEVICE);
-		snprintf(ret_folder, size, "/sys/bus/pci/devices/%s", entry->d_name);
+		snprintf(ret_directory, size, "/sys/bus/pci/devices/%s", entry->d_name);
 	}
-	if (folder)
-		closedir(folder);
+	if (directory)
+		closedir(directory);
 	return found;
 }
 
-static int esb_write(const char *folder, const char *name, const void *data, size_t length, off_t at)
+static int esb_write(const char *directory, const char *name, const void *data, size_t length, off_t at)
 {
 	char path[384];
 	ssize_t written;
 	int fd;
 
-	snprintf(path, sizeof(path), "%s/%s", folder, name);
+	snprintf(path, sizeof(path), "%s/%s", directory, name);
 	fd = open(path, O_WRONLY | O_CLOEXEC);
 	if (fd < 0)
 		return -errno;
@@ -290,7 +290,7 @@ static void esb_unlock(volatile uint8_t *registers)
 	*(volatile uint16_t *)(registers + ESB_RELOAD) = 0x86;
 }
 
-static volatile uint8_t *esb_start(const char *folder)
+static volatile uint8_t *esb_start(const char *directory)
 {
 	const uint16_t config = 0x0003; /* no interrupt at the first stage, the reset is not disabled, 1 kHz */
 	const uint8_t lock = ESB_LOCK_ENABLE;
@@ -298,10 +298,10 @@ static volatile uint8_t *esb_start(const char *folder)
 	char path[384];
 	int fd;
 
-	snprintf(path, sizeof(path), "%s/resource0", folder);
+	snprintf(path, sizeof(path), "%s/resource0", directory);
 	fd = open(path, O_RDWR | O_SYNC | O_CLOEXEC);
-	if (fd < 0 || esb_write(folder, "enable", "1", 1, 0) < 0 ||
-	    esb_write(folder, "config", &config, sizeof(config), ESB_CONFIG) < 0)
+	if (fd < 0 || esb_write(directory, "enable", "1", 1, 0) < 0 ||
+	    esb_write(directory, "config", &config, sizeof(config), ESB_CONFIG) < 0)
 		return NULL;
 	registers = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	close(fd);
@@ -311,18 +311,18 @@ static volatile uint8_t *esb_start(const char *folder)
 	*(volatile uint32_t *)(registers + ESB_TIMER1) = ESB_STAGE_MS;
 	esb_unlock(registers);
 	*(volatile uint32_t *)(registers + ESB_TIMER2) = ESB_STAGE_MS;
-	return esb_write(folder, "config", &lock, sizeof(lock), ESB_LOCK) < 0 ? NULL : registers;
+	return esb_write(directory, "config", &lock, sizeof(lock), ESB_LOCK) < 0 ? NULL : registers;
 }
 
 static void *watchdog_run(void *argument)
 {
 	struct guest *guest = argument;
 	volatile uint8_t *registers = NULL;
-	char folder[320];
+	char directory[320];
 
-	if (esb_find(folder, sizeof(folder)))
-		registers = esb_start(folder);
-	guest_say(registers ? "WATCHDOG started" : "WATCHDOG BAD none, or it cannot be driven");
+	if (esb_find(directory, sizeof(directory)))
+		registers = esb_start(directory);
+	guest_print(registers ? "WATCHDOG started" : "WATCHDOG BAD none, or it cannot be driven");
 	while (registers) {
 		guest_sleep_ms(ESB_FEED_MS);
 		if (!atomic_load(&guest->watchdog_fed))

@@ -20,19 +20,19 @@ static size_t page_count;
 
 static void page_write(size_t page)
 {
-	guest_page_write(pages + page * PAGE_WORDS, page, versions[page], touches[page]);
+	guest_page_write(pages + page * PAGE_QWORDS, page, versions[page], touches[page]);
 }
 
 /* A bad page is counted and said once, then repaired: the next count is the next fault. */
 static bool page_check(struct guest *guest, size_t page)
 {
-	uint64_t *words = pages + page * PAGE_WORDS;
+	uint64_t *qwords = pages + page * PAGE_QWORDS;
 
-	if (guest_page_is_good(words, page, versions[page], touches[page]))
+	if (guest_page_is_good(qwords, page, versions[page], touches[page]))
 		return true;
 	if (atomic_fetch_add(&guest->verify_errors, 1) < 10)
-		guest_say("MEMORY BAD page=%zu version=%u found=%llu/%llu", page, versions[page],
-			  (unsigned long long)words[0], (unsigned long long)words[1]);
+		guest_print("MEMORY BAD page=%zu version=%u found=%llu/%llu", page, versions[page],
+			    (unsigned long long)qwords[0], (unsigned long long)qwords[1]);
 	page_write(page);
 	return false;
 }
@@ -79,7 +79,7 @@ void guest_memory_damage(void)
 {
 	pthread_mutex_lock(&lock);
 	if (page_count)
-		pages[page_count / 3 * PAGE_WORDS + 100] ^= 1;
+		pages[page_count / 3 * PAGE_QWORDS + 100] ^= 1;
 	pthread_mutex_unlock(&lock);
 }
 
@@ -106,11 +106,11 @@ static void slice_touch(struct guest *guest, size_t count, size_t *next)
 {
 	pthread_mutex_lock(&lock);
 	for (size_t i = 0; i < count; i++) {
-		uint64_t *word = pages + *next * PAGE_WORDS + TOUCHED_WORD;
+		uint64_t *qword = pages + *next * PAGE_QWORDS + TOUCHED_QWORD;
 
-		if (*(volatile uint64_t *)word != touches[*next])
+		if (*(volatile uint64_t *)qword != touches[*next])
 			page_check(guest, *next);
-		*word = ++touches[*next];
+		*qword = ++touches[*next];
 		*next = (*next + 1) % page_count;
 	}
 	pthread_mutex_unlock(&lock);

@@ -11,8 +11,8 @@
 #include <stdint.h>
 
 #define PAGE_BYTES 4096u
-#define PAGE_WORDS (PAGE_BYTES / sizeof(uint64_t))
-#define TOUCHED_WORD (PAGE_WORDS - 1)
+#define PAGE_QWORDS (PAGE_BYTES / sizeof(uint64_t))
+#define TOUCHED_QWORD (PAGE_QWORDS - 1)
 #define PAGES_PER_MB 256u
 
 static inline uint64_t guest_page_seed(uint64_t page, uint64_t version)
@@ -23,33 +23,34 @@ static inline uint64_t guest_page_seed(uint64_t page, uint64_t version)
 	return x ^ x >> 27;
 }
 
-static inline uint64_t guest_word_next(uint64_t *state)
+static inline uint64_t guest_pattern_next(uint64_t *state)
 {
 	*state = *state * 6364136223846793005u + 1442695040888963407u;
 	return *state ^ *state >> 33;
 }
 
-static inline void guest_page_write(uint64_t *words, uint64_t page, uint64_t version, uint64_t touches)
+static inline void guest_page_write(uint64_t *qwords, uint64_t page, uint64_t version, uint64_t touches)
 {
 	uint64_t state = guest_page_seed(page, version);
 
-	words[0] = page;
-	words[1] = version;
-	for (size_t i = 2; i < TOUCHED_WORD; i++)
-		words[i] = guest_word_next(&state);
-	words[TOUCHED_WORD] = touches;
+	qwords[0] = page;
+	qwords[1] = version;
+	for (size_t i = 2; i < TOUCHED_QWORD; i++)
+		qwords[i] = guest_pattern_next(&state);
+	qwords[TOUCHED_QWORD] = touches;
 }
 
-static inline bool guest_page_is_good(const volatile uint64_t *words, uint64_t page, uint64_t version, uint64_t touches)
+static inline bool guest_page_is_good(const volatile uint64_t *qwords, uint64_t page, uint64_t version,
+				      uint64_t touches)
 {
 	uint64_t state = guest_page_seed(page, version);
 
-	if (words[0] != page || words[1] != version)
+	if (qwords[0] != page || qwords[1] != version)
 		return false;
-	for (size_t i = 2; i < TOUCHED_WORD; i++)
-		if (words[i] != guest_word_next(&state))
+	for (size_t i = 2; i < TOUCHED_QWORD; i++)
+		if (qwords[i] != guest_pattern_next(&state))
 			return false;
-	return words[TOUCHED_WORD] == touches;
+	return qwords[TOUCHED_QWORD] == touches;
 }
 
 #endif

@@ -89,9 +89,9 @@ int main(void)
 	while (getrandom(&guest.boot_id, sizeof(guest.boot_id), GRND_INSECURE) != (ssize_t)sizeof(guest.boot_id))
 		;
 	if (guest_memory_fill(&guest) < 0)
-		guest_say("MEMORY BAD cannot have %u MiB", guest.options.memory_mb);
+		guest_print("MEMORY BAD cannot have %u MiB", guest.options.memory_mb);
 	atomic_store(&guest.net_up, guest_net_raise(guest.options.address) == 0);
-	guest_say("READY boot=%016llx", (unsigned long long)guest.boot_id);
+	guest_print("READY boot=%016llx", (unsigned long long)guest.boot_id);
 	pthread_create(&thread, NULL, ticker_run, NULL);
 	pthread_create(&thread, NULL, guest_button_run, &guest);
 	pthread_create(&thread, NULL, guest_memory_run, &guest);

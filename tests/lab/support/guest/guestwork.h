@@ -70,7 +70,7 @@ void *guest_listen_run(void *guest);
 void guest_watchdog_start(struct guest *guest);
 
 /* guest_console.c: the prompt and the power button. */
-void guest_say(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void guest_print(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void *guest_console_run(void *guest);
 void *guest_button_run(void *guest);
 

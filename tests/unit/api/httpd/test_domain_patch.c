@@ -43,7 +43,7 @@ static Gantry__CtlMessage *message(const struct fixture *f, const char *patch)
 	struct err err = {0};
 
 	pb_set_string(&seen->spec->displays[0]->vnc_password, NULL);
-	if (domain_patch_message(seen, json, &m, &err) < 0)
+	if (domain_patch_to_command(seen, json, &m, &err) < 0)
 		fail_msg("%s: %s", patch, err.text);
 	json_decref(json);
 	gantry__domain__free_unpacked(seen, NULL);
@@ -79,7 +79,7 @@ static void test_domain_patch_changes_only_sent_fields(void **state)
 	assert_int_equal(d->n_labels, 2);
 	assert_string_equal(d->labels[0], "tier=db");
 	assert_string_equal(d->labels[1], "os=debian");
-	policy = domain_patch_policy(d);
+	policy = domain_patch_policy_to_json(d);
 	assert_int_equal(json_integer_value(json_object_get(policy, "priority")), 200);
 	assert_int_not_equal(json_integer_value(json_object_get(policy, "restarts")), 0);
 	json_decref(policy);
@@ -150,7 +150,7 @@ static void test_malformed_domain_patch_is_rejected_early(void **state)
 		json_t *patch = quoted(bad[i][0]);
 		struct err err = {0};
 
-		assert_int_equal(domain_patch_message(model_domain(&f.m, "web"), patch, &m, &err), -EINVAL);
+		assert_int_equal(domain_patch_to_command(model_domain(&f.m, "web"), patch, &m, &err), -EINVAL);
 		if (!strstr(err.text, bad[i][1]))
 			fail_msg("%s: %s", bad[i][0], err.text);
 		json_decref(patch);

@@ -20,8 +20,8 @@
 
 /* A question that clusterd must get next, and its answers. All are CtlMessages, with ' for ". */
 struct turn {
-	const char *asked; /* a part of the question */
-	const char *answers[3];
+	const char *requested; /* a part of the question */
+	const char *replies[3];
 };
 
 struct talk {
@@ -45,7 +45,7 @@ static char *quoted(const char *text)
 	return copy;
 }
 
-static void answer(struct rpc_conn *conn, const char *text)
+static void send_reply(struct rpc_conn *conn, const char *text)
 {
 	_cleanup_free_ char *copy = quoted(text);
 	json_t *json = json_loads(copy, 0, NULL);
@@ -60,17 +60,17 @@ static void answer(struct rpc_conn *conn, const char *text)
 	json_decref(json);
 }
 
-static void on_question(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_request(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	Gantry__CtlMessage *m = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
 	struct talk *t = data;
 	json_t *json = pbjson_from_message(&m->base, false);
-	_cleanup_free_ char *said = json_dumps(json, JSON_COMPACT), *want = quoted(t->next->asked);
+	_cleanup_free_ char *actual = json_dumps(json, JSON_COMPACT), *want = quoted(t->next->requested);
 
-	if (!strstr(said, want))
-		fail_msg("asked %s and not %s", said, want);
-	for (size_t i = 0; i < ARRAY_SIZE(t->next->answers) && t->next->answers[i]; i++)
-		answer(conn, t->next->answers[i]);
+	if (!strstr(actual, want))
+		fail_msg("asked %s and not %s", actual, want);
+	for (size_t i = 0; i < ARRAY_SIZE(t->next->replies) && t->next->replies[i]; i++)
+		send_reply(conn, t->next->replies[i]);
 	t->next++;
 	json_decref(json);
 	gantry__ctl_message__free_unpacked(m, NULL);
@@ -83,14 +83,14 @@ static void on_gone(struct rpc_conn *conn, int rc, const struct err *err, void *
 
 static void on_accept(struct rpc_conn *conn, void *data)
 {
-	static const struct rpc_callbacks callbacks = {.on_frame = on_question, .on_close = on_gone};
+	static const struct rpc_callbacks callbacks = {.on_frame = on_request, .on_close = on_gone};
 	struct talk *t = data;
 
 	t->conn = conn;
 	rpc_conn_set_callbacks(conn, &callbacks, t);
 }
 
-static void on_answer(void *data, struct exchange_answer *a)
+static void on_reply(void *data, struct exchange_reply *a)
 {
 	struct talk *t = data;
 
@@ -112,8 +112,7 @@ static void on_end(void *data)
 /* Sends a request. clusterd answers as the turns say. Returns the answer's text. Owner: caller. */
 static char *request(const char *method, const char *path, const char *body, const struct turn *turns, int want_status)
 {
-	static const struct exchange_callbacks callbacks = {
-		.on_answer = on_answer, .on_part = on_part, .on_end = on_end};
+	static const struct exchange_callbacks callbacks = {.on_reply = on_reply, .on_part = on_part, .on_end = on_end};
 	struct talk t = {.next = turns};
 	struct exchange_upstream upstream = {.loop = &t.loop, .socket = t.path};
 	_cleanup_free_ char *text = quoted(body);
@@ -148,7 +147,7 @@ static char *request(const char *method, const char *path, const char *body, con
 	buf_append(&t.got, "", 1);
 	if (t.status != want_status)
 		fail_msg("%d: %s", t.status, buf_str(&t.got));
-	assert_null(t.next->asked);
+	assert_null(t.next->requested);
 	char *got = str_dup(buf_str(&t.got));
 	buf_free(&t.got);
 	return got;
@@ -251,7 +250,7 @@ static void test_api_deletes_backup(void **state)
 	expect(bad, "time_ms");
 }
 
-/* The user may not restore labels, and gets no passwords: the screen must not be open to everybody. */
+/* The user may not restore labels, and gets no passwords: the display must not be open to everybody. */
 static void test_api_restores_backup_within_user_permissions(void **state)
 {
 	static const struct turn turns[] = {

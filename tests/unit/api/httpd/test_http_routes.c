@@ -19,14 +19,14 @@
 #include "api/httpd/problem.h"
 #include "api/httpd/routes.h"
 #include "lib/base/cleanup.h"
-#include "api/httpd/visitors.h"
+#include "api/httpd/http_clients.h"
 #include "lib/base/buf.h"
 #include "lib/base/limits.h"
 
 static bool has_route(const char *target)
 {
 	for (const struct route *r = routes; r->method; r++)
-		if (!r->question && strcmp(r->target, target) == 0)
+		if (!r->query && strcmp(r->target, target) == 0)
 			return true;
 	return false;
 }
@@ -47,7 +47,7 @@ static void test_every_user_command_has_http_route_or_exemption(void **state)
 		const ProtobufCFieldDescriptor *f = &d->fields[i];
 
 		if (!(f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) ||
-		    !(command_row((Gantry__Command__BodyCase)f->id)->by & BY_USER))
+		    !(command_lookup((Gantry__Command__BodyCase)f->id)->by & BY_USER))
 			continue;
 		if (has_route(f->name) == is_excused(f->name))
 			fail_msg("%s: needs a row in routes[] or in routes_missing[], and not both", f->name);
@@ -67,20 +67,20 @@ static void test_routes_reference_existing_fields_and_commands(void **state)
 
 		for (const char *p = r->path; (p = strstr(p, "{}")); p += 2)
 			match.names[match.n_names++] = str_dup("7");
-		if (route_message(&match, NULL, &m, &err) < 0)
+		if (route_build_message(&match, NULL, &m, &err) < 0)
 			fail_msg("%s %s: %s", r->method, r->path, err.text);
 		gantry__ctl_message__free_unpacked(m, NULL);
 		route_match_clear(&match);
 		if (!r->clusterctl)
 			continue;
-		char *words = str_dup(r->clusterctl), *second = strchr(words, ' ');
+		char *text = str_dup(r->clusterctl), *second = strchr(text, ' ');
 		if (second)
 			*second++ = '\0';
-		argv[0] = words;
+		argv[0] = text;
 		argv[1] = second;
 		if (command_find(argv, second && *second != '-' ? 2 : 1, &c, &used, &err) < 0)
 			fail_msg("%s: %s", r->clusterctl, err.text);
-		free(words);
+		free(text);
 	}
 }
 
@@ -90,16 +90,16 @@ static void test_http_byte_ranges_are_parsed(void **state)
 		"", "bytes=-5", "bytes=5-4", "bytes=0-1,3-4", "bytes=5", "bytes=18446744073709551615-"};
 	uint64_t first = 0, end = 0;
 
-	assert_true(byte_range_wanted("bytes=5000000000-", &first, &end));
+	assert_true(byte_range_parse_range("bytes=5000000000-", &first, &end));
 	assert_true(first == 5000000000 && end == UINT64_MAX);
-	assert_true(byte_range_wanted("bytes=0-0", &first, &end));
+	assert_true(byte_range_parse_range("bytes=0-0", &first, &end));
 	assert_true(first == 0 && end == 1);
 	for (size_t i = 0; i < ARRAY_SIZE(ignored); i++)
-		assert_false(byte_range_wanted(ignored[i], &first, &end));
-	assert_true(byte_range_sent("bytes 10-19/*", 10, &first));
+		assert_false(byte_range_parse_range(ignored[i], &first, &end));
+	assert_true(byte_range_parse_content_range("bytes 10-19/*", 10, &first));
 	assert_int_equal(first, 10);
-	assert_false(byte_range_sent("bytes 10-19/20", 9, &first));
-	assert_false(byte_range_sent("bytes 10-19", 10, &first));
+	assert_false(byte_range_parse_content_range("bytes 10-19/20", 9, &first));
+	assert_false(byte_range_parse_content_range("bytes 10-19", 10, &first));
 }
 
 static bool has_option(const struct command *c, const char *name)
@@ -116,8 +116,8 @@ static void test_routes_offer_same_dry_runs_as_clusterctl(void **state)
 	size_t found = 0;
 
 	for (const struct route *r = routes; r->method; r++) {
-		char *words = str_dup(r->clusterctl ? r->clusterctl : "list"), *second = strchr(words, ' ');
-		const char *argv[2] = {words, second ? second + 1 : NULL};
+		char *text = str_dup(r->clusterctl ? r->clusterctl : "list"), *second = strchr(text, ' ');
+		const char *argv[2] = {text, second ? second + 1 : NULL};
 		const struct command *c;
 		struct err err;
 		size_t used;
@@ -126,13 +126,13 @@ static void test_routes_offer_same_dry_runs_as_clusterctl(void **state)
 			*second = '\0';
 		assert_int_equal(command_find(argv, second && second[1] != '-' ? 2 : 1, &c, &used, &err), 0);
 		/* Others have a route of their own that only asks. */
-		if (has_option(c, "dry-run") && !r->question && strcmp(r->target, "domain_create") != 0 &&
+		if (has_option(c, "dry-run") && !r->query && strcmp(r->target, "domain_create") != 0 &&
 		    strcmp(r->target, "roll_control") != 0 && strcmp(r->target, "domain_next_host") != 0) {
-			if (!route_dry(r))
+			if (!route_find_dry_run(r))
 				fail_msg("%s %s needs a row in routes_dry[]", r->method, r->path);
 			found++;
 		}
-		free(words);
+		free(text);
 	}
 	assert_int_equal(found, 10);
 }
@@ -145,7 +145,7 @@ static Gantry__CtlMessage *dry(const char *path, const char *body)
 	struct err err = {0};
 
 	assert_true(route_find("POST", path, &m));
-	if (route_dry_message(&m, json, &message, &err) < 0)
+	if (route_build_dry_run_message(&m, json, &message, &err) < 0)
 		assert_int_equal(err.status, GANTRY__STATUS__STATUS_USAGE);
 	json_decref(json);
 	route_match_clear(&m);
@@ -156,10 +156,10 @@ static void test_dry_run_changes_nothing(void **state)
 {
 	Gantry__CtlMessage *m = dry("hosts/hostA/mode", "{\"mode\": \"draining\", \"reason\": \"x\"}");
 
-	assert_int_equal(m->body_case, GANTRY__CTL_MESSAGE__BODY_PLAN_ASK);
-	assert_string_equal(m->plan_ask->name, "hostA");
-	assert_int_equal(m->plan_ask->question, GANTRY__PLAN_QUESTION__PLAN_QUESTION_MODE);
-	assert_int_equal(m->plan_ask->mode, GANTRY__HOST_MODE__HOST_MODE_DRAINING);
+	assert_int_equal(m->body_case, GANTRY__CTL_MESSAGE__BODY_PLAN_REQUEST);
+	assert_string_equal(m->plan_request->name, "hostA");
+	assert_int_equal(m->plan_request->query, GANTRY__PLAN_QUERY__PLAN_QUERY_MODE);
+	assert_int_equal(m->plan_request->mode, GANTRY__HOST_MODE__HOST_MODE_DRAINING);
 	gantry__ctl_message__free_unpacked(m, NULL);
 	m = dry("rule-sets/db/unuse", "{\"who\": [\"@tier=db\"]}");
 	assert_int_equal(m->body_case, GANTRY__CTL_MESSAGE__BODY_FIREWALL_TRY);
@@ -207,17 +207,17 @@ static void test_request_message_merges_body_and_path_parameters(void **state)
 	struct route_match m;
 
 	assert_true(route_find("POST", "domains/web1/migrate", &m));
-	assert_int_equal(route_message(&m, body, &message, &err), 0);
+	assert_int_equal(route_build_message(&m, body, &message, &err), 0);
 	/* The path is what counts: it is what a proxy has seen. */
 	assert_string_equal(message->propose->command->migrate_start->domain, "web1");
 	assert_string_equal(message->propose->command->migrate_start->destination, "hostB");
 	gantry__ctl_message__free_unpacked(message, NULL);
 	json_object_set_new(body, "nonsense", json_true());
-	assert_int_equal(route_message(&m, body, &message, &err), -EINVAL);
+	assert_int_equal(route_build_message(&m, body, &message, &err), -EINVAL);
 	assert_non_null(strstr(err.text, "nonsense"));
 	json_decref(body);
 	body = json_array();
-	assert_int_equal(route_message(&m, body, &message, &err), -EINVAL);
+	assert_int_equal(route_build_message(&m, body, &message, &err), -EINVAL);
 	json_decref(body);
 	route_match_clear(&m);
 }
@@ -271,7 +271,7 @@ static json_t *filtered(const char *key, const char *name, struct item_query que
 						  "a", "id", 9, "name", "e", "id", 10),
 					&err);
 	item_filter_clear(&f);
-	return out ? out : json_pack("[i]", problem_code(err.status, false));
+	return out ? out : json_pack("[i]", problem_http_status(err.status, false));
 }
 
 static void expect(json_t *got, const char *want)
@@ -423,49 +423,49 @@ static void test_session_cookie_is_found_among_other_cookies(void **state)
 static void test_unauthenticated_bodies_cannot_exhaust_buffer_budget(void **state)
 {
 	struct visitors *v = mem_alloc(sizeof(*v));
-	struct visitor *anna = visitor_new(v, "10.0.0.1", NULL), *stranger;
+	struct visitor *anna = http_client_new(v, "10.0.0.1", NULL), *anonymous_client;
 	size_t n = 0;
 
-	visitor_accepted(v, anna, "anna's");
+	http_client_set_authenticated(v, anna, "anna's");
 	do
-		stranger = visitor_new(v, "10.0.0.2", NULL);
-	while (visitor_body_begin(v, stranger, "made up", 1 << 20) && ++n);
-	assert_int_equal(n, LIMIT_HTTPD_STRANGERS_BYTES >> 20);
-	assert_true(visitor_body_begin(v, anna, "anna's", 1 << 20));
+		anonymous_client = http_client_new(v, "10.0.0.2", NULL);
+	while (http_client_reserve_body(v, anonymous_client, "made up", 1 << 20) && ++n);
+	assert_int_equal(n, LIMIT_HTTPD_UNAUTHENTICATED_BYTES >> 20);
+	assert_true(http_client_reserve_body(v, anna, "anna's", 1 << 20));
 	while (v->newest)
-		visitor_free(v, v->newest);
-	assert_int_equal(v->bodies + v->strangers_bodies, 0);
+		http_client_free(v, v->newest);
+	assert_int_equal(v->bodies + v->unauthenticated_bodies, 0);
 	free(v);
 }
 
 static void test_unauthenticated_connections_are_limited_per_address(void **state)
 {
 	struct visitors *v = mem_alloc(sizeof(*v));
-	struct visitor *lone = visitor_new(v, "10.0.0.9", NULL), *first = NULL;
+	struct visitor *lone = http_client_new(v, "10.0.0.9", NULL), *first = NULL;
 	char address[32];
 
 	/* An IPv6 /64 is one. */
-	for (int i = 0; i < LIMIT_HTTPD_SITE_STRANGERS; i++) {
+	for (int i = 0; i < LIMIT_HTTPD_SITE_UNAUTHENTICATED; i++) {
 		snprintf(address, sizeof(address), "fd00::%x", i + 1);
-		assert_true(visitors_admit(v, address));
-		visitor_new(v, address, NULL);
+		assert_true(http_clients_can_accept(v, address));
+		http_client_new(v, address, NULL);
 	}
-	assert_false(visitors_admit(v, "fd00::ffff"));
-	assert_true(visitors_admit(v, "fd00:0:0:1::1"));
-	assert_null(visitors_surplus(v));
-	for (int i = 0; i < LIMIT_HTTPD_SITE_STRANGERS; i++) {
-		struct visitor *next = visitor_new(v, "10.0.0.2", NULL);
+	assert_false(http_clients_can_accept(v, "fd00::ffff"));
+	assert_true(http_clients_can_accept(v, "fd00:0:0:1::1"));
+	assert_null(http_clients_pick_eviction(v));
+	for (int i = 0; i < LIMIT_HTTPD_SITE_UNAUTHENTICATED; i++) {
+		struct visitor *next = http_client_new(v, "10.0.0.2", NULL);
 
 		first = !first ? next : first;
 	}
 	/* Who has one connection keeps it. */
-	assert_non_null(visitors_surplus(v));
-	assert_ptr_not_equal(visitors_surplus(v), lone);
+	assert_non_null(http_clients_pick_eviction(v));
+	assert_ptr_not_equal(http_clients_pick_eviction(v), lone);
 	/* Users are no strangers. */
-	visitor_accepted(v, first, "otto's");
-	assert_null(visitors_surplus(v));
+	http_client_set_authenticated(v, first, "otto's");
+	assert_null(http_clients_pick_eviction(v));
 	while (v->newest)
-		visitor_free(v, v->newest);
+		http_client_free(v, v->newest);
 	free(v);
 }
 

@@ -20,24 +20,24 @@ struct peer {
 	struct rpc_listener *listener;
 	struct exchange_upstream upstream;
 	struct rpc_conn *newest;
-	unsigned accepted, questions;
-	enum { ANSWERS, SILENT, DIES } mood;
+	unsigned accepted, queries;
+	enum { REPLIES, SILENT, DIES } mood;
 	int status;
 };
 
-static void on_question(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_request(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	Gantry__CommandResult result = GANTRY__COMMAND_RESULT__INIT;
 	Gantry__CtlResult body = GANTRY__CTL_RESULT__INIT;
-	Gantry__CtlMessage answer = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlMessage reply = GANTRY__CTL_MESSAGE__INIT;
 	struct peer *p = data;
 
-	p->questions++;
+	p->queries++;
 	body.result = &result;
-	answer.body_case = BODY(RESULT);
-	answer.result = &body;
-	if (p->mood == ANSWERS)
-		rpc_send_message(conn, FRAME_CTL, &answer.base);
+	reply.body_case = BODY(RESULT);
+	reply.result = &body;
+	if (p->mood == REPLIES)
+		rpc_send_message(conn, FRAME_CTL, &reply.base);
 	else if (p->mood == DIES)
 		rpc_conn_close(conn, "clusterd is shutting down");
 }
@@ -48,7 +48,7 @@ static void on_gone(struct rpc_conn *conn, int rc, const struct err *err, void *
 
 static void on_accept(struct rpc_conn *conn, void *data)
 {
-	static const struct rpc_callbacks callbacks = {.on_frame = on_question, .on_close = on_gone};
+	static const struct rpc_callbacks callbacks = {.on_frame = on_request, .on_close = on_gone};
 	struct peer *p = data;
 
 	p->accepted++;
@@ -56,14 +56,14 @@ static void on_accept(struct rpc_conn *conn, void *data)
 	rpc_conn_set_callbacks(conn, &callbacks, p);
 }
 
-static void on_answer(void *data, struct exchange_answer *a)
+static void on_reply(void *data, struct exchange_reply *a)
 {
 	((struct peer *)data)->status = a->status;
 }
 
 static struct exchange *begin(struct peer *p, const char *method, const char *path, const char *token)
 {
-	static const struct exchange_callbacks callbacks = {.on_answer = on_answer};
+	static const struct exchange_callbacks callbacks = {.on_reply = on_reply};
 	const struct exchange_request r = {.method = method,
 					   .path = path,
 					   .token = token,
@@ -77,7 +77,7 @@ static struct exchange *begin(struct peer *p, const char *method, const char *pa
 	return exchange_begin(&p->upstream, &r, &callbacks, p);
 }
 
-static int ask(struct peer *p, const char *method, const char *path, const char *token)
+static int run_request(struct peer *p, const char *method, const char *path, const char *token)
 {
 	begin(p, method, path, token);
 	while (!p->status)
@@ -87,7 +87,7 @@ static int ask(struct peer *p, const char *method, const char *path, const char 
 
 static int start(struct peer *p, const char *token)
 {
-	return ask(p, "POST", "domains/web1/start", token);
+	return run_request(p, "POST", "domains/web1/start", token);
 }
 
 static int setup(void **state)
@@ -148,10 +148,10 @@ static void test_late_reply_does_not_reach_next_request(void **state)
 	start(p, "t");
 	p->mood = SILENT;
 	x = begin(p, "POST", "domains/web1/start", "t");
-	while (p->questions < 2)
+	while (p->queries < 2)
 		uv_run(&p->loop, UV_RUN_ONCE);
-	exchange_drop(x);
-	p->mood = ANSWERS;
+	exchange_cancel(x);
+	p->mood = REPLIES;
 	start(p, "t");
 	assert_int_equal(p->accepted, 2);
 }
@@ -160,7 +160,7 @@ static void test_connection_is_not_reused_after_stateful_request(void **state)
 {
 	struct peer *p = *state;
 
-	ask(p, "POST", "domains/web1/reboot", "t");
+	run_request(p, "POST", "domains/web1/reboot", "t");
 	start(p, "t");
 	assert_int_equal(p->accepted, 2);
 }
@@ -171,9 +171,9 @@ static void test_get_is_retried_if_pooled_connection_was_closed(void **state)
 
 	start(p, "t");
 	rpc_conn_close(p->newest, "your token was deleted");
-	assert_int_equal(ask(p, "GET", "me", "t"), 200);
+	assert_int_equal(run_request(p, "GET", "me", "t"), 200);
 	assert_int_equal(p->accepted, 2);
-	assert_int_equal(p->questions, 2);
+	assert_int_equal(p->queries, 2);
 }
 
 static void test_mutating_request_is_never_retried(void **state)
@@ -183,7 +183,7 @@ static void test_mutating_request_is_never_retried(void **state)
 	start(p, "t");
 	p->mood = DIES;
 	assert_int_equal(start(p, "t"), 503);
-	assert_int_equal(p->questions, 2);
+	assert_int_equal(p->queries, 2);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)

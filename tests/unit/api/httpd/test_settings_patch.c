@@ -95,7 +95,7 @@ static void test_settings_patch_applies_and_is_idempotent(void **state)
 
 static char *setting(const struct fixture *f, const char *key)
 {
-	json_t *all = cluster_patch_settings(f->m.state);
+	json_t *all = cluster_patch_settings_json(f->m.state);
 	const char *text = json_string_value(json_object_get(all, key));
 	char *copy = str_dup(text ? text : "");
 
@@ -151,7 +151,7 @@ static void test_openapi_lists_every_setting(void **state)
 	json_t *all;
 
 	start(&f);
-	all = cluster_patch_settings(f.m.state);
+	all = cluster_patch_settings_json(f.m.state);
 	assert_int_equal(json_unpack(api, "{s:{s:{s:{s:{s:{s:{s:{s:o}}}}}}}}", "paths", "/cluster", "patch",
 				     "requestBody", "content", "application/json", "schema", "properties", &fields),
 			 0);

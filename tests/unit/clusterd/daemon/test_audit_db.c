@@ -10,21 +10,21 @@
 #include "clusterd/daemon/audit/audit_db_internal.h"
 #include "clusterd/daemon/audit/audit_entry.h"
 #include "lib/pb/pb.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 #define NOW (1000 * DAY_MS)
 enum { A, B, C, HOSTS };
 
 static const char *const names[HOSTS] = {"hostA", "hostB", "hostC"};
 static struct audit_db *dbs[HOSTS];
-static char folder[64];
-static struct buf said;
+static char directory[64];
+static struct buf output;
 
 static int set_up(void **state)
 {
-	temp_folder_make(folder, sizeof(folder));
+	temp_dir_make(directory, sizeof(directory));
 	for (int i = 0; i < HOSTS; i++) {
-		_cleanup_free_ char *path = str_printf("%s/%s", folder, names[i]);
+		_cleanup_free_ char *path = str_printf("%s/%s", directory, names[i]);
 
 		assert_int_equal(audit_db_open(path, names[i], NULL, NULL, &dbs[i], NULL), 0);
 		sqlite3_exec(dbs[i]->sql, "PRAGMA synchronous=OFF", NULL, NULL, NULL);
@@ -36,8 +36,8 @@ static int tear_down(void **state)
 {
 	for (int i = 0; i < HOSTS; i++)
 		audit_db_close(dbs[i]);
-	temp_folder_remove(folder);
-	buf_free(&said);
+	temp_dir_remove(directory);
+	buf_free(&output);
 	return 0;
 }
 
@@ -64,42 +64,42 @@ static void add(int at, const char *letters, uint64_t time_ms)
 
 static const char *joined(char *const *texts, size_t n)
 {
-	said.len = 0;
+	output.len = 0;
 	for (size_t i = 0; i < n; i++)
-		buf_printf(&said, "%s\n", texts[i]);
-	return buf_str(&said);
+		buf_printf(&output, "%s\n", texts[i]);
+	return buf_str(&output);
 }
 
 /* Returns the faults. */
 static const char *fetch(int to, int from)
 {
 	for (bool more = true; more;) {
-		Gantry__AuditFetch *asked = PB_NEW(Gantry__AuditFetch, gantry__audit_fetch__init);
+		Gantry__AuditFetch *requested = PB_NEW(Gantry__AuditFetch, gantry__audit_fetch__init);
 		Gantry__AuditFetched *given = PB_NEW(Gantry__AuditFetched, gantry__audit_fetched__init);
 		uint64_t waiting;
 
-		assert_int_equal(audit_db_heads(dbs[to], asked, &waiting, NULL), 0);
-		assert_int_equal(audit_db_give(dbs[from], asked, given, NULL), 0);
+		assert_int_equal(audit_db_heads(dbs[to], requested, &waiting, NULL), 0);
+		assert_int_equal(audit_db_export(dbs[from], requested, given, NULL), 0);
 		assert_true(protobuf_c_message_get_packed_size(&given->base) < LIMIT_FRAME_BYTES / 2);
-		assert_int_equal(audit_db_take(dbs[to], names[from], given, NOW, NULL), 0);
+		assert_int_equal(audit_db_import(dbs[to], names[from], given, NOW, NULL), 0);
 		more = given->more;
 		joined(given->faults, given->n_faults);
-		gantry__audit_fetch__free_unpacked(asked, NULL);
+		gantry__audit_fetch__free_unpacked(requested, NULL);
 		gantry__audit_fetched__free_unpacked(given, NULL);
 	}
-	return buf_str(&said);
+	return buf_str(&output);
 }
 
 static const char *faults_with(int at, const char *hash)
 {
 	Gantry__AuditVerified *found = PB_NEW(Gantry__AuditVerified, gantry__audit_verified__init);
-	Gantry__AuditVerify asked = GANTRY__AUDIT_VERIFY__INIT;
+	Gantry__AuditVerify requested = GANTRY__AUDIT_VERIFY__INIT;
 
-	asked.hash = (char *)hash;
-	assert_int_equal(audit_db_verify(dbs[at], &asked, NOW, found, NULL), 0);
+	requested.hash = (char *)hash;
+	assert_int_equal(audit_db_verify(dbs[at], &requested, NOW, found, NULL), 0);
 	joined(found->faults, found->n_faults);
 	gantry__audit_verified__free_unpacked(found, NULL);
-	return buf_str(&said);
+	return buf_str(&output);
 }
 #define FAULTS(at) faults_with(at, "")
 
@@ -108,19 +108,19 @@ static const char *pages(int at, Gantry__AuditQuery query)
 {
 	_cleanup_free_ char *next = str_dup("");
 
-	said.len = 0;
+	output.len = 0;
 	do {
 		Gantry__AuditPage *page = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
 
 		query.after = next;
 		assert_int_equal(audit_db_query(dbs[at], &query, page, NULL), 0);
 		for (size_t i = 0; i < page->n_entries; i++)
-			buf_printf(&said, "%s", page->entries[i]->action);
-		buf_printf(&said, "%s", *page->next ? "|" : "");
+			buf_printf(&output, "%s", page->entries[i]->action);
+		buf_printf(&output, "%s", *page->next ? "|" : "");
 		str_set(&next, page->next);
 		gantry__audit_page__free_unpacked(page, NULL);
 	} while (*next);
-	return buf_str(&said);
+	return buf_str(&output);
 }
 #define UP GANTRY__AUDIT_ORDER__AUDIT_ORDER_ASC
 #define PAGES(at, settings)                                                                                            \
@@ -235,20 +235,20 @@ static void test_truncated_audit_log_is_detected_and_refilled(void **state)
 
 static void test_worker_serves_and_verifies_only_its_own_audit_chains(void **state)
 {
-	Gantry__AuditFetch *asked = PB_NEW(Gantry__AuditFetch, gantry__audit_fetch__init);
+	Gantry__AuditFetch *requested = PB_NEW(Gantry__AuditFetch, gantry__audit_fetch__init);
 	Gantry__AuditFetched *given = PB_NEW(Gantry__AuditFetched, gantry__audit_fetched__init);
 	uint64_t waiting;
 
 	cut_off_after_two();
 	add(C, "x", NOW - 1);
 	fetch(A, C); /* while it was a member */
-	assert_int_equal(audit_db_heads(dbs[B], asked, &waiting, NULL), 0);
-	asked->own_only = true;
-	assert_int_equal(audit_db_check_own(dbs[A], names[B], asked, NOW, NULL), 0);
-	assert_int_equal(audit_db_give(dbs[A], asked, given, NULL), 0);
-	assert_int_equal(audit_db_take(dbs[B], names[A], given, NOW, NULL), 0);
+	assert_int_equal(audit_db_heads(dbs[B], requested, &waiting, NULL), 0);
+	requested->own_only = true;
+	assert_int_equal(audit_db_check_own_chain(dbs[A], names[B], requested, NOW, NULL), 0);
+	assert_int_equal(audit_db_export(dbs[A], requested, given, NULL), 0);
+	assert_int_equal(audit_db_import(dbs[B], names[A], given, NOW, NULL), 0);
 	assert_string_equal(ALL(B), "abcdaudit_damage");
-	gantry__audit_fetch__free_unpacked(asked, NULL);
+	gantry__audit_fetch__free_unpacked(requested, NULL);
 	gantry__audit_fetched__free_unpacked(given, NULL);
 }
 
@@ -302,11 +302,11 @@ static void test_command_is_audited_once_even_if_its_host_died(void **state)
 		add_from(host, A, "anna", "a", NOW, 7);
 		add_from(host, A, "anna", "b", NOW, 8);
 		assert_string_equal(fetch(host, A), "");
-		assert_int_equal(audit_db_adopt(dbs[host], 7, (char *[]){"hostA"}, 1, NULL), 0);
+		assert_int_equal(audit_db_append_waiting(dbs[host], 7, (char *[]){"hostA"}, 1, NULL), 0);
 		assert_string_equal(ALL(host), "a");
 	}
-	assert_int_equal(audit_db_adopt(dbs[B], 0, NULL, 0, NULL), 0);
-	assert_int_equal(audit_db_adopt(dbs[C], 8, (char *[]){"hostA"}, 1, NULL), 0);
+	assert_int_equal(audit_db_append_waiting(dbs[B], 0, NULL, 0, NULL), 0);
+	assert_int_equal(audit_db_append_waiting(dbs[C], 8, (char *[]){"hostA"}, 1, NULL), 0);
 	add(C, "c", NOW + 1);
 	assert_string_equal(fetch(B, C), "");
 	assert_int_equal(audit_db__run(dbs[B], audit_db__prepare(dbs[B], "SELECT count(*) FROM entries", NULL, 0)), 4);

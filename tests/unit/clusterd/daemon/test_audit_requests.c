@@ -21,7 +21,7 @@ static void happen(const char *text)
 }
 
 /* Sends a request as gantry-httpd does. */
-__attribute__((format(printf, 2, 3))) static void ask(const char *token, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void send_request(const char *token, const char *format, ...)
 {
 	Gantry__CtlMessage *m;
 	char text[512];
@@ -33,7 +33,7 @@ __attribute__((format(printf, 2, 3))) static void ask(const char *token, const c
 	m = message_of(&gantry__ctl_message__descriptor, text);
 	pb_set_string(&m->credential, token);
 	pb_set_string(m->body_case == GANTRY__CTL_MESSAGE__BODY_LOGIN ? &m->login->address : &m->address, ADDRESS);
-	say(&c, 1, m);
+	send_to_api(&c, 1, m);
 	gantry__ctl_message__free_unpacked(m, NULL);
 }
 
@@ -52,7 +52,7 @@ static void commit(void)
 	command->time_ms = clock_wall_ms();
 	pb_pack(command, &packed);
 	assert_int_equal(model_apply(&w.model, index, 1, packed.data, packed.len, &result, NULL), 0);
-	audit_log_applied(audit, index, packed.data, packed.len, result, false);
+	audit_log_add_command(audit, index, packed.data, packed.len, result, false);
 	held.cb(held.data, result);
 	gantry__command_result__free_unpacked(result, NULL);
 	gantry__command__free_unpacked(command, NULL);
@@ -105,34 +105,34 @@ static void test_wrong_totp_code_is_audited_but_prompt_is_not(void **state)
 {
 	happen("{'factor_add': {'user': 'anna', 'factor': {'name': 'phone', "
 	       "'totp_secret': 'GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ'}}}");
-	ask(SECRET, "{'who_am_i': {}}");
-	assert_int_equal(answer(&c)->me->user->factors, 1);
-	ask("", "{'login': {'user': 'anna', 'password': 'right horse'}}");
-	assert_int_equal(answer(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_FACTOR_NEEDED);
-	ask("", "{'login': {'user': 'anna', 'password': 'right horse', 'code': 'horse'}}");
+	send_request(SECRET, "{'who_am_i': {}}");
+	assert_int_equal(next_reply(&c)->me->user->factors, 1);
+	send_request("", "{'login': {'user': 'anna', 'password': 'right horse'}}");
+	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_FACTOR_NEEDED);
+	send_request("", "{'login': {'user': 'anna', 'password': 'right horse', 'code': 'horse'}}");
 	EXPECT_ERROR(&c, PERMISSION, "the code is wrong");
 	assert_string_equal(expect("login", REFUSED, "anna", "")->reason, "the code is wrong");
-	ask(SECRET, "{'factors': {'verb': 'delete'}}");
+	send_request(SECRET, "{'factors': {'verb': 'delete'}}");
 	EXPECT_ERROR(&c, PERMISSION, "log in again");
 	expect("factor_delete", REFUSED, "anna", "anna");
-	ask(SECRET, "{'factors': {'verb': 'delete', 'user': 'anna', 'name': 'phone'}}");
+	send_request(SECRET, "{'factors': {'verb': 'delete', 'user': 'anna', 'name': 'phone'}}");
 	commit();
 	expect("factor_delete", ALLOWED, "anna", "anna");
 }
 
 static void test_password_requests_are_audited_with_acting_user(void **state)
 {
-	ask(SECRET, "{'user_add': {'name': 'otto', 'password': 'other horse'}}");
+	send_request(SECRET, "{'user_add': {'name': 'otto', 'password': 'other horse'}}");
 	commit();
 	assert_int_equal(result_of(&c)->status, STATUS(OK));
 	check_actor(expect("user_set", ALLOWED, "anna", "otto")->by, "anna", "anna", ADDRESS, WAY(API));
-	ask(SECRET, "{'own_token': {'name': 't', 'password': 'right horse'}}");
+	send_request(SECRET, "{'own_token': {'name': 't', 'password': 'right horse'}}");
 	EXPECT_ERROR(&c, PERMISSION, "a token is not enough");
 	expect("token_add", REFUSED, "anna", "t");
 	w.model.state->access->tokens[0]->session = true;
 	drop_client(&c);
 	open_as(&c, HTTPD_UID);
-	ask(SECRET, "{'own_password': {'password': 'wrong horse', 'new_password': 'other horse'}}");
+	send_request(SECRET, "{'own_password': {'password': 'wrong horse', 'new_password': 'other horse'}}");
 	assert_int_equal(result_of(&c)->status, STATUS(PERMISSION));
 	assert_non_null(strstr(expect("user_set", REFUSED, "anna", "anna")->reason, "password is wrong"));
 }
@@ -141,7 +141,7 @@ static void test_failed_token_creation_is_audited(void **state)
 {
 	Gantry__CommandResult result = GANTRY__COMMAND_RESULT__INIT;
 
-	ask(SECRET, "{'token_make': {'name': 't', 'user': 'anna'}}");
+	send_request(SECRET, "{'token_make': {'name': 't', 'user': 'anna'}}");
 	UNTIL(w.n_held == 1);
 	result.status = STATUS(UNAVAILABLE);
 	w.held[0].cb(w.held[0].data, &result);
@@ -168,8 +168,8 @@ static void log_in_at_provider(const char *code)
 {
 	happen("{'oidc_set': {'provider': {'issuer': 'https://idp', 'client_id': 'gantry'}}}");
 	happen("{'grant_set': {'group': 'ops', 'grant': {'role': 'viewer'}}}");
-	ask("", "{'login': {'oidc': {'redirect_uri': 'https://a', 'ticket': '%0*d', 'code': '%s'}}}", CREDENTIAL_HEX, 0,
-	    code);
+	send_request("", "{'login': {'oidc': {'redirect_uri': 'https://a', 'ticket': '%0*d', 'code': '%s'}}}",
+		     CREDENTIAL_HEX, 0, code);
 }
 
 static void test_oidc_login_is_audited_with_user_name(void **state)
@@ -179,8 +179,8 @@ static void test_oidc_login_is_audited_with_user_name(void **state)
 	log_in_at_provider("ops");
 	commit();
 	commit();
-	ask(answer(&c)->logged_in->token, "{'who_am_i': {}}");
-	user = answer(&c)->me->user;
+	send_request(next_reply(&c)->logged_in->token, "{'who_am_i': {}}");
+	user = next_reply(&c)->me->user;
 	assert_true(user->oidc);
 	assert_string_equal(user->grants[0]->group, "ops");
 	expect("oidc_user", ALLOWED, "oidc:otto", "oidc:otto");
@@ -236,11 +236,11 @@ static void test_upload_start_and_import_are_audited(void **state)
 	const char *id;
 
 	add_pool();
-	ask(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'disk', 'size_bytes': 5}}");
-	id = answer(&c)->transfer->id;
-	ask(SECRET, "{'transfer_ask': {'verb': 'write', 'id': '%s', 'data': '686f727365'}}", id);
-	assert_int_equal(answer(&c)->transfer->done_bytes, 5);
-	ask(SECRET, "{'transfer_ask': {'verb': 'finish', 'id': '%s'}}", id);
+	send_request(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'disk', 'size_bytes': 5}}");
+	id = next_reply(&c)->transfer->id;
+	send_request(SECRET, "{'transfer_request': {'verb': 'write', 'id': '%s', 'data': '686f727365'}}", id);
+	assert_int_equal(next_reply(&c)->transfer->done_bytes, 5);
+	send_request(SECRET, "{'transfer_request': {'verb': 'finish', 'id': '%s'}}", id);
 	commit();
 	expect("volume_upload", ALLOWED, "anna", "vms/disk");
 	expect("volume_create", ALLOWED, "anna", "vms/disk");
@@ -254,24 +254,24 @@ static void test_export_and_download_are_audited_with_user(void **state)
 	add_pool();
 	happen("{'volume_create': {'volume': {'pool': 'vms', 'name': 'disk', 'size_bytes': 512, 'host': 'hostA'}}}");
 	end_task();
-	ask(SECRET, "{'export_begin': {'pool': 'vms', 'name': 'disk'}}");
+	send_request(SECRET, "{'export_begin': {'pool': 'vms', 'name': 'disk'}}");
 	commit();
-	t = answer(&c)->transfer;
+	t = next_reply(&c)->transfer;
 	expect("volume_export", ALLOWED, "anna", "vms/disk");
 	check_actor(model_task(&w.model, t->task)->by, "anna", "anna", ADDRESS, WAY(API));
 	end_task();
 	for (int offset = 1; offset < 4; offset++) {
-		ask(SECRET, "{'transfer_ask': {'verb': 'read', 'id': '%s', 'offset': %d}}", t->id, offset);
-		assert_int_equal(answer(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_TRANSFER_PART);
+		send_request(SECRET, "{'transfer_request': {'verb': 'read', 'id': '%s', 'offset': %d}}", t->id, offset);
+		assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_TRANSFER_PART);
 	}
 	expect("volume_download", ALLOWED, "anna", "vms/disk");
 	happen("{'grant_set': {'user': 'anna', 'grant': {'role': 'viewer'}}}");
 	happen("{'grant_set': {'user': 'anna', 'grant': {'role': 'admin'}, 'take': true}}");
-	ask(SECRET, "{'transfer_ask': {'verb': 'read', 'id': '%s'}}", t->id);
+	send_request(SECRET, "{'transfer_request': {'verb': 'read', 'id': '%s'}}", t->id);
 	EXPECT_ERROR(&c, PERMISSION, "the right");
 	expect("volume_download", REFUSED, "anna", "vms/disk");
-	ask(SECRET, "{'transfer_ask': {'verb': 'delete', 'id': '%s'}}", t->id);
-	answer(&c);
+	send_request(SECRET, "{'transfer_request': {'verb': 'delete', 'id': '%s'}}", t->id);
+	next_reply(&c);
 	expect("transfer_delete", ALLOWED, "anna", "vms/disk");
 }
 
@@ -281,7 +281,7 @@ static void test_early_usage_pull_by_joining_host_is_not_audited(void **state)
 {
 	drop_client(&c);
 	open_tls(&c, w.host_z);
-	ask("", "{'usage_pull': {}}");
+	send_request("", "{'usage_pull': {}}");
 	EXPECT_ERROR(&c, PERMISSION, "not a member");
 	assert_int_equal(read_log(), 0);
 	assert_int_equal(page->n_entries, 0);

@@ -17,13 +17,13 @@ static void test_api_returns_status_and_command_result(void **state)
 	struct client c;
 
 	open_unix(&c);
-	ASK(&c, 7, STATUS_REQUEST, status_request, &request);
-	a = answer(&c);
+	REQUEST(&c, 7, STATUS_REQUEST, status_request, &request);
+	a = next_reply(&c);
 	assert_int_equal(a->id, 7);
 	assert_string_equal(a->status->log_state, "normal");
 	note(&c, 8, "hello");
 	assert_int_equal(result_of(&c)->status, STATUS(OK));
-	assert_int_equal(c.answers[1]->id, 8);
+	assert_int_equal(c.replies[1]->id, 8);
 	drop_client(&c);
 }
 
@@ -84,17 +84,17 @@ static void test_tls_api_requires_member_certificate(void **state)
 	assert_int_equal(pki_fingerprint(&w.ca, fingerprint, NULL), 0);
 	assert_int_equal(tls_context_for_join(fingerprint, &anonymous, NULL), 0);
 	open_tls(&c, w.host_a);
-	ASK(&c, 1, STATUS_REQUEST, status_request, &request);
-	assert_int_equal(answer(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_STATUS);
+	REQUEST(&c, 1, STATUS_REQUEST, status_request, &request);
+	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_STATUS);
 	drop_client(&c);
 	open_tls(&c, w.host_z);
-	ASK(&c, 1, STATUS_REQUEST, status_request, &request);
+	REQUEST(&c, 1, STATUS_REQUEST, status_request, &request);
 	EXPECT_ERROR(&c, PERMISSION, "not a member");
 	note(&c, 2, "from outside");
 	EXPECT_ERROR(&c, PERMISSION, "not a member");
 	drop_client(&c);
 	open_tls(&c, anonymous);
-	ASK(&c, 1, STATUS_REQUEST, status_request, &request);
+	REQUEST(&c, 1, STATUS_REQUEST, status_request, &request);
 	EXPECT_ERROR(&c, PERMISSION, "only joining");
 	note(&c, 2, "from outside");
 	EXPECT_ERROR(&c, PERMISSION, "only joining");
@@ -239,7 +239,7 @@ static void test_concurrent_requests_per_client_are_limited(void **state)
 	for (uint64_t i = 1; i <= LIMIT_API_REQUESTS + 1; i++)
 		note(&c, i, "x");
 	EXPECT_ERROR(&c, RETRY, "under way");
-	assert_int_equal(c.answers[0]->id, LIMIT_API_REQUESTS + 1);
+	assert_int_equal(c.replies[0]->id, LIMIT_API_REQUESTS + 1);
 	assert_int_equal(w.n_held, LIMIT_API_REQUESTS);
 	for (size_t i = 0; i < w.n_held; i++)
 		apply(&w.held[i].packed, w.held[i].cb, w.held[i].data);
@@ -261,19 +261,19 @@ static void test_worker_delays_reply_until_all_hosts_have_reported(void **state)
 	w.awaits_table = true;
 	for (size_t i = 0; i < 2; i++) {
 		open_unix(&c[i]);
-		ASK(&c[i], 1, MODEL_REQUEST, model_request, &request);
-		ASK(&c[i], 2, STATUS_REQUEST, status_request, &status);
-		assert_int_equal(answer(&c[i])->id, 2);
+		REQUEST(&c[i], 1, MODEL_REQUEST, model_request, &request);
+		REQUEST(&c[i], 2, STATUS_REQUEST, status_request, &status);
+		assert_int_equal(next_reply(&c[i])->id, 2);
 	}
 	drop_client(&c[1]);
-	api_soft_changed(w.api);
+	api_host_reports_changed(w.api);
 	soft.node_id = 2;
 	pb_pack(&soft, &packed);
 	assert_true(soft_state_put(&w.soft, 2, packed.data, packed.len, 0, 0));
 	buf_free(&packed);
 	w.awaits_table = false;
-	api_soft_changed(w.api);
-	assert_int_equal(answer(&c[0])->model->n_soft, 1);
+	api_host_reports_changed(w.api);
+	assert_int_equal(next_reply(&c[0])->model->n_soft, 1);
 	drop_client(&c[0]);
 }
 
@@ -306,8 +306,8 @@ static void test_cluster_state_reply_omits_secrets(void **state)
 	assert_false(soft_state_put(&w.soft, 2, packed.data, packed.len, 0, 0));
 	buf_free(&packed);
 	open_unix(&c);
-	ASK(&c, 1, MODEL_REQUEST, model_request, &request);
-	m = answer(&c)->model;
+	REQUEST(&c, 1, MODEL_REQUEST, model_request, &request);
+	m = next_reply(&c)->model;
 	assert_true(m->quorate);
 	assert_string_equal(m->model->hosts[0]->fence[0]->params[0]->value, "10.0.0.9");
 	assert_string_equal(m->model->hosts[0]->fence[0]->params[1]->value, "");
@@ -315,15 +315,15 @@ static void test_cluster_state_reply_omits_secrets(void **state)
 	assert_int_equal(m->model->n_events, 0);
 	assert_int_equal(m->soft[0]->memory_free_bytes, 4096);
 	request.events = true;
-	ASK(&c, 2, MODEL_REQUEST, model_request, &request);
-	assert_true(answer(&c)->model->model->n_events > 0);
+	REQUEST(&c, 2, MODEL_REQUEST, model_request, &request);
+	assert_true(next_reply(&c)->model->model->n_events > 0);
 	/* Without a quorum it says so, or refuses if only the committed state was asked for. */
 	w.no_quorum = true;
-	ASK(&c, 3, MODEL_REQUEST, model_request, &request);
-	assert_false(answer(&c)->model->quorate);
+	REQUEST(&c, 3, MODEL_REQUEST, model_request, &request);
+	assert_false(next_reply(&c)->model->quorate);
 	request.committed_only = true;
-	ASK(&c, 4, MODEL_REQUEST, model_request, &request);
-	assert_int_equal(answer(&c)->error->status, STATUS(NO_QUORUM));
+	REQUEST(&c, 4, MODEL_REQUEST, model_request, &request);
+	assert_int_equal(next_reply(&c)->error->status, STATUS(NO_QUORUM));
 	w.no_quorum = false;
 	/* The model itself still has them. */
 	assert_string_equal(device->params[1]->value, "hunter2");
@@ -366,17 +366,17 @@ static void test_passwords_are_returned_only_for_requested_domain(void **state)
 	pb_set_string(&task->domain_uuid, "web1");
 	PB_APPEND(w.model.state, tasks, task);
 	open_unix(&c);
-	ASK(&c, 1, MODEL_REQUEST, model_request, &request);
-	m = answer(&c)->model->model;
+	REQUEST(&c, 1, MODEL_REQUEST, model_request, &request);
+	m = next_reply(&c)->model->model;
 	assert_string_equal(m->domains[0]->spec->displays[0]->vnc_password, "");
 	assert_string_equal(m->domains[1]->next_spec->displays[0]->vnc_password, "");
 	assert_string_equal(m->snapshots[0]->spec->displays[0]->vnc_password, "");
 	watch.task_id = 5;
-	ASK(&c, 2, WATCH_TASK, watch_task, &watch);
-	assert_string_equal(answer(&c)->task->domain->spec->displays[0]->vnc_password, "");
+	REQUEST(&c, 2, WATCH_TASK, watch_task, &watch);
+	assert_string_equal(next_reply(&c)->task->domain->spec->displays[0]->vnc_password, "");
 	request.secrets_of = (char *)"web2";
-	ASK(&c, 3, MODEL_REQUEST, model_request, &request);
-	m = answer(&c)->model->model;
+	REQUEST(&c, 3, MODEL_REQUEST, model_request, &request);
+	m = next_reply(&c)->model->model;
 	assert_string_equal(m->domains[0]->spec->displays[0]->vnc_password, "");
 	assert_string_equal(m->domains[1]->spec->displays[0]->vnc_password, "hunter2");
 	assert_string_equal(m->domains[1]->next_spec->displays[0]->vnc_password, "hunter3");
@@ -399,12 +399,12 @@ static void test_client_without_paging_gets_cluster_too_large_error(void **state
 		PB_APPEND(w.model.state, tasks, task);
 	}
 	open_unix(&c);
-	ASK(&c, 1, MODEL_REQUEST, model_request, &request);
+	REQUEST(&c, 1, MODEL_REQUEST, model_request, &request);
 	EXPECT_ERROR(&c, FAILED, "too large for this clusterctl: use that of release");
 	request.kinds = &kind;
 	request.n_kinds = 1;
-	ASK(&c, 2, MODEL_REQUEST, model_request, &request);
-	Gantry__CtlModel *m = answer(&c)->model;
+	REQUEST(&c, 2, MODEL_REQUEST, model_request, &request);
+	Gantry__CtlModel *m = next_reply(&c)->model;
 	assert_int_equal(m->model->n_tasks, 1);
 	assert_int_equal(m->last->id, 1);
 	drop_client(&c);
@@ -423,13 +423,13 @@ static void test_task_watch_streams_progress_and_result(void **state)
 
 	open_unix(&c);
 	request.task_id = 77;
-	ASK(&c, 1, WATCH_TASK, watch_task, &request);
+	REQUEST(&c, 1, WATCH_TASK, watch_task, &request);
 	EXPECT_ERROR(&c, NO_SUCH, "77");
 	task->id = 77;
 	pb_set_string(&task->source, "hostA");
 	PB_APPEND(w.model.state, tasks, task);
-	ASK(&c, 2, WATCH_TASK, watch_task, &request);
-	a = answer(&c)->task;
+	REQUEST(&c, 2, WATCH_TASK, watch_task, &request);
+	a = next_reply(&c)->task;
 	assert_false(a->ended);
 	assert_null(a->progress);
 	/* Nothing new: nothing is said. Progress: it is. */
@@ -442,8 +442,8 @@ static void test_task_watch_streams_progress_and_result(void **state)
 	pb_pack(&soft, &packed);
 	assert_true(soft_state_put(&w.soft, 1, packed.data, packed.len, 0, 0));
 	buf_free(&packed);
-	api_soft_changed(w.api);
-	a = answer(&c)->task;
+	api_host_reports_changed(w.api);
+	a = next_reply(&c)->task;
 	assert_int_equal(a->progress->round, 3);
 	assert_int_equal(c.n, 3);
 	task->state = GANTRY__TASK_STATE__TASK_STATE_CANCELLED;
@@ -451,7 +451,7 @@ static void test_task_watch_streams_progress_and_result(void **state)
 	task->why = PB_NEW(Gantry__Reason, gantry__reason__init);
 	reason_add(task->why, GANTRY__REASON_CODE__REASON_CANCELLED, (const char *const[]){NULL});
 	api_model_changed(w.api);
-	a = answer(&c)->task;
+	a = next_reply(&c)->task;
 	assert_true(a->ended);
 	assert_string_equal(a->task->reason, "it was cancelled");
 	assert_string_equal(task->reason, "");
@@ -459,9 +459,9 @@ static void test_task_watch_streams_progress_and_result(void **state)
 	task->ended_ms = 5;
 	api_model_changed(w.api);
 	note(&c, 3, "x");
-	assert_int_equal(answer(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_RESULT);
-	ASK(&c, 4, MODEL_REQUEST, model_request, &all);
-	assert_string_equal(answer(&c)->model->model->tasks[0]->reason, "it was cancelled");
+	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_RESULT);
+	REQUEST(&c, 4, MODEL_REQUEST, model_request, &all);
+	assert_string_equal(next_reply(&c)->model->model->tasks[0]->reason, "it was cancelled");
 	drop_client(&c);
 }
 
@@ -473,19 +473,19 @@ static void test_event_watch_streams_past_and_new_events(void **state)
 
 	open_unix(&c);
 	open_unix(&other);
-	ASK(&c, 1, WATCH_EVENTS, watch_events, &request);
-	e = answer(&c)->events;
+	REQUEST(&c, 1, WATCH_EVENTS, watch_events, &request);
+	e = next_reply(&c)->events;
 	assert_string_equal(e->events[0]->kind, "cluster-created");
 	request.after_id = e->events[e->n_events - 1]->id;
 	request.follow = true;
-	ASK(&c, 2, WATCH_EVENTS, watch_events, &request);
-	assert_int_equal(answer(&c)->events->n_events, 0);
+	REQUEST(&c, 2, WATCH_EVENTS, watch_events, &request);
+	assert_int_equal(next_reply(&c)->events->n_events, 0);
 	note(&other, 1, "look");
-	e = answer(&c)->events;
+	e = next_reply(&c)->events;
 	assert_int_equal(e->n_events, 1);
 	assert_string_equal(e->events[0]->text, "look");
 	note(&other, 2, "again");
-	assert_string_equal(answer(&c)->events->events[0]->text, "again");
+	assert_string_equal(next_reply(&c)->events->events[0]->text, "again");
 	drop_client(&c);
 	drop_client(&other);
 }
@@ -507,28 +507,28 @@ static void test_token_has_permissions_of_its_user(void **state)
 	open_unix(&c);
 	status.body_case = GANTRY__CTL_MESSAGE__BODY_STATUS_REQUEST;
 	status.status_request = &request;
-	ask_as(&c, "somebody's", &status);
-	assert_true(answer(&c)->error->nobody);
-	ask_as(&c, SECRET, &status);
-	assert_int_equal(answer(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_STATUS);
+	request_as(&c, "somebody's", &status);
+	assert_true(next_reply(&c)->error->nobody);
+	request_as(&c, SECRET, &status);
+	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_STATUS);
 	remove.name = (char *)"vms";
 	command.body_case = GANTRY__COMMAND__BODY_POOL_REMOVE;
 	command.pool_remove = &remove;
 	p.command = &command;
 	propose_it.body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	propose_it.propose = &p;
-	ask_as(&c, SECRET, &propose_it);
+	request_as(&c, SECRET, &propose_it);
 	EXPECT_ERROR(&c, PERMISSION, "the right 'cluster' on the cluster is missing");
 	/* A host that joins gets the cluster's keys. */
 	token.body_case = GANTRY__CTL_MESSAGE__BODY_TOKEN;
 	token.token = &join;
-	ask_as(&c, SECRET, &token);
+	request_as(&c, SECRET, &token);
 	EXPECT_ERROR(&c, PERMISSION, "the right 'access' on the cluster is missing");
 	assert_int_equal(w.n_proposed, 0);
 	drop_client(&c);
 }
 
-static void ask_backup(struct client *c, const char *credential, uint64_t offset)
+static void request_backup(struct client *c, const char *credential, uint64_t offset)
 {
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlBackup request = GANTRY__CTL_BACKUP__INIT;
@@ -536,7 +536,7 @@ static void ask_backup(struct client *c, const char *credential, uint64_t offset
 	request.offset = offset;
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_BACKUP;
 	m.backup = &request;
-	ask_as(c, credential, &m);
+	request_as(c, credential, &m);
 }
 
 static void test_paged_cluster_backup_is_consistent(void **state)
@@ -554,8 +554,8 @@ static void test_paged_cluster_backup_is_consistent(void **state)
 	do {
 		const Gantry__CtlMessage *a;
 
-		ask_backup(&c, "", packed.len);
-		a = answer(&c);
+		request_backup(&c, "", packed.len);
+		a = next_reply(&c);
 		assert_int_equal(a->body_case, GANTRY__CTL_MESSAGE__BODY_BACKUP_PART);
 		total = a->backup_part->total_bytes;
 		buf_append(&packed, a->backup_part->data.data, a->backup_part->data.len);
@@ -567,7 +567,7 @@ static void test_paged_cluster_backup_is_consistent(void **state)
 	assert_non_null(memmem(backup->state.data, backup->state.len, "demo", 4));
 	assert_null(memmem(backup->state.data, backup->state.len, "meanwhile", 9));
 	assert_memory_equal(backup->ca_key.data, w.ca_key.data, w.ca_key.len);
-	ask_backup(&c, "", 5);
+	request_backup(&c, "", 5);
 	EXPECT_ERROR(&c, RETRY, "begin again");
 	gantry__cluster_backup__free_unpacked(backup, NULL);
 	buf_free(&packed);
@@ -580,7 +580,7 @@ static void test_cluster_backup_requires_full_permissions(void **state)
 
 	add_anna("operator");
 	open_unix(&c);
-	ask_backup(&c, SECRET, 0);
+	request_backup(&c, SECRET, 0);
 	EXPECT_ERROR(&c, PERMISSION, "'access'");
 	drop_client(&c);
 }
@@ -597,19 +597,19 @@ static void test_user_sees_only_permitted_objects_and_no_password_hashes(void **
 	open_unix(&c);
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST;
 	m.model_request = &request;
-	ask_as(&c, SECRET, &m);
-	a = answer(&c);
+	request_as(&c, SECRET, &m);
+	a = next_reply(&c);
 	assert_int_equal(a->model->model->n_hosts, 0);
 	assert_null(a->model->model->access);
 	request.metrics = true;
-	ask_as(&c, SECRET, &m);
-	assert_int_equal(answer(&c)->model->model->n_hosts, 1);
+	request_as(&c, SECRET, &m);
+	assert_int_equal(next_reply(&c)->model->model->n_hosts, 1);
 	request.metrics = false;
 	request.access = true;
-	ask_as(&c, SECRET, &m);
+	request_as(&c, SECRET, &m);
 	EXPECT_ERROR(&c, PERMISSION, "'access'");
-	ask_as(&c, "", &m);
-	a = answer(&c);
+	request_as(&c, "", &m);
+	a = next_reply(&c);
 	assert_string_equal(a->model->model->access->users[0]->name, "anna");
 	assert_string_equal(a->model->model->access->users[0]->password_hash, "");
 	assert_string_equal(a->model->model->access->users[1]->password_hash, CREDENTIAL_BY_PAM);
@@ -623,13 +623,13 @@ static void log_in(struct client *c, uint64_t id, const char *user, const char *
 
 	login.user = (char *)user;
 	login.password = (char *)password;
-	ASK(c, id, LOGIN, login, &login);
+	REQUEST(c, id, LOGIN, login, &login);
 }
 
 static void expect_refusal(struct client *c, uint64_t id)
 {
 	EXPECT_ERROR(c, PERMISSION, "the user or the password is wrong");
-	assert_int_equal(c->answers[c->taken - 1]->id, id);
+	assert_int_equal(c->replies[c->taken - 1]->id, id);
 }
 
 /* A refusal waits, what is right does not. */
@@ -642,7 +642,7 @@ static void test_only_failed_login_is_delayed(void **state)
 	open_unix(&c);
 	log_in(&c, 1, "anna", "wrong horse");
 	log_in(&c, 2, "anna", "right horse");
-	a = answer(&c);
+	a = next_reply(&c);
 	assert_int_equal(a->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
 	assert_int_equal(a->id, 2);
 	assert_int_equal(strlen(a->logged_in->token), CREDENTIAL_HEX);

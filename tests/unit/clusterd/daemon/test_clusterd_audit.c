@@ -24,7 +24,7 @@ static void send_forged_note(struct client *c, const char *credential)
 	m.address = (char *)"192.0.2.7";
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	m.propose = &p;
-	ask_as(c, credential, &m);
+	request_as(c, credential, &m);
 }
 
 static const Gantry__Actor *actor_of_forged_note(struct client *c, const char *credential)
@@ -73,7 +73,7 @@ static void test_denied_requests_are_audited(void **state)
 	assert_string_equal(page->entries[0]->details, "");
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_AUDIT_QUERY;
 	m.audit_query = &q;
-	ask_as(&c, SECRET, &m);
+	request_as(&c, SECRET, &m);
 	EXPECT_ERROR(&c, PERMISSION, "the right 'audit'");
 	drop_client(&c);
 }
@@ -172,7 +172,7 @@ static void test_audit_entries_name_object_and_omit_secrets(void **state)
 		 "'header':'hush','password':'hush','server':'smtp://me:hush@mail'}}}}}",
 		 "notify_add", "ops"},
 		{"{'notify_test':{'name':'ops'}}", "notify_test", "ops"},
-		{"{'transfer_ask':{'verb':'write','data':'68757368'}}", "transfer_ask", ""},
+		{"{'transfer_request':{'verb':'write','data':'68757368'}}", "transfer_request", ""},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(requests); i++) {

@@ -7,7 +7,7 @@
 #define FAILED GANTRY__CHECK_RESULT__CHECK_FAILED
 #define CHECKED GANTRY__CTL_MESSAGE__BODY_MIGRATE_CHECKED
 
-static int asked;
+static int requested;
 static bool refuses; /* hostB's agent */
 
 static void agent_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -21,7 +21,7 @@ static void agent_frame(struct rpc_conn *conn, const struct frame *frame, void *
 	assert_int_equal(m->body_case, GANTRY__AGENT_MESSAGE__BODY_MIGRATION_CHECK);
 	assert_string_equal(m->migration_check->spec->name, "web");
 	assert_int_equal(m->migration_check->segment.len, 16);
-	asked++;
+	requested++;
 	checked.clock_ms = 1000;
 	checked.certificate_until_ms = 1ull << 50;
 	error.text = (char *)"busy with other checks";
@@ -84,7 +84,7 @@ static void check(struct client *c, const char *domain, const char *destination)
 
 	body.domain = (char *)domain;
 	body.destination = (char *)destination;
-	ASK(c, 9, MIGRATE_CHECK, migrate_check, &body);
+	REQUEST(c, 9, MIGRATE_CHECK, migrate_check, &body);
 }
 
 static void test_migration_precheck_queries_both_agents(void **state)
@@ -103,19 +103,19 @@ static void test_migration_precheck_queries_both_agents(void **state)
 	w.api->config.agent_port = rpc_listener_port(far);
 	open_unix(&c);
 	check(&c, "web", "hostB");
-	assert_string_equal(text_of(answer(&c)->migrate_checked, "clock", GANTRY__CHECK_RESULT__CHECK_OK),
+	assert_string_equal(text_of(next_reply(&c)->migrate_checked, "clock", GANTRY__CHECK_RESULT__CHECK_OK),
 			    "the clocks of both hosts agree");
-	assert_int_equal(asked, 2);
+	assert_int_equal(requested, 2);
 	refuses = true;
 	check(&c, "web", "hostB");
-	assert_string_equal(text_of(answer(&c)->migrate_checked, "agents", FAILED),
+	assert_string_equal(text_of(next_reply(&c)->migrate_checked, "agents", FAILED),
 			    "the agent of hostB does not answer: busy with other checks");
 	refuses = false;
 	drop_client(&c);
 	rpc_listener_close(far);
 	UNTIL(!w.api->checks);
 	tls_context_free(host_b);
-	asked = 0;
+	requested = 0;
 }
 
 /* hostB's agent is looked for by TLS, where nobody listens. */
@@ -132,18 +132,18 @@ static void test_migration_precheck_reports_unreachable_agent(void **state)
 	check(&c, "nope", "hostB");
 	EXPECT_ERROR(&c, NO_SUCH, "nope");
 	check(&c, "web", "hostB");
-	a = answer(&c);
+	a = next_reply(&c);
 	assert_int_equal(a->body_case, CHECKED);
 	assert_int_equal(a->id, 9);
 	assert_true(a->migrate_checked->failed);
 	assert_non_null(strstr(text_of(a->migrate_checked, "agents", FAILED), "agent of host"));
-	assert_int_equal(asked, 0); /* the other one is not troubled */
+	assert_int_equal(requested, 0); /* the other one is not troubled */
 	/* What the model alone can tell is told at once. */
 	check(&c, "web", "hostX");
-	a = answer(&c);
+	a = next_reply(&c);
 	assert_non_null(strstr(text_of(a->migrate_checked, "destination", FAILED), "no such host"));
 	check(&c, "web", "hostA");
-	assert_non_null(strstr(text_of(answer(&c)->migrate_checked, "destination", FAILED), "runs there already"));
+	assert_non_null(strstr(text_of(next_reply(&c)->migrate_checked, "destination", FAILED), "runs there already"));
 	w.no_quorum = true;
 	check(&c, "web", "hostB");
 	EXPECT_ERROR(&c, NO_QUORUM, "has no quorum");
@@ -177,8 +177,8 @@ static void test_cpu_baseline_handles_hosts_without_cpu_data(void **state)
 	add_cluster();
 	pb_set_string(&w.model.state->hosts[0]->accel, "tcg");
 	open_unix(&c);
-	ASK(&c, 3, CPU_BASELINE, cpu_baseline, &body);
-	a = answer(&c);
+	REQUEST(&c, 3, CPU_BASELINE, cpu_baseline, &body);
+	a = next_reply(&c);
 	assert_int_equal(a->body_case, GANTRY__CTL_MESSAGE__BODY_CPU_BASELINE_IS);
 	assert_int_equal(a->cpu_baseline_is->n_baselines, 1);
 	assert_string_equal(a->cpu_baseline_is->baselines[0]->model, "");

@@ -4,9 +4,9 @@
 
 #include "lib/base/cleanup.h"
 #include "tests/unit/clusterd_api_fixture.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
-static char folder[64];
+static char directory[64];
 
 static const char agent[] = "#!/bin/sh\n"
 			    "D=${0%/*}\n"
@@ -50,9 +50,9 @@ static int set_up_fence(void **state)
 	FILE *f;
 
 	set_up(state);
-	temp_folder_make(folder, sizeof(folder));
-	script = str_printf("%s/fence_test", folder);
-	path = str_printf("%s:%s", folder, getenv("PATH"));
+	temp_dir_make(directory, sizeof(directory));
+	script = str_printf("%s/fence_test", directory);
+	path = str_printf("%s:%s", directory, getenv("PATH"));
 	setenv("PATH", path, 1);
 	f = fopen(script, "w");
 	assert_non_null(f);
@@ -64,13 +64,13 @@ static int set_up_fence(void **state)
 static int tear_down_fence(void **state)
 {
 	tear_down(state);
-	temp_folder_remove(folder);
+	temp_dir_remove(directory);
 	return 0;
 }
 
 static void assert_calls(const char *expected)
 {
-	_cleanup_free_ char *path = str_printf("%s/calls", folder);
+	_cleanup_free_ char *path = str_printf("%s/calls", directory);
 	char text[256] = "";
 	FILE *f = fopen(path, "r");
 
@@ -81,19 +81,19 @@ static void assert_calls(const char *expected)
 	assert_string_equal(text, expected);
 }
 
-static void ask(struct client *c, const char *host, bool really)
+static void request_fence_test(struct client *c, const char *host, bool really)
 {
 	Gantry__CtlFenceTest request = GANTRY__CTL_FENCE_TEST__INIT;
 
 	request.host = (char *)host;
 	request.really = really;
-	ASK(c, 9, FENCE_TEST, fence_test, &request);
+	REQUEST(c, 9, FENCE_TEST, fence_test, &request);
 }
 
 /* "AGENT/LEVEL ACTION ok: TEXT", or "end ok". */
 static void expect_step(struct client *c, const char *start)
 {
-	const Gantry__CtlMessage *a = answer(c);
+	const Gantry__CtlMessage *a = next_reply(c);
 	const Gantry__CtlFenceTested *t = a->fence_tested;
 	_cleanup_free_ char *got = NULL;
 
@@ -125,7 +125,7 @@ static void test_fence_test_queries_each_device(void **state)
 	add_device(h, "fence_test", "deaf");
 	add_device(h, "watchdog", "");
 	open_unix(&c);
-	ask(&c, "hostB", false);
+	request_fence_test(&c, "hostB", false);
 	expect_step(&c, "fence_test/1 status ok: on");
 	expect_step(&c, "fence_test/2 status failed: the status of hostB cannot be determined: fence_test (level 2): "
 			"'status' failed with status 1: no route");
@@ -134,7 +134,7 @@ static void test_fence_test_queries_each_device(void **state)
 	assert_calls("status\nstatus\n");
 	pb_set_string(&h->watchdog, "/dev/watchdog");
 	PB_REMOVE(h, fence, 1);
-	ask(&c, "hostB", false);
+	request_fence_test(&c, "hostB", false);
 	expect_step(&c, "fence_test/1 status ok: on");
 	expect_step(&c, "watchdog/3 status ok: its agent feeds /dev/watchdog");
 	expect_step(&c, "end ok");
@@ -149,12 +149,12 @@ static void test_real_fence_test_power_cycles_host(void **state)
 
 	add_device(h, "fence_test", "");
 	open_unix(&c);
-	ask(&c, "hostB", true);
+	request_fence_test(&c, "hostB", true);
 	expect_step(&c, "fence_test/1 status ok: on");
 	expect_step(&c, "fence_test/1 off ok: fence_test at level 1: off, status off, ");
 	/* It is switched on when the cluster has dealt with its death, not before. */
 	note(&c, 10, "still there");
-	assert_int_equal(answer(&c)->id, 10);
+	assert_int_equal(next_reply(&c)->id, 10);
 	assert_calls("status\noff\nstatus\n");
 	h->state = GANTRY__HOST_STATE__HOST_STATE_DEAD;
 	expect_step(&c, "fence_test/1 seen ok: the cluster considers it dead");
@@ -175,7 +175,7 @@ static void test_fence_test_reports_stuck_device_and_powers_on(void **state)
 	add_device(h, "fence_test", "");
 	h->state = GANTRY__HOST_STATE__HOST_STATE_DEAD;
 	open_unix(&c);
-	ask(&c, "hostB", true);
+	request_fence_test(&c, "hostB", true);
 	expect_step(&c, "fence_test/1 status ok: on");
 	expect_step(&c, "fence_test/1 off failed: hostB is not confirmed off: fence_test (level 1): 'off' failed with "
 			"status 1");
@@ -192,13 +192,13 @@ static void test_fence_test_reports_stuck_device_and_powers_on(void **state)
 
 static void test_fence_test_leaves_powered_off_host_off(void **state)
 {
-	_cleanup_free_ char *path = str_printf("%s/is_off", folder);
+	_cleanup_free_ char *path = str_printf("%s/is_off", directory);
 	struct client c;
 
 	add_device(add_host(2, "hostB"), "fence_test", "");
 	fclose(fopen(path, "w"));
 	open_unix(&c);
-	ask(&c, "hostB", true);
+	request_fence_test(&c, "hostB", true);
 	expect_step(&c, "fence_test/1 status failed: off already");
 	expect_step(&c, "end failed");
 	assert_calls("status\n");
@@ -236,26 +236,26 @@ static void test_unsafe_or_invalid_fence_test_is_rejected(void **state)
 	PB_APPEND(w.model.state, tasks, task);
 	e->leftovers = 2;
 	open_unix(&c);
-	ask(&c, "hostZ", false);
+	request_fence_test(&c, "hostZ", false);
 	EXPECT_ERROR(&c, NO_SUCH, "no host 'hostZ'");
-	ask(&c, "hostC", false);
+	request_fence_test(&c, "hostC", false);
 	EXPECT_ERROR(&c, CONSTRAINT, "host 'hostC' has no fence device");
-	ask(&c, "hostA", true);
+	request_fence_test(&c, "hostA", true);
 	EXPECT_ERROR(&c, CONSTRAINT, "use another host");
-	ask(&c, "hostB", true);
+	request_fence_test(&c, "hostB", true);
 	EXPECT_ERROR(&c, CONSTRAINT, "while it runs domains: web1, web2; move them away");
-	ask(&c, "hostD", true);
+	request_fence_test(&c, "hostD", true);
 	EXPECT_ERROR(&c, CONSTRAINT, "db1 (on its way there)");
-	ask(&c, "hostE", true);
+	request_fence_test(&c, "hostE", true);
 	EXPECT_ERROR(&c, CONSTRAINT, "2 QEMUs that the cluster does not know");
 	w.no_quorum = true;
-	ask(&c, "hostB", true);
+	request_fence_test(&c, "hostB", true);
 	EXPECT_ERROR(&c, NO_QUORUM, "has no quorum");
 	w.no_quorum = false;
 	assert_calls("");
 	/* Only asking is allowed all the same, of one's own host too; once at a time. */
-	ask(&c, "hostA", false);
-	ask(&c, "hostA", false);
+	request_fence_test(&c, "hostA", false);
+	request_fence_test(&c, "hostA", false);
 	EXPECT_ERROR(&c, RETRY, "under way");
 	expect_step(&c, "fence_test/1 status ok: on");
 	expect_step(&c, "end ok");
@@ -265,7 +265,7 @@ static void test_unsafe_or_invalid_fence_test_is_rejected(void **state)
 /* A device with the mood "held ACTION" waits in this action until this is called. */
 static void let_go_on(void)
 {
-	_cleanup_free_ char *path = str_printf("%s/go_on", folder);
+	_cleanup_free_ char *path = str_printf("%s/go_on", directory);
 	FILE *f = fopen(path, "w");
 
 	assert_non_null(f);
@@ -274,7 +274,7 @@ static void let_go_on(void)
 
 static bool was_called(void)
 {
-	_cleanup_free_ char *path = str_printf("%s/calls", folder);
+	_cleanup_free_ char *path = str_printf("%s/calls", directory);
 
 	return access(path, F_OK) == 0;
 }
@@ -285,7 +285,7 @@ static void test_fence_test_aborts_if_domain_arrives_on_host(void **state)
 
 	add_device(add_host(2, "hostB"), "fence_test", "held status");
 	open_unix(&c);
-	ask(&c, "hostB", true);
+	request_fence_test(&c, "hostB", true);
 	/* It was let begin, and has not got to switching yet. */
 	UNTIL(was_called());
 	add_domain("late", "hostB");
@@ -299,7 +299,7 @@ static void test_fence_test_aborts_if_domain_arrives_on_host(void **state)
 
 static bool is_off(void)
 {
-	_cleanup_free_ char *path = str_printf("%s/is_off", folder);
+	_cleanup_free_ char *path = str_printf("%s/is_off", directory);
 
 	return access(path, F_OK) == 0;
 }
@@ -313,7 +313,7 @@ static void test_fence_test_powers_host_on_after_client_disconnect(void **state)
 	add_device(h, "fence_test", "");
 	h->state = GANTRY__HOST_STATE__HOST_STATE_DEAD;
 	open_unix(&c);
-	ask(&c, "hostB", true);
+	request_fence_test(&c, "hostB", true);
 	expect_step(&c, "fence_test/1 status ok: on");
 	expect_step(&c, "fence_test/1 off ok: ");
 	assert_true(is_off());
@@ -336,7 +336,7 @@ static void test_clusterd_shutdown_during_fence_test_leaks_nothing(void **state)
 
 	add_device(add_host(2, "hostB"), "fence_test", "");
 	open_unix(&c);
-	ask(&c, "hostB", true);
+	request_fence_test(&c, "hostB", true);
 	expect_step(&c, "fence_test/1 status ok: on");
 	drop_client(&c);
 }
@@ -351,16 +351,16 @@ static void test_what_if_request_returns_failover_plan(void **state)
 	open_unix(&c);
 	request.failed = names;
 	request.n_failed = 2;
-	ASK(&c, 3, WHAT_IF, what_if, &request);
-	a = answer(&c);
+	REQUEST(&c, 3, WHAT_IF, what_if, &request);
+	a = next_reply(&c);
 	assert_int_equal(a->body_case, GANTRY__CTL_MESSAGE__BODY_PLAN);
 	assert_int_equal(a->id, 3);
 	assert_string_equal(a->plan->quorum_text, "2 failed, the last is hostB");
 	request.n_failed = 0;
-	ASK(&c, 4, WHAT_IF, what_if, &request);
+	REQUEST(&c, 4, WHAT_IF, what_if, &request);
 	EXPECT_ERROR(&c, USAGE, "whose death?");
 	w.no_quorum = true;
-	ASK(&c, 5, WHAT_IF, what_if, &request);
+	REQUEST(&c, 5, WHAT_IF, what_if, &request);
 	EXPECT_ERROR(&c, NO_QUORUM, "hostA");
 	drop_client(&c);
 }

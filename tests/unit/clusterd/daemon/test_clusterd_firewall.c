@@ -27,7 +27,7 @@ static const char *const pages[] = {
 static struct {
 	bool silent;
 	uint32_t more; /* refused flows on the last page */
-	int asked;
+	int requested;
 	size_t uuids; /* in the last question */
 } agent;
 
@@ -35,7 +35,7 @@ static void agent_frame(struct rpc_conn *conn, const struct frame *frame, void *
 {
 	Gantry__AgentMessage *m = gantry__agent_message__unpack(NULL, frame->len, frame->payload);
 	Gantry__AgentMessage reply = GANTRY__AGENT_MESSAGE__INIT;
-	bool last = *m->firewall_ask->after != '\0';
+	bool last = *m->firewall_request->after != '\0';
 	Gantry__FirewallFacts *facts = world_message(pages[last], &gantry__firewall_facts__descriptor);
 
 	for (uint32_t i = 0; last && i < agent.more; i++) {
@@ -45,8 +45,8 @@ static void agent_frame(struct rpc_conn *conn, const struct frame *frame, void *
 		flow->last_ms = 100 + i;
 		PB_APPEND(facts->domains[0], flows, flow);
 	}
-	agent.asked++;
-	agent.uuids = m->firewall_ask->n_uuids;
+	agent.requested++;
+	agent.uuids = m->firewall_request->n_uuids;
 	reply.body_case = GANTRY__AGENT_MESSAGE__BODY_FIREWALL_FACTS;
 	reply.firewall_facts = facts;
 	if (!agent.silent)
@@ -86,18 +86,18 @@ static int begin(void **state)
 	return rpc_listen_unix(&w.loop, w.path[P_AGENT], 1u << FRAME_AGENT, agent_accept, NULL, &w.agent, NULL);
 }
 
-static void tell(struct client *c, const char *credential, const char *text)
+static void send_json_message(struct client *c, const char *credential, const char *text)
 {
 	Gantry__CtlMessage *m = world_message(text, &gantry__ctl_message__descriptor);
 
 	pb_set_string(&m->credential, credential);
-	say(c, 1, m);
+	send_to_api(c, 1, m);
 	gantry__ctl_message__free_unpacked(m, NULL);
 }
 
 static const Gantry__CtlFirewallFlows *flows_of(struct client *c)
 {
-	const Gantry__CtlMessage *a = answer(c);
+	const Gantry__CtlMessage *a = next_reply(c);
 
 	if (a->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR)
 		fail_msg("%s", a->error->text);
@@ -130,13 +130,13 @@ static void test_firewall_counters_and_drops_are_summed_across_pages(void **stat
 	struct client c;
 
 	open_unix(&c);
-	tell(&c, "", "{'firewall_status': {'counters': true}}");
-	status = answer(&c)->firewall_sets;
+	send_json_message(&c, "", "{'firewall_status': {'counters': true}}");
+	status = next_reply(&c)->firewall_sets;
 	assert_int_equal(status->unprotected, 4);
 	assert_string_equal(status->sets[0]->domains[0], "db1");
 	assert_int_equal(status->sets[0]->refused_in, 6);
 	assert_int_equal(status->sets[0]->rules[0]->connections, 11);
-	tell(&c, "", "{'firewall_log': {}}");
+	send_json_message(&c, "", "{'firewall_log': {}}");
 	expect_flows(&c, "db1 tcp/5432 web1(10.1.0.77) 5 refused|db1 tcp/22 (8.8.8.8) 1 refused|" NO_HOST_B);
 	drop_client(&c);
 }
@@ -147,16 +147,17 @@ static void test_firewall_dry_run_lists_flows_with_changed_verdict(void **state)
 	struct client c;
 
 	open_unix(&c);
-	tell(&c, "",
-	     "{'firewall_try': {'command': {'firewall_set': {'set': 'db', 'who': ['db1'], 'rules': [{'protocol': "
-	     "'tcp', 'peer': '@tier=web'}, {'direction': 'out', 'protocol': 'any', 'peer': 'any'}]}}}}");
+	send_json_message(
+		&c, "",
+		"{'firewall_try': {'command': {'firewall_set': {'set': 'db', 'who': ['db1'], 'rules': [{'protocol': "
+		"'tcp', 'peer': '@tier=web'}, {'direction': 'out', 'protocol': 'any', 'peer': 'any'}]}}}}");
 	expect_flows(&c, "db1 tcp/5432 web1(10.1.0.77) 5 allowed|db1 tcp/5432 app1(10.1.0.2) 10 refused|"
 			 "db1 ether/0x88cc () 1 refused|" NO_HOST_B);
-	tell(&c, "", "{'firewall_try': {'command': {'firewall_delete': {'set': 'db'}}}}");
+	send_json_message(&c, "", "{'firewall_try': {'command': {'firewall_delete': {'set': 'db'}}}}");
 	EXPECT_ERROR(&c, CONSTRAINT, "is in use");
-	tell(&c, "", "{'firewall_try': {'command': {'user_delete': {'name': 'anna'}}}}");
+	send_json_message(&c, "", "{'firewall_try': {'command': {'user_delete': {'name': 'anna'}}}}");
 	EXPECT_ERROR(&c, USAGE, "only a change of a rule set");
-	tell(&c, "", "{'firewall_try': {}}");
+	send_json_message(&c, "", "{'firewall_try': {}}");
 	EXPECT_ERROR(&c, USAGE, "only a change of a rule set");
 	assert_int_equal(w.model.state->applied_index, index);
 	drop_client(&c);
@@ -173,7 +174,7 @@ static void test_firewall_log_hides_names_of_other_tenants(void **state)
 	command_now(grant);
 	gantry__command__free_unpacked(grant, NULL);
 	open_unix(&c);
-	tell(&c, SECRET, "{'firewall_log': {'domain': 'db1'}}");
+	send_json_message(&c, SECRET, "{'firewall_log': {'domain': 'db1'}}");
 	expect_flows(&c, "db1 tcp/5432 (10.1.0.77) 5 refused|db1 tcp/22 (8.8.8.8) 1 refused|"
 			 "what a host has seen is missing|");
 	assert_int_equal(agent.uuids, 1);
@@ -187,7 +188,7 @@ static void test_long_firewall_log_keeps_newest_flows(void **state)
 
 	agent.more = 2500;
 	open_unix(&c);
-	tell(&c, "", "{'firewall_log': {}}");
+	send_json_message(&c, "", "{'firewall_log': {}}");
 	log = flows_of(&c);
 	assert_int_equal(log->n_flows, LIMIT_FIREWALL_SHOWN_FLOWS);
 	assert_string_equal(log->flows[0]->service, "tcp/12499");
@@ -202,14 +203,14 @@ static void test_firewall_query_ends_when_agent_or_client_disconnects(void **sta
 
 	agent.silent = true;
 	open_unix(&c);
-	tell(&c, "", "{'firewall_log': {}}");
-	tell(&c, "", "{'firewall_log': {}}");
+	send_json_message(&c, "", "{'firewall_log': {}}");
+	send_json_message(&c, "", "{'firewall_log': {}}");
 	EXPECT_ERROR(&c, RETRY, "too many questions");
-	UNTIL(agent.asked == 1);
+	UNTIL(agent.requested == 1);
 	rpc_conn_close(w.agent_conn, NULL);
 	expect_flows(&c, NO_HOST_B "what hostA has seen is missing: its agent does not answer|");
-	tell(&c, "", "{'firewall_log': {}}");
-	UNTIL(agent.asked == 2);
+	send_json_message(&c, "", "{'firewall_log': {}}");
+	UNTIL(agent.requested == 2);
 	drop_client(&c);
 	UNTIL(!w.agent_conn);
 }

@@ -8,34 +8,34 @@ static char *new_token(struct client *c)
 	Gantry__CtlToken request = GANTRY__CTL_TOKEN__INIT;
 	Gantry__CtlMessage *a;
 
-	ASK(c, 50, TOKEN, token, &request);
-	a = answer(c);
+	REQUEST(c, 50, TOKEN, token, &request);
+	a = next_reply(c);
 	assert_int_equal(a->body_case, GANTRY__CTL_MESSAGE__BODY_TOKEN_IS);
 	return a->token_is->token;
 }
 
-static void ask_join_as(struct client *c, uint32_t level, const char *token, const char *name, const char *address,
-			bool replace)
+static void request_join_as(struct client *c, uint32_t level, const char *token, const char *name, const char *address,
+			    bool replace)
 {
 	Gantry__CtlJoin join = GANTRY__CTL_JOIN__INIT;
 	struct buf csr = {0}, key = {0};
 
-	assert_int_equal(pki_make_request(pki_host_name_ok(name) ? name : "x", &csr, &key, NULL), 0);
+	assert_int_equal(pki_make_csr(pki_host_name_is_valid(name) ? name : "x", &csr, &key, NULL), 0);
 	join.token = (char *)token;
 	join.name = (char *)name;
 	join.address = (char *)address;
 	join.replace = replace;
 	join.level = level;
 	join.certificate_request = (ProtobufCBinaryData){.data = csr.data, .len = csr.len};
-	ASK(c, 60, JOIN, join, &join);
+	REQUEST(c, 60, JOIN, join, &join);
 	uv_run(&w.loop, UV_RUN_NOWAIT);
 	buf_free(&csr);
 	buf_free(&key);
 }
 
-static void ask_join(struct client *c, const char *token, const char *name, const char *address)
+static void request_join(struct client *c, const char *token, const char *name, const char *address)
 {
-	ask_join_as(c, LEVEL_NEWEST, token, name, address, false);
+	request_join_as(c, LEVEL_NEWEST, token, name, address, false);
 }
 
 static void test_join_with_valid_token_is_accepted(void **state)
@@ -53,9 +53,9 @@ static void test_join_with_valid_token_is_accepted(void **state)
 	assert_int_equal(strlen(token), 64 + 1 + 32);
 	assert_memory_equal(token, fingerprint, 64);
 	open_tls(&c, anonymous);
-	ask_join(&c, token, "hostB", "10.0.0.2");
-	joined = answer(&c)->joined;
-	assert_int_equal(c.answers[0]->body_case, GANTRY__CTL_MESSAGE__BODY_JOINED);
+	request_join(&c, token, "hostB", "10.0.0.2");
+	joined = next_reply(&c)->joined;
+	assert_int_equal(c.replies[0]->body_case, GANTRY__CTL_MESSAGE__BODY_JOINED);
 	assert_int_equal(joined->node_id, 2);
 	assert_string_equal(joined->cluster_uuid, UUID);
 	assert_int_equal(joined->authkey.len, 9);
@@ -65,9 +65,9 @@ static void test_join_with_valid_token_is_accepted(void **state)
 	assert_int_equal(model_host(&w.model, "hostB")->state, GANTRY__HOST_STATE__HOST_STATE_JOINING);
 	assert_int_equal(w.model.state->n_voters, 1);
 	/* The answer was lost: the same host may ask again, another one may not. */
-	ask_join(&c, token, "hostB", "10.0.0.2");
-	assert_int_equal(answer(&c)->joined->node_id, 2);
-	ask_join(&c, token, "hostC", "10.0.0.3");
+	request_join(&c, token, "hostB", "10.0.0.2");
+	assert_int_equal(next_reply(&c)->joined->node_id, 2);
+	request_join(&c, token, "hostC", "10.0.0.3");
 	EXPECT_ERROR(&c, PERMISSION, "used by host hostB");
 	assert_int_equal(w.model.state->n_hosts, 2);
 	drop_client(&c);
@@ -82,24 +82,24 @@ static void test_join_with_bad_token_name_address_or_release_is_rejected(void **
 
 	open_unix(&c);
 	token = new_token(&c);
-	ask_join(&c, "00112233445566778899aabbccddeeff", "hostB", "10.0.0.2");
+	request_join(&c, "00112233445566778899aabbccddeeff", "hostB", "10.0.0.2");
 	EXPECT_ERROR(&c, PERMISSION, "no such join token");
-	ask_join(&c, "", "hostB", "10.0.0.2");
+	request_join(&c, "", "hostB", "10.0.0.2");
 	EXPECT_ERROR(&c, PERMISSION, "no such join token");
-	ask_join(&c, token, "host B", "10.0.0.2");
+	request_join(&c, token, "host B", "10.0.0.2");
 	EXPECT_ERROR(&c, BAD_DATA, "host B");
-	ask_join(&c, token, "hostB", "10.0.0.2\n}");
+	request_join(&c, token, "hostB", "10.0.0.2\n}");
 	EXPECT_ERROR(&c, BAD_DATA, "IP address");
-	ask_join(&c, token, "hostA", "10.0.0.2");
+	request_join(&c, token, "hostA", "10.0.0.2");
 	EXPECT_ERROR(&c, EXISTS, "hostA");
-	ask_join(&c, token, "hostB", "10.0.0.1");
+	request_join(&c, token, "hostB", "10.0.0.1");
 	EXPECT_ERROR(&c, EXISTS, "hostA");
-	ask_join_as(&c, 0, token, "hostB", "10.0.0.2", false);
+	request_join_as(&c, 0, token, "hostB", "10.0.0.2", false);
 	EXPECT_ERROR(&c, CONSTRAINT, "install that release there first");
 	assert_int_equal(w.n_proposed, 0);
 	/* A refusal does not use the token up. */
-	ask_join(&c, token, "hostB", "10.0.0.2");
-	assert_int_equal(answer(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_JOINED);
+	request_join(&c, token, "hostB", "10.0.0.2");
+	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_JOINED);
 	drop_client(&c);
 }
 
@@ -136,15 +136,15 @@ static void test_failed_host_rejoins_only_after_fence_confirmation(void **state)
 	make_lost_host();
 	open_unix(&c);
 	token = new_token(&c);
-	ask_join_as(&c, LEVEL_NEWEST, token, "hostB", "10.0.0.2", true);
+	request_join_as(&c, LEVEL_NEWEST, token, "hostB", "10.0.0.2", true);
 	EXPECT_ERROR(&c, EXISTS, "'clusterctl fence confirm hostB --yes'");
 	model_host(&w.model, "hostB")->state = GANTRY__HOST_STATE__HOST_STATE_DEAD;
-	ask_join(&c, token, "hostB", "10.0.0.2");
+	request_join(&c, token, "hostB", "10.0.0.2");
 	EXPECT_ERROR(&c, EXISTS, "--replace takes its place; what it alone had is forgotten then: volumes local/data");
 	assert_int_equal(w.n_proposed, 0);
-	ask_join_as(&c, LEVEL_NEWEST, token, "hostB", "10.0.0.2", true);
+	request_join_as(&c, LEVEL_NEWEST, token, "hostB", "10.0.0.2", true);
 	/* Its number is not given again. */
-	assert_int_equal(answer(&c)->joined->node_id, 3);
+	assert_int_equal(next_reply(&c)->joined->node_id, 3);
 	assert_int_equal(w.model.state->n_hosts, 2);
 	assert_int_equal(w.model.state->n_volumes, 0);
 	assert_int_equal(model_host(&w.model, "hostB")->state, GANTRY__HOST_STATE__HOST_STATE_JOINING);
@@ -158,7 +158,7 @@ static void test_join_is_unavailable_without_ca_key(void **state)
 
 	unlink(w.path[P_CA_KEY]);
 	open_unix(&c);
-	ASK(&c, 1, TOKEN, token, &request);
+	REQUEST(&c, 1, TOKEN, token, &request);
 	EXPECT_ERROR(&c, UNAVAILABLE, "CA");
 	drop_client(&c);
 }
@@ -234,7 +234,7 @@ static void type(struct client *c, const char *text)
 	Gantry__ConsoleData data = GANTRY__CONSOLE_DATA__INIT;
 
 	data.data = (ProtobufCBinaryData){.data = (uint8_t *)text, .len = strlen(text)};
-	ASK(c, 5, CONSOLE_DATA, console_data, &data);
+	REQUEST(c, 5, CONSOLE_DATA, console_data, &data);
 }
 
 static void test_console_is_relayed_to_agent(void **state)
@@ -249,23 +249,23 @@ static void test_console_is_relayed_to_agent(void **state)
 		rpc_listen_unix(&w.loop, w.path[P_AGENT], 1u << FRAME_AGENT, agent_accept, NULL, &w.agent, &err), 0);
 	open_unix(&c);
 	open.domain = (char *)"web";
-	ASK(&c, 5, CONSOLE_OPEN, console_open, &open);
-	a = answer(&c);
+	REQUEST(&c, 5, CONSOLE_OPEN, console_open, &open);
+	a = next_reply(&c);
 	assert_int_equal(a->id, 5);
 	/* The agent is asked by the uuid. */
 	assert_memory_equal(a->console_data->data.data, "aaaaaaaa-0000", 13);
-	ASK(&c, 6, CONSOLE_OPEN, console_open, &open);
+	REQUEST(&c, 6, CONSOLE_OPEN, console_open, &open);
 	EXPECT_ERROR(&c, EXISTS, "open already");
 	type(&c, "ls\n");
-	assert_memory_equal(answer(&c)->console_data->data.data, "ls\n", 3);
+	assert_memory_equal(next_reply(&c)->console_data->data.data, "ls\n", 3);
 	type(&c, "q");
-	a = answer(&c);
+	a = next_reply(&c);
 	assert_int_equal(a->body_case, GANTRY__CTL_MESSAGE__BODY_CONSOLE_CLOSE);
 	assert_string_equal(a->console_close->reason, "the guest ended");
 	UNTIL(!w.agent_conn);
 	/* Another one on the same connection, and this time the client goes. */
-	ASK(&c, 7, CONSOLE_OPEN, console_open, &open);
-	assert_int_equal(answer(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA);
+	REQUEST(&c, 7, CONSOLE_OPEN, console_open, &open);
+	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA);
 	drop_client(&c);
 	UNTIL(!w.agent_conn);
 }
@@ -279,13 +279,13 @@ static void test_console_open_fails_without_running_domain_or_agent(void **state
 	add_domain("off", "aaaaaaaa-0000-0000-0000-000000000002", "");
 	open_unix(&c);
 	open.domain = (char *)"nope";
-	ASK(&c, 1, CONSOLE_OPEN, console_open, &open);
+	REQUEST(&c, 1, CONSOLE_OPEN, console_open, &open);
 	EXPECT_ERROR(&c, NO_SUCH, "nope");
 	open.domain = (char *)"off";
-	ASK(&c, 2, CONSOLE_OPEN, console_open, &open);
+	REQUEST(&c, 2, CONSOLE_OPEN, console_open, &open);
 	EXPECT_ERROR(&c, UNAVAILABLE, "does not run");
 	open.domain = (char *)"web";
-	ASK(&c, 3, CONSOLE_OPEN, console_open, &open);
+	REQUEST(&c, 3, CONSOLE_OPEN, console_open, &open);
 	EXPECT_ERROR(&c, UNAVAILABLE, "agent");
 	drop_client(&c);
 }

@@ -21,14 +21,14 @@
 
 static void test_totp_codes_match_rfc_vectors(void **state)
 {
-	assert_int_equal(totp_step_of(RFC_SECRET, "287082", 59000), 1);
-	assert_int_equal(totp_step_of(RFC_SECRET, "081 804", 1111111109000), 37037036);
-	assert_int_equal(totp_step_of(RFC_SECRET, "081804", 1111111139000), 37037036);
-	assert_int_equal(totp_step_of(RFC_SECRET, "081804", 1111111079000), 37037036);
-	assert_int_equal(totp_step_of(RFC_SECRET, "081804", 1111111140000), 0);
-	assert_int_equal(totp_step_of(RFC_SECRET, "081804", 1111111049000), 0);
-	assert_int_equal(totp_step_of(RFC_SECRET, "0818040", 1111111109000), 0);
-	assert_int_equal(totp_step_of(RFC_SECRET, "08180", 1111111109000), 0);
+	assert_int_equal(totp_match_code(RFC_SECRET, "287082", 59000), 1);
+	assert_int_equal(totp_match_code(RFC_SECRET, "081 804", 1111111109000), 37037036);
+	assert_int_equal(totp_match_code(RFC_SECRET, "081804", 1111111139000), 37037036);
+	assert_int_equal(totp_match_code(RFC_SECRET, "081804", 1111111079000), 37037036);
+	assert_int_equal(totp_match_code(RFC_SECRET, "081804", 1111111140000), 0);
+	assert_int_equal(totp_match_code(RFC_SECRET, "081804", 1111111049000), 0);
+	assert_int_equal(totp_match_code(RFC_SECRET, "0818040", 1111111109000), 0);
+	assert_int_equal(totp_match_code(RFC_SECRET, "08180", 1111111109000), 0);
 	assert_false(totp_secret_ok("GEZDGNBV"));
 }
 
@@ -42,13 +42,13 @@ static char *code_in(int steps)
 	return code;
 }
 
-static void ask_factors(struct client *c, const char *credential, Gantry__CtlFactors *body)
+static void query_factors(struct client *c, const char *credential, Gantry__CtlFactors *body)
 {
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_FACTORS;
 	m.factors = body;
-	ask_as(c, credential, &m);
+	request_as(c, credential, &m);
 }
 
 /* user: "" for the user of the credential. */
@@ -61,7 +61,7 @@ static void add_codes(struct client *c, const char *credential, const char *user
 	add.name = (char *)"phone";
 	add.totp_secret = (char *)RFC_SECRET;
 	add.code = code_in(0);
-	ask_factors(c, credential, &add);
+	query_factors(c, credential, &add);
 }
 
 /* Each login comes from another address, unless one is given. */
@@ -76,7 +76,7 @@ static void log_in(struct client *c, const char *address, const char *code, Gant
 	login.address = address ? (char *)address : other;
 	login.code = (char *)code;
 	login.key = key;
-	ASK(c, 1, LOGIN, login, &login);
+	REQUEST(c, 1, LOGIN, login, &login);
 }
 
 static void start_with_codes(struct client *c)
@@ -108,12 +108,12 @@ static void test_password_without_second_factor_does_not_reset_rate_limit(void *
 	start_with_codes(&c);
 	for (int i = 0; i < LIMIT_LOGIN_FAILURES; i++) {
 		log_in(&c, "10.2.0.1", "", NULL);
-		assert_int_equal(answer(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_FACTOR_NEEDED);
+		assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_FACTOR_NEEDED);
 	}
 	log_in(&c, "10.2.0.1", "", NULL);
 	EXPECT_ERROR(&c, RETRY, "too many logins");
 	log_in(&c, NULL, code_in(1), NULL);
-	assert_int_equal(answer(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
+	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
 	drop_client(&c);
 }
 
@@ -217,11 +217,11 @@ static void add_key(struct client *c, EVP_PKEY *key)
 	body.user = (char *)"anna";
 	body.name = (char *)"key";
 	body.origin = (char *)ORIGIN;
-	ask_factors(c, "", &body);
+	query_factors(c, "", &body);
 	body.verb = GANTRY__FACTOR_VERB__FACTOR_VERB_ADD;
-	body.key = respond(key, answer(c)->factor_offer->challenge,
+	body.key = respond(key, next_reply(c)->factor_offer->challenge,
 			   &(struct claim){.type = "webauthn.create", .counter = 3});
-	ask_factors(c, "", &body);
+	query_factors(c, "", &body);
 	gantry__key_response__free_unpacked(body.key, NULL);
 }
 
@@ -230,12 +230,12 @@ static void sign_in(struct client *c, EVP_PKEY *key, const struct claim *claim)
 	Gantry__KeyResponse *r;
 
 	log_in(c, NULL, "", NULL);
-	r = respond(key, answer(c)->factor_needed->challenge, claim);
+	r = respond(key, next_reply(c)->factor_needed->challenge, claim);
 	log_in(c, NULL, "", r);
 	if (claim->refusal) {
 		EXPECT_ERROR(c, PERMISSION, claim->refusal);
 	} else {
-		assert_int_equal(answer(c)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
+		assert_int_equal(next_reply(c)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
 		log_in(c, NULL, "", r);
 		EXPECT_ERROR(c, PERMISSION, "used already");
 	}
@@ -308,7 +308,7 @@ static void test_hung_oidc_provider_is_bounded_and_spares_local_login(void **sta
 	login.oidc = &oidc;
 	login.address = (char *)"10.2.0.1";
 	oidc.redirect_uri = (char *)ORIGIN;
-	ASK(&c, 1, LOGIN, login, &login);
+	REQUEST(&c, 1, LOGIN, login, &login);
 	EXPECT_ERROR(&c, NO_SUCH, "no OpenID provider");
 	provider.issuer = provider.client_id = (char *)"https://idp";
 	set.provider = &provider;
@@ -316,10 +316,10 @@ static void test_hung_oidc_provider_is_bounded_and_spares_local_login(void **sta
 	command.oidc_set = &set;
 	command_now(&command);
 	for (int i = 0; i <= LIMIT_OIDC_ORIGIN_RUNS; i++)
-		ASK(&c, 1, LOGIN, login, &login);
+		REQUEST(&c, 1, LOGIN, login, &login);
 	EXPECT_ERROR(&c, RETRY, "too many logins at the OpenID provider");
 	log_in(&c, login.address, "", NULL);
-	assert_int_equal(answer(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
+	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
 	drop_client(&c);
 }
 

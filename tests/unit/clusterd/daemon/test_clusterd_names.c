@@ -90,7 +90,7 @@ static void test_error_does_not_leak_names_of_other_users_domains(void **state)
 	for (int i = 0; i < 2; i++) {
 		const Gantry__CommandResult *result;
 
-		ask_as(&c, i == 0 ? SECRET : "", &m);
+		request_as(&c, i == 0 ? SECRET : "", &m);
 		result = result_of(&c);
 		assert_int_equal(result->status, STATUS(EXISTS));
 		if (!strstr(result->text, want[i]))

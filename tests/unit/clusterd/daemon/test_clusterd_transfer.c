@@ -44,7 +44,7 @@ __attribute__((format(printf, 1, 2))) static void happen(const char *format, ...
 	gantry__command__free_unpacked(command, NULL);
 }
 
-__attribute__((format(printf, 2, 3))) static void ask(const char *token, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void send_request(const char *token, const char *format, ...)
 {
 	va_list args;
 
@@ -52,13 +52,13 @@ __attribute__((format(printf, 2, 3))) static void ask(const char *token, const c
 	Gantry__CtlMessage *m = message_of(&gantry__ctl_message__descriptor, format, args);
 	va_end(args);
 	pb_set_string(&m->credential, token);
-	say(&c, 1, m);
+	send_to_api(&c, 1, m);
 	gantry__ctl_message__free_unpacked(m, NULL);
 }
 
 static const Gantry__Transfer *transfer(void)
 {
-	const Gantry__CtlMessage *m = answer(&c);
+	const Gantry__CtlMessage *m = next_reply(&c);
 
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR)
 		fail_msg("%s", m->error->text);
@@ -69,18 +69,20 @@ static const Gantry__Transfer *transfer(void)
 /* Begins an upload of three bytes. */
 static const char *upload(const char *token, const char *name, const char *sha256)
 {
-	ask(token, "{'upload_begin': {'pool': 'vms', 'name': '%s', 'size_bytes': 3, 'sha256': '%s'}}", name, sha256);
+	send_request(token, "{'upload_begin': {'pool': 'vms', 'name': '%s', 'size_bytes': 3, 'sha256': '%s'}}", name,
+		     sha256);
 	return transfer()->id;
 }
 
 static void act(const char *token, const char *verb, const char *id)
 {
-	ask(token, "{'transfer_ask': {'verb': '%s', 'id': '%s'}}", verb, id);
+	send_request(token, "{'transfer_request': {'verb': '%s', 'id': '%s'}}", verb, id);
 }
 
 static void write_at(const char *token, const char *id, unsigned offset, const char *hex)
 {
-	ask(token, "{'transfer_ask': {'verb': 'write', 'id': '%s', 'offset': %u, 'data': '%s'}}", id, offset, hex);
+	send_request(token, "{'transfer_request': {'verb': 'write', 'id': '%s', 'offset': %u, 'data': '%s'}}", id,
+		     offset, hex);
 }
 
 static bool has_file(const char *id)
@@ -122,7 +124,7 @@ static void test_upload_resumes_and_survives_failed_import(void **state)
 	write_at(SECRET, id, 0, "6162");
 	assert_int_equal(transfer()->done_bytes, 2);
 	assert_string_equal(upload(SECRET, "disk", SHA256_OF_ABC), id);
-	ask(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'disk', 'size_bytes': 3}}");
+	send_request(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'disk', 'size_bytes': 3}}");
 	EXPECT_ERROR(&c, EXISTS, "another file");
 	act(SECRET, "finish", id);
 	EXPECT_ERROR(&c, CONSTRAINT, "2 of 3 bytes");
@@ -149,17 +151,17 @@ static void test_upload_resumes_and_survives_failed_import(void **state)
 
 static void test_invalid_upload_is_deleted_and_not_imported(void **state)
 {
-	const char *sum = upload(SECRET, "disk", SHA256_OF_ABC), *disc = upload(SECRET, "a.iso", "");
+	const char *sum = upload(SECRET, "disk", SHA256_OF_ABC), *iso = upload(SECRET, "a.iso", "");
 
 	write_at(SECRET, sum, 0, "616264");
 	transfer();
 	act(SECRET, "finish", sum);
 	EXPECT_ERROR(&c, BAD_DATA, "instead of " SHA256_OF_ABC);
-	write_at(SECRET, disc, 0, "616263");
+	write_at(SECRET, iso, 0, "616263");
 	transfer();
-	act(SECRET, "finish", disc);
+	act(SECRET, "finish", iso);
 	EXPECT_ERROR(&c, BAD_DATA, "not an ISO image");
-	UNTIL(!has_file(sum) && !has_file(disc));
+	UNTIL(!has_file(sum) && !has_file(iso));
 	assert_int_equal(w.n_proposed, 0);
 }
 
@@ -173,9 +175,9 @@ static void test_transfer_requires_owner_with_current_permission(void **state)
 		EXPECT_ERROR(&c, NO_SUCH, "no transfer");
 	}
 	act(SECRET, "list", "");
-	assert_int_equal(answer(&c)->transfers->n_transfers, 1);
+	assert_int_equal(next_reply(&c)->transfers->n_transfers, 1);
 	act(ROOT, "list", "");
-	assert_int_equal(answer(&c)->transfers->n_transfers, 2);
+	assert_int_equal(next_reply(&c)->transfers->n_transfers, 2);
 	write_at(ROOT, annas, 0, "61");
 	EXPECT_ERROR(&c, PERMISSION, "another user's");
 	happen("{'grant_set': {'user': 'anna', 'grant': {'role': 'keeper'}, 'take': true}}");
@@ -189,18 +191,18 @@ static void test_transfer_requires_owner_with_current_permission(void **state)
 
 static void test_upload_with_invalid_name_checksum_or_size_is_rejected(void **state)
 {
-	ask(SECRET, "{'upload_begin': {'pool': 'vms', 'name': '../a', 'size_bytes': 3}}");
+	send_request(SECRET, "{'upload_begin': {'pool': 'vms', 'name': '../a', 'size_bytes': 3}}");
 	EXPECT_ERROR(&c, BAD_DATA, "invalid volume name");
-	ask(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'a', 'size_bytes': 3, 'sha256': 'abc'}}");
+	send_request(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'a', 'size_bytes': 3, 'sha256': 'abc'}}");
 	EXPECT_ERROR(&c, BAD_DATA, "invalid sha256");
-	ask(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'a', 'size_bytes': 4000000000000000000}}");
-	EXPECT_ERROR(&c, CONSTRAINT, "which has room for");
+	send_request(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'a', 'size_bytes': 4000000000000000000}}");
+	EXPECT_ERROR(&c, CONSTRAINT, "which has capacity for");
 	for (int i = 0; i < LIMIT_USER_TRANSFERS; i++) {
 		_cleanup_free_ char *name = str_printf("disk%d", i);
 
 		upload(SECRET, name, "");
 	}
-	ask(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'a', 'size_bytes': 3}}");
+	send_request(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'a', 'size_bytes': 3}}");
 	EXPECT_ERROR(&c, CONSTRAINT, "of yours, which is the limit");
 	upload(ROOT, "a", "");
 }
@@ -225,17 +227,17 @@ static void test_export_keeps_its_file_until_its_task_has_ended(void **state)
 	const char *id;
 
 	happen("{'volume_create': {'volume': {'pool': 'vms', 'name': 'disk', 'size_bytes': 512, 'host': 'hostA'}}}");
-	ask(SECRET, "{'export_begin': {'pool': 'vms', 'name': 'disk'}}");
+	send_request(SECRET, "{'export_begin': {'pool': 'vms', 'name': 'disk'}}");
 	assert_non_null(strstr(result_of(&c)->text, "being made"));
 	end_task("disk", true);
-	ask(SECRET, "{'export_begin': {'pool': 'vms', 'name': 'disk'}}");
+	send_request(SECRET, "{'export_begin': {'pool': 'vms', 'name': 'disk'}}");
 	id = transfer()->id;
 	act(SECRET, "read", id);
 	EXPECT_ERROR(&c, CONSTRAINT, "being written");
 	act(SECRET, "delete", id);
 	transfer();
 	act(ROOT, "list", "");
-	assert_int_equal(answer(&c)->transfers->n_transfers, 0);
+	assert_int_equal(next_reply(&c)->transfers->n_transfers, 0);
 	upload(SECRET, "other", ""); /* comes after a deletion */
 	assert_true(has_file(id));
 	end_task("disk", true);

@@ -14,10 +14,10 @@
 
 /* ---- others than root */
 
-static int set_up_strangers(void **state)
+static int set_up_unprivileged(void **state)
 {
 	set_up(state);
-	chmod(getenv(TEMP_FOLDER_MARK), 0711);
+	chmod(getenv(TEMP_DIR_MARK), 0711);
 	chmod(w.dir, 0711);
 	return 0;
 }
@@ -37,14 +37,14 @@ static void open_as(struct client *c, uid_t uid)
 	UNTIL(c->open || c->closed);
 }
 
-static void ask_status(struct client *c, const char *credential)
+static void query_status(struct client *c, const char *credential)
 {
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlStatusRequest request = GANTRY__CTL_STATUS_REQUEST__INIT;
 
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_STATUS_REQUEST;
 	m.status_request = &request;
-	ask_as(c, credential, &m);
+	request_as(c, credential, &m);
 }
 
 /* ---- what they cost */
@@ -72,7 +72,7 @@ static void test_large_messages_require_valid_token(void **state)
 	open_as(&c, 7000);
 	m.credential = (char *)SECRET;
 	assert_int_equal(ctl_send_message(c.conn, &m), 0);
-	assert_int_equal(answer(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_PLAN);
+	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_PLAN);
 	drop_client(&c);
 	free(text);
 }
@@ -88,9 +88,9 @@ static void test_connections_are_limited_per_user(void **state)
 	assert_non_null(strstr(c[LIMIT_API_USER].err.text, "too many connections"));
 	open_as(&other, 7001);
 	open_as(&httpd, HTTPD_UID);
-	ask_status(&other, "");
+	query_status(&other, "");
 	EXPECT_ERROR(&other, PERMISSION, "without a token");
-	ask_status(&httpd, "");
+	query_status(&httpd, "");
 	EXPECT_ERROR(&httpd, PERMISSION, "without a token");
 	drop_client(&other);
 	drop_client(&httpd);
@@ -106,14 +106,14 @@ static void test_connection_without_a_token_is_closed_after_a_while(void **state
 	add_anna("viewer");
 	open_as(&idle, 7000);
 	open_as(&anna, 7000);
-	ask_status(&anna, SECRET);
-	assert_int_equal(answer(&anna)->body_case, GANTRY__CTL_MESSAGE__BODY_STATUS);
+	query_status(&anna, SECRET);
+	assert_int_equal(next_reply(&anna)->body_case, GANTRY__CTL_MESSAGE__BODY_STATUS);
 	for (struct api_client *c = w.api->clients; c; c = c->next)
-		c->since_ms -= LIMIT_API_STRANGER_MS;
+		c->since_ms -= LIMIT_API_UNAUTHENTICATED_MS;
 	UNTIL(idle.closed);
 	assert_non_null(strstr(idle.err.text, "no valid token was shown in time"));
-	ask_status(&anna, SECRET);
-	assert_int_equal(answer(&anna)->body_case, GANTRY__CTL_MESSAGE__BODY_STATUS);
+	query_status(&anna, SECRET);
+	assert_int_equal(next_reply(&anna)->body_case, GANTRY__CTL_MESSAGE__BODY_STATUS);
 	drop_client(&idle);
 	drop_client(&anna);
 }
@@ -194,26 +194,26 @@ static void open_things(struct client *console, struct client *events)
 	open.domain = (char *)"web";
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_CONSOLE_OPEN;
 	m.console_open = &open;
-	ask_as(console, SECRET, &m);
+	request_as(console, SECRET, &m);
 	typed.data = (ProtobufCBinaryData){.data = (uint8_t *)"ls", .len = 2};
-	ASK(console, 1, CONSOLE_DATA, console_data, &typed);
-	assert_memory_equal(answer(console)->console_data->data.data, "ls", 2);
+	REQUEST(console, 1, CONSOLE_DATA, console_data, &typed);
+	assert_memory_equal(next_reply(console)->console_data->data.data, "ls", 2);
 	open_as(events, HTTPD_UID);
 	watch.follow = true;
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_WATCH_EVENTS;
 	m.watch_events = &watch;
-	ask_as(events, SECRET, &m);
-	assert_int_equal(answer(events)->body_case, GANTRY__CTL_MESSAGE__BODY_EVENTS);
+	request_as(events, SECRET, &m);
+	assert_int_equal(next_reply(events)->body_case, GANTRY__CTL_MESSAGE__BODY_EVENTS);
 }
 
 static void expect_end(struct client *console, struct client *events, const char *why)
 {
-	Gantry__CtlMessage *a = answer(console);
+	Gantry__CtlMessage *a = next_reply(console);
 
 	assert_int_equal(a->body_case, GANTRY__CTL_MESSAGE__BODY_CONSOLE_CLOSE);
 	assert_string_equal(a->console_close->reason, why);
 	do
-		a = answer(events);
+		a = next_reply(events);
 	while (a->body_case == GANTRY__CTL_MESSAGE__BODY_EVENTS);
 	assert_int_equal(a->body_case, GANTRY__CTL_MESSAGE__BODY_ERROR);
 	assert_string_equal(a->error->text, why);
@@ -302,7 +302,7 @@ static void test_console_closes_when_permission_is_revoked(void **state)
 	command.body_case = GANTRY__COMMAND__BODY_GRANT_SET;
 	command.grant_set = &take;
 	command_now(&command);
-	a = answer(&console);
+	a = next_reply(&console);
 	assert_int_equal(a->body_case, GANTRY__CTL_MESSAGE__BODY_CONSOLE_CLOSE);
 	assert_string_equal(a->console_close->reason, "your right to do this was taken away");
 	drop_client(&console);
@@ -318,7 +318,7 @@ static void log_in(struct client *c, uint64_t id, const char *password, const ch
 	login.user = (char *)"anna";
 	login.password = (char *)password;
 	login.address = (char *)address;
-	ASK(c, id, LOGIN, login, &login);
+	REQUEST(c, id, LOGIN, login, &login);
 }
 
 static atomic_bool slow_is_over;
@@ -342,10 +342,10 @@ static void test_one_user_cannot_monopolize_password_checks(void **state)
 	open_as(&anna, 7001);
 	for (uint64_t i = 1; i <= LIMIT_API_LOGINS; i++)
 		log_in(&slow, i, "slow horse", "");
-	ask_status(&slow, "");
+	query_status(&slow, "");
 	EXPECT_ERROR(&slow, PERMISSION, "without a token");
 	log_in(&anna, 1, "right horse", "");
-	assert_int_equal(answer(&anna)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
+	assert_int_equal(next_reply(&anna)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
 	atomic_store(&slow_is_over, true);
 	drop_client(&slow);
 	drop_client(&anna);
@@ -361,7 +361,7 @@ static void test_login_rate_limit_affects_only_attacker(void **state)
 	/* Whatever address he says: he is not gantry-httpd. */
 	for (uint64_t i = 0; i <= LIMIT_LOGIN_FAILURES; i++)
 		log_in(&guesser, i + 1, "wrong horse", i % 2 ? "10.0.0.1" : "10.0.0.2");
-	a = answer(&guesser);
+	a = next_reply(&guesser);
 	assert_true(a->error->too_many);
 	assert_int_equal(a->id, LIMIT_LOGIN_FAILURES + 1);
 	/* The others do not even wait for his passwords to be checked. */
@@ -369,8 +369,8 @@ static void test_login_rate_limit_affects_only_attacker(void **state)
 	log_in(&anna, 1, "right horse", "");
 	open_as(&httpd, HTTPD_UID);
 	log_in(&httpd, 1, "right horse", "10.0.0.1");
-	assert_int_equal(answer(&anna)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
-	assert_int_equal(answer(&httpd)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
+	assert_int_equal(next_reply(&anna)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
+	assert_int_equal(next_reply(&httpd)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
 	drop_client(&guesser);
 	drop_client(&anna);
 	drop_client(&httpd);
@@ -388,10 +388,10 @@ static void test_failed_logins_are_counted_per_ipv6_prefix(void **state)
 		snprintf(address, sizeof(address), "fd00::%u", (unsigned)i);
 		log_in(&httpd, i, "wrong horse", address);
 	}
-	assert_int_equal(answer(&httpd)->id, LIMIT_LOGIN_FAILURES + 1);
-	assert_true(httpd.answers[0]->error->too_many);
+	assert_int_equal(next_reply(&httpd)->id, LIMIT_LOGIN_FAILURES + 1);
+	assert_true(httpd.replies[0]->error->too_many);
 	log_in(&httpd, 99, "right horse", "fd00:0:0:1::1");
-	assert_int_equal(answer(&httpd)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
+	assert_int_equal(next_reply(&httpd)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
 	drop_client(&httpd);
 }
 
@@ -425,7 +425,7 @@ static void test_failed_logins_are_counted_by_user_and_origin(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-#define T(f) cmocka_unit_test_setup_teardown(f, set_up_strangers, tear_down)
+#define T(f) cmocka_unit_test_setup_teardown(f, set_up_unprivileged, tear_down)
 		T(test_large_messages_require_valid_token),
 		T(test_connections_are_limited_per_user),
 		T(test_connection_without_a_token_is_closed_after_a_while),

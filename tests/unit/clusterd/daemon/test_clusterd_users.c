@@ -23,14 +23,14 @@ static void send_as(struct client *c, const char *credential, const char *text)
 	if (pbjson_to_message(json, &gantry__ctl_message__descriptor, &m, &err) < 0)
 		fail_msg("%s: %s", text, err.text);
 	pb_set_string(&((Gantry__CtlMessage *)m)->credential, credential);
-	say(c, 1, (Gantry__CtlMessage *)m);
+	send_to_api(c, 1, (Gantry__CtlMessage *)m);
 	protobuf_c_message_free_unpacked(m, NULL);
 	json_decref(json);
 }
 
 static void expect_refusal(struct client *c, Gantry__Status status, const char *part)
 {
-	const Gantry__CtlMessage *a = answer(c);
+	const Gantry__CtlMessage *a = next_reply(c);
 	bool error = a->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR;
 
 	assert_true(error || a->body_case == GANTRY__CTL_MESSAGE__BODY_RESULT);
@@ -48,7 +48,7 @@ static void log_in_anna(struct client *c, const char *role)
 
 static bool has_password(const char *user, const char *password)
 {
-	return password_matches(password, access_user(&w.model, user)->password_hash);
+	return password_matches(password, access_find_user(&w.model, user)->password_hash);
 }
 
 static void test_password_change_requires_current_password(void **state)
@@ -111,10 +111,10 @@ static void test_self_service_tokens_are_limited_in_count_and_lifetime(void **st
 	send_as(&c, SECRET, OWN_TOKEN("'name': 't', 'days': 366"));
 	expect_refusal(&c, STATUS(BAD_DATA), "at most 365 days");
 	send_as(&c, SECRET, OWN_TOKEN("'name': 't'"));
-	made = answer(&c)->token_made;
+	made = next_reply(&c)->token_made;
 	assert_string_equal(made->name, "anna.t");
 	credential_hash(made->token, hash);
-	assert_string_equal(access_token(&w.model, hash)->user, "anna");
+	assert_string_equal(access_find_token(&w.model, hash)->user, "anna");
 	assert_int_equal(access->tokens[1]->expires_ms - access->tokens[1]->created_ms, 90 * CREDENTIAL_DAY_MS);
 	access->tokens[1]->expires_ms = UINT64_MAX;
 	for (int i = 1; i < LIMIT_OWN_TOKENS; i++)
@@ -163,7 +163,7 @@ static void test_permission_revoked_during_password_hashing_is_enforced(void **s
 	until_it_is_hashed();
 	PB_REMOVE(w.model.state->access->users[0], grants, 0);
 	expect_refusal(&c, STATUS(PERMISSION), "the right 'access'");
-	assert_null(access_user(&w.model, "otto"));
+	assert_null(access_find_user(&w.model, "otto"));
 	drop_client(&c);
 }
 

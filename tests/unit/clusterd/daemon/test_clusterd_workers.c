@@ -31,19 +31,19 @@ static Gantry__CtlJoined *join_worker(struct client *c)
 	struct buf csr = {0}, key = {0};
 
 	open_unix(c);
-	ASK(c, 1, TOKEN, token, &token);
-	assert_int_equal(pki_make_request("hostZ", &csr, &key, NULL), 0);
-	join.token = answer(c)->token_is->token;
+	REQUEST(c, 1, TOKEN, token, &token);
+	assert_int_equal(pki_make_csr("hostZ", &csr, &key, NULL), 0);
+	join.token = next_reply(c)->token_is->token;
 	join.name = (char *)"hostZ";
 	join.address = (char *)"10.0.0.9";
 	join.worker = true;
 	join.level = LEVEL_NEWEST;
 	join.certificate_request = (ProtobufCBinaryData){.data = csr.data, .len = csr.len};
-	ASK(c, 2, JOIN, join, &join);
+	REQUEST(c, 2, JOIN, join, &join);
 	buf_free(&csr);
 	buf_free(&key);
-	assert_int_equal(answer(c)->body_case, GANTRY__CTL_MESSAGE__BODY_JOINED);
-	return c->answers[1]->joined;
+	assert_int_equal(next_reply(c)->body_case, GANTRY__CTL_MESSAGE__BODY_JOINED);
+	return c->replies[1]->joined;
 }
 
 static void test_joining_worker_gets_member_list_but_no_keys(void **state)
@@ -63,18 +63,18 @@ static void test_joining_worker_gets_member_list_but_no_keys(void **state)
 	assert_string_equal(f.members[0]->address, "10.0.0.1");
 	worker_file_free(&f);
 	open_tls(&c, w.host_z);
-	ASK(&c, 1, CA_KEY, ca_key, &key);
+	REQUEST(&c, 1, CA_KEY, ca_key, &key);
 	EXPECT_ERROR(&c, PERMISSION, "is a worker");
-	ASK(&c, 2, BACKUP, backup, &backup);
+	REQUEST(&c, 2, BACKUP, backup, &backup);
 	EXPECT_ERROR(&c, PERMISSION, "is a worker");
-	ASK(&c, 3, MEMBER_FILES, member_files, &files);
+	REQUEST(&c, 3, MEMBER_FILES, member_files, &files);
 	EXPECT_ERROR(&c, PERMISSION, "is a worker");
-	ASK(&local, 3, MEMBER_FILES, member_files, &files);
+	REQUEST(&local, 3, MEMBER_FILES, member_files, &files);
 	EXPECT_ERROR(&local, UNAVAILABLE, "no member");
 	/* It is promoted. */
 	model_host(&w.model, "hostZ")->worker = false;
-	ASK(&c, 4, MEMBER_FILES, member_files, &files);
-	joined = answer(&c)->joined;
+	REQUEST(&c, 4, MEMBER_FILES, member_files, &files);
+	joined = next_reply(&c)->joined;
 	assert_int_equal(joined->authkey.len, 9);
 	assert_non_null(strstr(joined->corosync_conf, "10.0.0.9"));
 	drop_client(&c);
@@ -88,10 +88,10 @@ static void test_worker_cannot_impersonate_another_host(void **state)
 
 	join_worker(&local);
 	open_tls(&c, w.host_z);
-	ASK(&c, 1, LINK, link, &link);
+	REQUEST(&c, 1, LINK, link, &link);
 	EXPECT_ERROR(&c, RETRY, "no part in the log");
 	link.worker = 1;
-	ASK(&c, 2, LINK, link, &link);
+	REQUEST(&c, 2, LINK, link, &link);
 	EXPECT_ERROR(&c, PERMISSION, "replaced");
 	drop_client(&c);
 	drop_client(&local);
@@ -110,7 +110,7 @@ static struct {
 static void take_link(void *data, uint32_t node_id, bool worker, struct rpc_conn *conn)
 {
 	assert_true(worker);
-	member_links_take(many.links, ++many.taken, conn);
+	member_links_accept(many.links, ++many.taken, conn);
 }
 
 static void on_link(void *data, uint32_t node_id, bool up, bool closed)
@@ -130,7 +130,7 @@ static void greet(struct rpc_conn *conn, void *data)
 	Gantry__CtlLink link = GANTRY__CTL_LINK__INIT;
 
 	link.worker = 2;
-	ASK(&(struct client){.conn = conn}, 1, LINK, link, &link);
+	REQUEST(&(struct client){.conn = conn}, 1, LINK, link, &link);
 }
 
 static void count_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -161,7 +161,7 @@ static void test_worker_connections_are_exempt_from_client_limit(void **state)
 	/* A worker closes, a worker refuses, and the member drops one, which is not reported. */
 	member_links_drop(many.links, 3);
 	rpc_conn_close(conns[0], NULL);
-	rpc_conn_turn_away(conns[1], "enough");
+	rpc_conn_reject(conns[1], "enough");
 	UNTIL(many.closed >= 2);
 	member_links_close(many.links, on_gone, NULL);
 	UNTIL(many.gone);

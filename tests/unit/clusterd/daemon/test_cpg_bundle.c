@@ -31,7 +31,7 @@ static void test_bundled_cpg_messages_keep_their_order(void **state)
 	cpg_bundle_add(&b, "the third", 9);
 	bytes += CPG_BUNDLE_PART_BYTES(5) + CPG_BUNDLE_PART_BYTES(0) + CPG_BUNDLE_PART_BYTES(9);
 	assert_int_equal(b.len, bytes);
-	assert_true(cpg_bundle_is(b.data, b.len));
+	assert_true(cpg_is_bundle(b.data, b.len));
 	assert_next(&b, &at, "first");
 	assert_next(&b, &at, "");
 	assert_next(&b, &at, "the third");
@@ -43,8 +43,8 @@ static void test_single_cpg_message_is_not_parsed_as_bundle(void **state)
 {
 	static const uint8_t message[] = {0x08, 0x01};
 
-	assert_false(cpg_bundle_is(message, sizeof(message)));
-	assert_false(cpg_bundle_is(message, 0));
+	assert_false(cpg_is_bundle(message, sizeof(message)));
+	assert_false(cpg_is_bundle(message, 0));
 }
 
 static void test_corrupt_cpg_bundle_is_read_only_up_to_corruption(void **state)

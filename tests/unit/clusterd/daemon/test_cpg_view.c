@@ -40,10 +40,10 @@ static const struct cpg_view_sink sink = {.on_view = on_view, .on_message = on_m
 #define MEMBERS(view, nodes_changed, now, ...)                                                                         \
 	CHANGE(view, ((struct cpg_view_change){.nodes = nodes_changed}), now, __VA_ARGS__)
 #define CHANGE(view, change, now, ...)                                                                                 \
-	cpg_view_members(view, (struct cpg_view_member[]){__VA_ARGS__},                                                \
-			 sizeof((struct cpg_view_member[]){__VA_ARGS__}) / sizeof(struct cpg_view_member), &(change),  \
-			 now)
-#define SAY(view, sender, text) cpg_view_message(view, sender, (const uint8_t *)(text), strlen(text))
+	cpg_view_on_members(view, (struct cpg_view_member[]){__VA_ARGS__},                                             \
+			    sizeof((struct cpg_view_member[]){__VA_ARGS__}) / sizeof(struct cpg_view_member),          \
+			    &(change), now)
+#define DELIVER(view, sender, text) cpg_view_on_message(view, sender, (const uint8_t *)(text), strlen(text))
 #define EXPECT(text)                                                                                                   \
 	do {                                                                                                           \
 		assert_string_equal(trace, text);                                                                      \
@@ -62,7 +62,7 @@ static void test_own_cpg_join_is_delivered_after_ring_id_arrives(void **state)
 
 	MEMBERS(v, false, 0, {1, 100});
 	EXPECT("");
-	cpg_view_ring(v, 1, 4);
+	cpg_view_on_ring(v, 1, 4);
 	EXPECT("view(1) ");
 	/* A process joins: no ring follows. */
 	MEMBERS(v, false, 10, {2, 200}, {1, 100});
@@ -75,17 +75,17 @@ static void test_cpg_messages_are_held_until_membership_is_delivered(void **stat
 	struct cpg_view *v = fresh();
 
 	MEMBERS(v, false, 0, {1, 100}, {2, 200}, {3, 300});
-	cpg_view_ring(v, 1, 4);
-	SAY(v, 3, "a");
+	cpg_view_on_ring(v, 1, 4);
+	DELIVER(v, 3, "a");
 	EXPECT("view(1,2,3) 3:a ");
 	/* Node 3 dies. What is delivered between the two callbacks belongs to the new configuration. */
 	MEMBERS(v, true, 50, {1, 100}, {2, 200});
-	SAY(v, 2, "b");
-	SAY(v, 1, "c");
+	DELIVER(v, 2, "b");
+	DELIVER(v, 1, "c");
 	EXPECT("");
-	cpg_view_ring(v, 1, 8);
+	cpg_view_on_ring(v, 1, 8);
 	EXPECT("view(1,2) 2:b 1:c ");
-	SAY(v, 2, "d");
+	DELIVER(v, 2, "d");
 	EXPECT("2:d ");
 	cpg_view_free(v);
 }
@@ -97,13 +97,13 @@ static void test_membership_view_id_is_same_on_all_members(void **state)
 
 	/* One that was there, and one that joins: other orders of the same facts. */
 	MEMBERS(v, false, 0, {1, 100});
-	cpg_view_ring(v, 1, 4);
-	cpg_view_ring(v, 1, 8);
+	cpg_view_on_ring(v, 1, 4);
+	cpg_view_on_ring(v, 1, 8);
 	MEMBERS(v, false, 0, {1, 100}, {2, 200});
 	one = last_id;
 	cpg_view_reset(v);
 	MEMBERS(v, false, 0, {2, 200}, {1, 100});
-	cpg_view_ring(v, 1, 8);
+	cpg_view_on_ring(v, 1, 8);
 	two = last_id;
 	assert_true(one == two);
 	/* The same nodes, but one process is another one: another view. */
@@ -112,7 +112,7 @@ static void test_membership_view_id_is_same_on_all_members(void **state)
 	/* Or another ring. */
 	MEMBERS(v, false, 0, {2, 200}, {1, 100});
 	assert_true(last_id == one);
-	cpg_view_ring(v, 1, 12);
+	cpg_view_on_ring(v, 1, 12);
 	assert_true(last_id != one);
 	cpg_view_free(v);
 }
@@ -130,18 +130,18 @@ static void test_membership_view_id_is_never_reused(void **state)
 	uint64_t seen[5];
 
 	MEMBERS(b, false, 0, {2, 200});
-	cpg_view_ring(b, 1, 4);
+	cpg_view_on_ring(b, 1, 4);
 	CHANGE(b, own, 0, {2, 200}, {3, 300});
 	seen[0] = last_id;
 	CHANGE(c, own, 0, {3, 300}, {2, 200});
-	cpg_view_ring(c, 1, 4);
+	cpg_view_on_ring(c, 1, 4);
 	assert_true(last_id == seen[0]);
 	for (size_t i = 0; i < 4; i++) {
 		struct cpg_view_member all[] = {{2, 200}, {3, 300}, i < 2 ? a1 : a2};
 
-		cpg_view_members(b, all, 3 - i % 2, later[i], 0);
+		cpg_view_on_members(b, all, 3 - i % 2, later[i], 0);
 		seen[i + 1] = last_id;
-		cpg_view_members(c, all, 3 - i % 2, later[i], 0);
+		cpg_view_on_members(c, all, 3 - i % 2, later[i], 0);
 		assert_true(last_id == seen[i + 1]);
 		for (size_t k = 0; k <= i; k++)
 			assert_true(last_id != seen[k]);
@@ -155,13 +155,13 @@ static void test_ring_change_alone_creates_new_membership_view(void **state)
 	struct cpg_view *v = fresh();
 
 	MEMBERS(v, false, 0, {1, 100});
-	cpg_view_ring(v, 1, 4);
+	cpg_view_on_ring(v, 1, 4);
 	EXPECT("view(1) ");
 	/* A node without our process came or went. */
-	cpg_view_ring(v, 1, 8);
+	cpg_view_on_ring(v, 1, 8);
 	EXPECT("view(1) ");
 	/* The same again says nothing. */
-	cpg_view_ring(v, 1, 8);
+	cpg_view_on_ring(v, 1, 8);
 	EXPECT("");
 	cpg_view_free(v);
 }
@@ -173,16 +173,16 @@ static void test_two_membership_changes_in_one_ring_give_two_views(void **state)
 	uint64_t before;
 
 	MEMBERS(v, false, 0, {1, 100}, {2, 200}, {3, 300});
-	cpg_view_ring(v, 1, 4);
+	cpg_view_on_ring(v, 1, 4);
 	before = last_id;
 	trace[0] = '\0';
 	MEMBERS(v, true, 9000, {3, 300});
-	SAY(v, 3, "old");
+	DELIVER(v, 3, "old");
 	MEMBERS(v, true, 9000, {1, 100}, {2, 200}, {3, 300});
 	EXPECT("view(3) 3:old ");
-	SAY(v, 1, "new");
+	DELIVER(v, 1, "new");
 	EXPECT("");
-	cpg_view_ring(v, 1, 12);
+	cpg_view_on_ring(v, 1, 12);
 	EXPECT("view(1,2,3) 1:new ");
 	assert_true(last_id != before);
 	cpg_view_free(v);
@@ -193,10 +193,10 @@ static void test_membership_view_is_delivered_if_ring_id_is_late(void **state)
 	struct cpg_view *v = fresh();
 
 	MEMBERS(v, false, 0, {1, 100}, {2, 200});
-	cpg_view_ring(v, 1, 4);
+	cpg_view_on_ring(v, 1, 4);
 	trace[0] = '\0';
 	MEMBERS(v, true, 1000, {1, 100});
-	SAY(v, 1, "x");
+	DELIVER(v, 1, "x");
 	cpg_view_tick(v, 1000 + CPG_VIEW_HOLD_MS - 1);
 	EXPECT("");
 	assert_true(cpg_view_is_holding(v));
@@ -204,7 +204,7 @@ static void test_membership_view_is_delivered_if_ring_id_is_late(void **state)
 	EXPECT("view(1) 1:x ");
 	assert_false(cpg_view_is_holding(v));
 	/* It comes all the same: a new view, with the right id. */
-	cpg_view_ring(v, 1, 8);
+	cpg_view_on_ring(v, 1, 8);
 	EXPECT("view(1) ");
 	cpg_view_free(v);
 }
@@ -216,10 +216,10 @@ static void test_held_cpg_messages_are_flushed_at_size_limit(void **state)
 	uint8_t *big = calloc(1, len);
 
 	MEMBERS(v, false, 0, {1, 100});
-	cpg_view_ring(v, 1, 4);
+	cpg_view_on_ring(v, 1, 4);
 	MEMBERS(v, true, 0, {1, 100}, {2, 200});
 	while (cpg_view_is_holding(v) && n < 100) {
-		cpg_view_message(v, 2, big, len);
+		cpg_view_on_message(v, 2, big, len);
 		n++;
 		trace[0] = '\0';
 	}
@@ -234,7 +234,7 @@ static void test_node_with_two_cpg_processes_counts_once(void **state)
 	struct cpg_view *v = fresh();
 
 	MEMBERS(v, false, 0, {1, 100}, {2, 200}, {1, 101});
-	cpg_view_ring(v, 1, 4);
+	cpg_view_on_ring(v, 1, 4);
 	EXPECT("view(1,2) ");
 	cpg_view_free(v);
 }
@@ -246,17 +246,17 @@ static void test_clean_corosync_shutdown_is_distinguished_from_host_loss(void **
 	const uint32_t all[] = {1, 2, 3}, two[] = {1, 2};
 	struct cpg_exits e = {0};
 
-	cpg_exits_process(&e, 3, 1000);
-	assert_int_equal(cpg_exits_ring(&e, two, 2, 1007, ended), 1);
+	cpg_exits_record(&e, 3, 1000);
+	assert_int_equal(cpg_exits_on_ring(&e, two, 2, 1007, ended), 1);
 	assert_int_equal(ended[0], 3);
 	/* Said once. */
-	assert_int_equal(cpg_exits_ring(&e, two, 2, 1010, ended), 0);
+	assert_int_equal(cpg_exits_on_ring(&e, two, 2, 1010, ended), 0);
 	/* Its clusterd ended, and much later its host was lost; or the host was lost and nobody left the group before.
 	 */
-	cpg_exits_process(&e, 3, 2000);
-	assert_int_equal(cpg_exits_ring(&e, all, 3, 2005, ended), 0);
-	assert_int_equal(cpg_exits_ring(&e, two, 2, 2000 + CPG_EXITS_MS, ended), 0);
-	assert_int_equal(cpg_exits_ring(&e, two, 2, 9000, ended), 0);
+	cpg_exits_record(&e, 3, 2000);
+	assert_int_equal(cpg_exits_on_ring(&e, all, 3, 2005, ended), 0);
+	assert_int_equal(cpg_exits_on_ring(&e, two, 2, 2000 + CPG_EXITS_MS, ended), 0);
+	assert_int_equal(cpg_exits_on_ring(&e, two, 2, 9000, ended), 0);
 }
 
 int main(void)

@@ -27,7 +27,7 @@ static void agent_on_frame(struct rpc_conn *conn, const struct frame *frame, voi
 	if (m->body_case == GANTRY__AGENT_MESSAGE__BODY_GOALS)
 		goals = pb_clone(m->goals);
 	else
-		assert_int_equal(goals_parts_add(&agent.parts, m->goals_part, &goals, &err), 0);
+		assert_int_equal(goals_parts_reassemble(&agent.parts, m->goals_part, &goals, &err), 0);
 	agent.whole += m->body_case == GANTRY__AGENT_MESSAGE__BODY_GOALS;
 	gantry__agent_message__free_unpacked(m, NULL);
 	if (!goals)
@@ -47,7 +47,7 @@ static void agent_on_accept(struct rpc_conn *conn, void *data)
 
 static void clusterd_on_drain(struct rpc_conn *conn, void *data)
 {
-	goals_sender_go_on(&sender);
+	goals_sender_flush(&sender);
 }
 
 static struct fixture *connected(struct end *clusterd)
@@ -65,7 +65,7 @@ static struct fixture *connected(struct end *clusterd)
 
 static void disconnect(struct fixture *f, struct end *clusterd)
 {
-	goals_sender_forget(&sender);
+	goals_sender_reset(&sender);
 	rpc_conn_close(clusterd->conn, NULL);
 	RUN_UNTIL(f, clusterd->closes);
 	fixture_free(f);
@@ -112,30 +112,30 @@ static void test_desired_state_of_any_size_reaches_agent(void **state)
 static void test_desired_state_not_accepted_by_agent_is_reported(void **state)
 {
 	Gantry__AgentReport report = GANTRY__AGENT_REPORT__INIT;
-	Gantry__HostTrouble trouble = GANTRY__HOST_TROUBLE__INIT;
+	Gantry__HostProblem problem = GANTRY__HOST_PROBLEM__INIT;
 	Gantry__AgentError refusal = GANTRY__AGENT_ERROR__INIT;
 	struct end clusterd = {0};
 	struct fixture *f = connected(&clusterd);
-	char text[GOALS_TROUBLE_CHARS];
+	char text[GOALS_ERROR_CHARS];
 
 	goals_sender_open(&sender, clusterd.conn);
 	add(7, 10);
 	report.goals_index = 6;
-	goals_sender_report(&sender, &report, 1000 + GOALS_PATIENCE_MS);
+	goals_sender_on_report(&sender, &report, 1000 + GOALS_PATIENCE_MS);
 	assert_int_equal(report.untaken_index, 0);
-	assert_true(goals_sender_trouble(&sender, 1000 + GOALS_PATIENCE_MS, &trouble, text));
+	assert_true(goals_sender_get_problem(&sender, 1000 + GOALS_PATIENCE_MS, &problem, text));
 	refusal.goals_index = 7;
 	refusal.text = (char *)"they are another host's";
 	goals_sender_refused(&sender, &refusal);
-	goals_sender_report(&sender, &report, 1000 + GOALS_PATIENCE_MS);
+	goals_sender_on_report(&sender, &report, 1000 + GOALS_PATIENCE_MS);
 	assert_int_equal(report.untaken_index, 7);
-	assert_true(goals_sender_trouble(&sender, 1000, &trouble, text));
+	assert_true(goals_sender_get_problem(&sender, 1000, &problem, text));
 	assert_non_null(strstr(text, "another host's"));
 	report.goals_index = 7;
 	report.untaken_index = 0;
-	goals_sender_report(&sender, &report, 1000 + GOALS_PATIENCE_MS);
+	goals_sender_on_report(&sender, &report, 1000 + GOALS_PATIENCE_MS);
 	assert_int_equal(report.untaken_index, 0);
-	assert_false(goals_sender_trouble(&sender, 1000 + GOALS_PATIENCE_MS, &trouble, text));
+	assert_false(goals_sender_get_problem(&sender, 1000 + GOALS_PATIENCE_MS, &problem, text));
 	disconnect(f, &clusterd);
 }
 

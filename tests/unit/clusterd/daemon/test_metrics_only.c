@@ -12,7 +12,7 @@
 #include "tests/unit/model_fixture.h"
 
 /* What a program could ask for to learn more. */
-static Gantry__CtlModel *ask(const struct fixture *f, const struct soft_state *soft, bool metrics)
+static Gantry__CtlModel *send_probe_requests(const struct fixture *f, const struct soft_state *soft, bool metrics)
 {
 	Gantry__ModelKind kinds[GANTRY__MODEL_KIND__MODEL_KIND_EVENT];
 	Gantry__CtlModelRequest r = GANTRY__CTL_MODEL_REQUEST__INIT;
@@ -28,7 +28,7 @@ static Gantry__CtlModel *ask(const struct fixture *f, const struct soft_state *s
 
 static void start(struct fixture *f, struct soft_state *soft)
 {
-	Gantry__HostSoft said = GANTRY__HOST_SOFT__INIT;
+	Gantry__HostSoft reported = GANTRY__HOST_SOFT__INIT;
 	Gantry__PoolReport pool = GANTRY__POOL_REPORT__INIT, *pools = &pool;
 	struct buf packed = {0};
 
@@ -48,15 +48,15 @@ static void start(struct fixture *f, struct soft_state *soft)
 	f->m.state->domains[0]->restore_test = PB_NEW(Gantry__RestoreTest, gantry__restore_test__init);
 	f->m.state->domains[0]->restore_test->good_ms = f->m.state->domains[0]->restore_test->took_ms = 9;
 	pb_set_string(&f->m.state->domains[0]->restore_test->reason, "hidden-reason");
-	said.node_id = 1;
-	said.memory_free_bytes = 4096;
+	reported.node_id = 1;
+	reported.memory_free_bytes = 4096;
 	pool.name = (char *)"vms";
 	pool.ok = pool.checked = true;
 	pool.free_bytes = 7;
 	pool.target = (char *)"/hidden-target";
-	said.pools = &pools;
-	said.n_pools = 1;
-	pb_pack(&said, &packed);
+	reported.pools = &pools;
+	reported.n_pools = 1;
+	pb_pack(&reported, &packed);
 	assert_true(soft_state_put(soft, 1, packed.data, packed.len, 0, 0));
 	buf_free(&packed);
 }
@@ -70,10 +70,10 @@ static void test_metrics_role_gets_no_other_cluster_state(void **state)
 	struct fixture f;
 
 	start(&f, &soft);
-	whole = ask(&f, &soft, false);
-	numbers = ask(&f, &soft, true);
-	metrics_text(whole, &all);
-	metrics_text(numbers, &reduced);
+	whole = send_probe_requests(&f, &soft, false);
+	numbers = send_probe_requests(&f, &soft, true);
+	metrics_render_prometheus(whole, &all);
+	metrics_render_prometheus(numbers, &reduced);
 	assert_string_equal(buf_str(&all), buf_str(&reduced));
 	pb_pack(numbers, &packed);
 	for (size_t i = 0; i < ARRAY_SIZE(hidden); i++)

@@ -16,7 +16,7 @@
 #define GOOD "{'iss': 'https://idp', 'aud': 'gantry', 'nonce': 'n', 'exp': 1000300, 'sub': '7', 'name': 'olga'}"
 
 static Gantry__OidcProvider provider = GANTRY__OIDC_PROVIDER__INIT;
-static cjose_jwk_t *rsa, *ec, *thief;
+static cjose_jwk_t *rsa, *ec, *attacker;
 static json_t *jwks;
 
 /* The text has ' for ". */
@@ -43,7 +43,7 @@ static int set_up(void **state)
 	provider.user_claim = (char *)"name";
 	rsa = cjose_jwk_create_RSA_random(2048, NULL, 0, NULL);
 	ec = cjose_jwk_create_EC_random(CJOSE_JWK_EC_P_256, NULL);
-	thief = cjose_jwk_create_EC_random(CJOSE_JWK_EC_P_256, NULL);
+	attacker = cjose_jwk_create_EC_random(CJOSE_JWK_EC_P_256, NULL);
 	cjose_jwk_set_kid(ec, "ec", 2, NULL);
 	jwks = parse("{'keys': [{'kty': 'oct', 'k': 'YSBzaGFyZWQgc2VjcmV0IG9mIDMyIGJ5dGVzIC4uLi4'}]}");
 	publish(ec);
@@ -55,7 +55,7 @@ static int tear_down(void **state)
 {
 	cjose_jwk_release(rsa);
 	cjose_jwk_release(ec);
-	cjose_jwk_release(thief);
+	cjose_jwk_release(attacker);
 	json_decref(jwks);
 	return 0;
 }
@@ -94,7 +94,7 @@ static void expect(char *token, const char *why)
 {
 	json_auto_t *claims = NULL;
 	struct err err = {0};
-	int rc = oidc_token_open(token, jwks, &claims, &err);
+	int rc = oidc_token_verify(token, jwks, &claims, &err);
 
 	if (rc == 0)
 		rc = oidc_token_check(claims, &provider, "n", NOW_S, &err);
@@ -109,12 +109,12 @@ static void test_id_token_must_be_signed_by_provider_key(void **state)
 	_cleanup_free_ char *good = sign(rsa, "{'alg': 'RS256'}", "{}"),
 			    *other = sign(rsa, "{'alg': 'RS256'}", "{'sub': '8'}");
 
-	assert_int_equal(oidc_token_keys(jwks), 2);
+	assert_int_equal(oidc_token_count_keys(jwks), 2);
 	expect(str_dup(good), NULL);
 	expect(sign(rsa, "{'alg': 'PS256'}", "{}"), NULL);
 	expect(sign(ec, "{'alg': 'ES256', 'kid': 'ec'}", "{}"), NULL);
 	expect(sign(ec, "{'alg': 'ES256', 'kid': 'old'}", "{}"), "no key");
-	expect(sign(thief, "{'alg': 'ES256', 'kid': 'ec'}", "{}"), "no key");
+	expect(sign(attacker, "{'alg': 'ES256', 'kid': 'ec'}", "{}"), "no key");
 	expect(str_printf("%.*s%s", (int)(strrchr(other, '.') - other), other, strrchr(good, '.')), "no key");
 	expect(sign(shared, "{'alg': 'HS256'}", "{}"), "algorithm 'HS256'");
 	expect(str_printf("eyJhbGciOiJub25lIn0%.*s.", (int)(strrchr(good, '.') - strchr(good, '.')), strchr(good, '.')),

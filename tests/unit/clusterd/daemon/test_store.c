@@ -20,14 +20,14 @@
 #include "clusterd/daemon/store.h"
 #include "clusterd/store/store_db.h"
 #include "tests/unit/faulty_vfs.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
-static char folder[64], path[96];
+static char directory[64], path[96];
 
-static int make_folder(void **state)
+static int make_directory(void **state)
 {
-	temp_folder_make(folder, sizeof(folder));
-	snprintf(path, sizeof(path), "%s/clusterd.db", folder);
+	temp_dir_make(directory, sizeof(directory));
+	snprintf(path, sizeof(path), "%s/clusterd.db", directory);
 	return 0;
 }
 
@@ -43,9 +43,9 @@ static void remove_db(void)
 	}
 }
 
-static int remove_folder(void **state)
+static int remove_directory(void **state)
 {
-	temp_folder_remove(folder);
+	temp_dir_remove(directory);
 	return 0;
 }
 
@@ -363,7 +363,7 @@ static void test_corrupt_log_store_is_detected_and_moved_aside(void **state)
 	overwrite(0, garbage, sizeof(garbage));
 	assert_int_equal(open_and_load(&err), -EBADMSG);
 	assert_non_null(strstr(err.text, path));
-	assert_int_equal(store_db_set_aside(path, 1234567, &aside, &err), 0);
+	assert_int_equal(store_db_quarantine(path, 1234567, &aside, &err), 0);
 	assert_int_equal(access(aside, F_OK), 0);
 	assert_int_equal(access(path, F_OK), -1);
 	assert_non_null(strstr(aside, ".corrupt-1234567"));
@@ -615,7 +615,7 @@ static void test_log_store_reports_full_disk_and_stays_readable(void **state)
 	setrlimit(RLIMIT_FSIZE, &old);
 	assert_true(w.failed_from > 2);
 	assert_true(w.rc == -ENOSPC || w.rc == -EIO);
-	/* There is room again, but what a failed write left is unknown: still refused. */
+	/* There is capacity again, but what a failed write left is unknown: still refused. */
 	write_batch(store, serial + 1, serial + 1, 10);
 	while (w.next_serial < serial + 1)
 		uv_run(&loop, UV_RUN_ONCE);
@@ -636,7 +636,7 @@ static void test_log_store_reports_full_disk_and_stays_readable(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-#define T(f) cmocka_unit_test_setup_teardown(f, make_folder, remove_folder)
+#define T(f) cmocka_unit_test_setup_teardown(f, make_directory, remove_directory)
 		T(test_log_store_survives_crash_at_every_write),
 		T(test_log_store_survives_kill_at_any_moment),
 		T(test_log_store_fsyncs_every_operation),

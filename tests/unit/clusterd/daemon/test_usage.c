@@ -35,7 +35,7 @@ static struct usage_db *new_db(void)
 static int add(struct usage_db *db, uint64_t object, uint64_t time_s, uint64_t ms, uint64_t cpu_ms, struct err *e)
 {
 	struct usage_reading before = {.at_ms = 1}, now = {.at_ms = 1 + ms, .value[USAGE_CPU_MS] = cpu_ms};
-	struct usage used = usage_between(&before, &now);
+	struct usage used = usage_delta(&before, &now);
 	Gantry__UsageSample *sample = usage_sample_new(object, time_s, &used);
 	int rc = usage_db_add(db, &sample, 1, e);
 
@@ -54,27 +54,27 @@ static void run(struct usage_db *db, uint64_t object, uint64_t from_s, uint64_t 
 static void expect(struct usage_db *db, uint64_t object, uint64_t last_s, uint64_t now_s, const char *key,
 		   const char *end)
 {
-	Gantry__CtlUsage *answer = PB_NEW(Gantry__CtlUsage, gantry__ctl_usage__init);
+	Gantry__CtlUsage *reply = PB_NEW(Gantry__CtlUsage, gantry__ctl_usage__init);
 
-	assert_int_equal(usage_db_history(db, object, last_s, now_s, answer, &err), 0);
-	json_t *json = usage_view_history(answer);
+	assert_int_equal(usage_db_history(db, object, last_s, now_s, reply, &err), 0);
+	json_t *json = usage_view_history(reply);
 	_cleanup_free_ char *text = json_dumps(json_object_get(json, key), JSON_COMPACT | JSON_REAL_PRECISION(15));
 
 	assert_true(strlen(text) >= strlen(end));
 	assert_string_equal(text + strlen(text) - strlen(end), end);
 	json_decref(json);
-	gantry__ctl_usage__free_unpacked(answer, NULL);
+	gantry__ctl_usage__free_unpacked(reply, NULL);
 }
 
 static uint64_t measured_s(struct usage_db *db, uint64_t object, uint64_t last_s, uint64_t now_s)
 {
-	Gantry__CtlUsage *answer = PB_NEW(Gantry__CtlUsage, gantry__ctl_usage__init);
+	Gantry__CtlUsage *reply = PB_NEW(Gantry__CtlUsage, gantry__ctl_usage__init);
 	uint64_t ms;
 
-	PB_APPEND(answer, samples, usage_sample_new(object, 0, &(struct usage){0}));
-	assert_int_equal(usage_db_totals(db, last_s, now_s, answer, &err), 0);
-	ms = answer->samples[0]->sums[USAGE_MEASURED_MS];
-	gantry__ctl_usage__free_unpacked(answer, NULL);
+	PB_APPEND(reply, samples, usage_sample_new(object, 0, &(struct usage){0}));
+	assert_int_equal(usage_db_totals(db, last_s, now_s, reply, &err), 0);
+	ms = reply->samples[0]->sums[USAGE_MEASURED_MS];
+	gantry__ctl_usage__free_unpacked(reply, NULL);
 	return ms / 1000;
 }
 
@@ -105,7 +105,7 @@ static void test_each_usage_counter_yields_its_metric(void **state)
 	struct usage_reading now = {11000, {0, 2, 3, 1, 500, 40, 50, 60, 70, 80, 90, 20000, 45000}};
 	static const char *const figures[] = {"[10]", "[2]", "[5]", "[5]",    "[3145728]", "[1048576]", "[6]",
 					      "[7]",  "[8]", "[9]", "[0.25]", "[0.5]",	   "[4]",	"[0]"};
-	struct usage used = usage_between(&before, &now);
+	struct usage used = usage_delta(&before, &now);
 	Gantry__UsageSample *sample = usage_sample_new(1, T0, &used);
 	struct usage_db *db = new_db();
 
@@ -151,18 +151,18 @@ static size_t pull(struct usage_db *to, struct usage_db *from, size_t *most)
 
 	for (size_t i = 0; i < USAGE_TIERS; i++) {
 		for (uint64_t last_s = T0 + DAY; last_s != 0;) {
-			Gantry__CtlUsagePull *ask = PB_NEW(Gantry__CtlUsagePull, gantry__ctl_usage_pull__init);
+			Gantry__CtlUsagePull *request = PB_NEW(Gantry__CtlUsagePull, gantry__ctl_usage_pull__init);
 			Gantry__CtlUsagePulled *got = PB_NEW(Gantry__CtlUsagePulled, gantry__ctl_usage_pulled__init);
 
-			ask->step_s = usage_tiers[i].step_s;
-			ask->last_s = last_s;
-			assert_int_equal(usage_db_describe(to, ask, &err), 0);
-			assert_int_equal(usage_db_differences(from, ask, got, &err), 0);
-			assert_int_equal(usage_db_merge(to, ask->step_s, got->samples, got->n_samples, &err), 0);
+			request->step_s = usage_tiers[i].step_s;
+			request->last_s = last_s;
+			assert_int_equal(usage_db_add_digests(to, request, &err), 0);
+			assert_int_equal(usage_db_differences(from, request, got, &err), 0);
+			assert_int_equal(usage_db_merge(to, request->step_s, got->samples, got->n_samples, &err), 0);
 			copied += got->n_samples;
 			*most = got->n_samples > *most ? got->n_samples : *most;
 			last_s = got->last_s;
-			gantry__ctl_usage_pull__free_unpacked(ask, NULL);
+			gantry__ctl_usage_pull__free_unpacked(request, NULL);
 			gantry__ctl_usage_pulled__free_unpacked(got, NULL);
 		}
 	}
@@ -216,7 +216,7 @@ static void test_reused_uuid_does_not_inherit_usage_history(void **state)
 /* ---- the store */
 
 struct disk {
-	char folder[32], *path, *aside;
+	char directory[32], *path, *aside;
 	struct usage_store *store;
 	uint64_t time_s, measured_s;
 	int rc;
@@ -244,7 +244,7 @@ static void on_done(void *data, int rc, const struct err *e)
 
 static int job(struct disk *d, enum usage_job_kind kind)
 {
-	assert_true(usage_store_run(
+	assert_true(usage_store_queue_job(
 		d->store, &(struct usage_job){kind, kind == USAGE_JOB_READ ? read_job : add_job, on_done, d}));
 	uv_run(uv_default_loop(), UV_RUN_DEFAULT);
 	return d->rc;
@@ -277,8 +277,8 @@ static int set_up(void **state)
 {
 	struct disk *d = *state = mem_alloc(sizeof(*d));
 
-	assert_non_null(mkdtemp(strcpy(d->folder, "/tmp/test_usage.XXXXXX")));
-	d->path = str_printf("%s/usage.db", d->folder);
+	assert_non_null(mkdtemp(strcpy(d->directory, "/tmp/test_usage.XXXXXX")));
+	d->path = str_printf("%s/usage.db", d->directory);
 	d->aside = str_printf("%s.damaged", d->path);
 	d->time_s = (uint64_t)time(NULL) - 60;
 	start(d, 0);
@@ -292,7 +292,7 @@ static int tear_down(void **state)
 	stop(d);
 	unlink(d->path);
 	unlink(d->aside);
-	assert_int_equal(rmdir(d->folder), 0);
+	assert_int_equal(rmdir(d->directory), 0);
 	free(d->path);
 	free(d->aside);
 	free(d);
@@ -326,10 +326,10 @@ static void test_corrupt_usage_database_is_recreated(void **state)
 		close(fd);
 		start(d, 0);
 		assert_int_equal(job(d, USAGE_JOB_ADD), -EBADMSG);
-		assert_non_null(strstr(usage_store_trouble(d->store), d->aside));
+		assert_non_null(strstr(usage_store_error(d->store), d->aside));
 		assert_int_equal(usage_store_losses(d->store), 1);
 		assert_int_equal(job(d, USAGE_JOB_ADD), 0);
-		assert_string_equal(usage_store_trouble(d->store), "");
+		assert_string_equal(usage_store_error(d->store), "");
 		assert_int_equal(stored_s(d), 10);
 	}
 }
@@ -342,7 +342,7 @@ static void test_usage_history_leaves_last_disk_space_to_cluster_log(void **stat
 	start(d, UINT64_MAX);
 	assert_int_equal(job(d, USAGE_JOB_ADD), -ENOSPC);
 	assert_int_equal(stored_s(d), 10);
-	assert_non_null(strstr(usage_store_trouble(d->store), "make room"));
+	assert_non_null(strstr(usage_store_error(d->store), "free capacity"));
 	assert_int_equal(usage_store_losses(d->store), 1);
 }
 
@@ -367,11 +367,11 @@ static void test_usage_recording_resumes_after_write_error(void **state)
 static void test_usage_queries_are_limited_and_do_not_block_samples(void **state)
 {
 	struct disk *d = *state;
-	const struct usage_job question = {USAGE_JOB_READ, read_job, on_done, d};
+	const struct usage_job query = {USAGE_JOB_READ, read_job, on_done, d};
 
-	for (size_t i = 0; i < LIMIT_USAGE_QUESTIONS; i++)
-		assert_true(usage_store_run(d->store, &question));
-	assert_false(usage_store_run(d->store, &question));
+	for (size_t i = 0; i < LIMIT_USAGE_QUERIES; i++)
+		assert_true(usage_store_queue_job(d->store, &query));
+	assert_false(usage_store_queue_job(d->store, &query));
 	assert_int_equal(job(d, USAGE_JOB_ADD), 0);
 	assert_int_equal(stored_s(d), 20);
 }

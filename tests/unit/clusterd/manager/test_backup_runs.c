@@ -500,7 +500,7 @@ static void test_leader_may_restore_only_for_current_restore_test(void **state)
 	fixture_end(&f);
 }
 
-/* After the loss of a host, the last one needs room for its HA domain. */
+/* After the loss of a host, the last one needs capacity for its HA domain. */
 static void test_restore_test_does_not_use_ha_reserve(void **state)
 {
 	static const uint64_t mib[] = {300, 200};

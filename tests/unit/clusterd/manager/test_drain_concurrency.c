@@ -34,7 +34,7 @@ static unsigned pace(const struct fixture *f, const char *host)
 {
 	const struct manager mgr = {.wall_ms = NOW_MS};
 
-	return manager__pace(&mgr, &f->m, host);
+	return manager__migration_concurrency(&mgr, &f->m, host);
 }
 
 static void start(struct fixture *f)

@@ -14,14 +14,14 @@
 #define MANY 9000 /* with the longest names, more than an answer lists */
 #define DOM(x) GANTRY__DOMAIN_STATE__DOMAIN_STATE_##x
 
-static Gantry__CtlPlanned *ask(struct large *l, Gantry__PlanQuestion question, const char *name)
+static Gantry__CtlPlanned *query_plan(struct large *l, Gantry__PlanQuery query, const char *name)
 {
-	Gantry__CtlPlanAsk asked = GANTRY__CTL_PLAN_ASK__INIT;
+	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	Gantry__CtlPlanned *planned = NULL;
 
-	asked.question = question;
-	asked.name = (char *)name;
-	assert_int_equal(explain(&l->f.m, &(struct explain_by){0}, &asked, &planned, NULL), 0);
+	request.query = query;
+	request.name = (char *)name;
+	assert_int_equal(explain(&l->f.m, &(struct explain_by){0}, &request, &planned, NULL), 0);
 	assert_true(gantry__ctl_planned__get_packed_size(planned) < LIMIT_FRAME_BYTES);
 	return planned;
 }
@@ -43,7 +43,7 @@ static void test_domains_of_a_dead_host_restart_where_their_rules_allow(void **s
 	assert_int_equal(bound->state, DOM(STARTING));
 	assert_string_equal(bound->host, "host777");
 	assert_string_equal(apart->host, "host4");
-	assert_true(manager_is_right(l.mgr, &l.f.m));
+	assert_true(manager_cache_is_valid(l.mgr, &l.f.m));
 	large_end(&l);
 }
 
@@ -55,11 +55,11 @@ static void test_plan_lists_all_hosts_but_reason_text_is_truncated(void **state)
 	large_start(&l, LIMIT_HOSTS, DOMAINS);
 	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['vm00900'], "
 			 "'hosts': ['host900']}}}");
-	planned = ask(&l, GANTRY__PLAN_QUESTION__PLAN_QUESTION_START, "vm00500");
+	planned = query_plan(&l, GANTRY__PLAN_QUERY__PLAN_QUERY_START, "vm00500");
 	assert_int_equal(planned->n_verdicts, LIMIT_HOSTS);
 	assert_string_equal(planned->host, "host999");
 	gantry__ctl_planned__free_unpacked(planned, NULL);
-	planned = ask(&l, GANTRY__PLAN_QUESTION__PLAN_QUESTION_DRAIN, "host900");
+	planned = query_plan(&l, GANTRY__PLAN_QUERY__PLAN_QUERY_DRAIN, "host900");
 	assert_int_equal(planned->n_blocked, 1);
 	assert_non_null(strstr(planned->blocked[0]->why, "; and 968 more hosts ('clusterctl plan start vm00900'"));
 	assert_string_equal(planned->steps[0]->to, "host999");
@@ -78,12 +78,12 @@ static void test_ha_reserve_covers_last_hosts_of_large_cluster(void **state)
 	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['vm00900'], "
 			 "'hosts': ['host900', 'host901']}}}");
 	p = planner_new(&l.f.m);
-	assert_int_equal(sched_reserve(planner_sched(p), NULL, 0), 0);
+	assert_int_equal(sched_check_reserve(planner_sched(p), NULL, 0), 0);
 	planner_free(p);
 	fixture_ok(&l.f, "{'host_info': {'host': {'name': 'host901', 'memory_bytes': 8589934592, 'cpus': 64, "
 			 "'accel': 'kvm', 'qemu_version': '7.2', 'agent_connected': true}}}");
 	p = planner_new(&l.f.m);
-	assert_int_equal(sched_reserve(planner_sched(p), &gap, 1), 1);
+	assert_int_equal(sched_check_reserve(planner_sched(p), &gap, 1), 1);
 	assert_int_equal(gap.domain, 900);
 	assert_int_equal(gap.lost.hosts[0], 900);
 	planner_free(p);
@@ -104,7 +104,7 @@ static void test_three_host_ha_reserve_avoids_exhaustive_search(void **state)
 	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['vm00600'], "
 			 "'hosts': ['host600']}}}");
 	p = planner_new(&l.f.m);
-	assert_int_equal(sched_reserve(planner_sched(p), NULL, 0), 0);
+	assert_int_equal(sched_check_reserve(planner_sched(p), NULL, 0), 0);
 	planner_free(p);
 	large_end(&l);
 }
@@ -112,7 +112,7 @@ static void test_three_host_ha_reserve_avoids_exhaustive_search(void **state)
 /* ---- many waiting domains */
 
 /* Two thirds of the domains lose their host, and wait. Then the empty host is uncordoned. */
-static void make_room_for_waiting(struct large *l, size_t domains)
+static void add_capacity_for_waiting(struct large *l, size_t domains)
 {
 	large_start(l, 3, domains);
 	fixture_ok(&l->f, "{'host_mode': {'host': 'host0', 'mode': 'cordoned'}}");
@@ -129,7 +129,7 @@ static void test_few_pending_domains_are_placed_as_soon_as_capacity_frees(void *
 {
 	struct large l;
 
-	make_room_for_waiting(&l, 30);
+	add_capacity_for_waiting(&l, 30);
 	assert_int_equal(l.n_proposed, 20);
 	assert_int_equal(manager_due_ms(l.mgr), UINT64_MAX);
 	large_end(&l);
@@ -139,7 +139,7 @@ static void test_placement_of_many_pending_domains_is_deferred(void **state)
 {
 	struct large l;
 
-	make_room_for_waiting(&l, 90);
+	add_capacity_for_waiting(&l, 90);
 	assert_int_equal(l.n_proposed, 0);
 	assert_int_equal(manager_due_ms(l.mgr), l.now_ms + 60);
 	l.now_ms = manager_due_ms(l.mgr);

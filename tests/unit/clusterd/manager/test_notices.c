@@ -22,7 +22,7 @@ struct world {
 	struct notices *leader;
 	Gantry__Findings *found; /* by `cluster verify` */
 	bool verify_fails;
-	unsigned told; /* notices since the last expect() */
+	unsigned reported; /* notices since the last expect() */
 	Gantry__Notice *last;
 };
 
@@ -60,7 +60,7 @@ static int queue(struct world *w, Gantry__CmdNotifyQueue *body)
 	return fixture_apply(&w->f, &c);
 }
 
-/* Does what notify_keeper.c does, once a second. */
+/* Does what notify_controller.c does, once a second. */
 static void pass(struct world *w, unsigned seconds)
 {
 	while (seconds--) {
@@ -74,29 +74,29 @@ static void pass(struct world *w, unsigned seconds)
 			assert_true(pb_texts_are_utf8(c->notice));
 			gantry__notice__free_unpacked(w->last, NULL);
 			w->last = pb_clone(c->notice);
-			w->told++;
+			w->reported++;
 			gantry__cmd_notify_queue__free_unpacked(c, NULL);
 		}
 		if (notices_want_verify(w->leader, &w->f.m, now))
-			notices_verified(w->leader, &w->f.m, w->verify_fails ? NULL : w->found, now, now);
+			notices_on_verify_result(w->leader, &w->f.m, w->verify_fails ? NULL : w->found, now, now);
 	}
 }
 
 /* Exactly one notice comes in this time, with this title; NULL: none comes. */
 static void expect(struct world *w, unsigned seconds, const char *title)
 {
-	w->told = 0;
+	w->reported = 0;
 	pass(w, seconds);
-	if (w->told != (title != NULL))
-		fail_msg("%u notices; the last one: %s", w->told, w->last ? w->last->title : "");
+	if (w->reported != (title != NULL))
+		fail_msg("%u notices; the last one: %s", w->reported, w->last ? w->last->title : "");
 	if (title)
 		assert_string_equal(w->last->title, title);
 }
 
-static void says(const struct world *w, const char *words)
+static void assert_notice_has(const struct world *w, const char *expected)
 {
-	if (!strstr(w->last->text, words))
-		fail_msg("'%s' is not in:\n%s", words, w->last->text);
+	if (!strstr(w->last->text, expected))
+		fail_msg("'%s' is not in:\n%s", expected, w->last->text);
 }
 
 static void new_leader(struct world *w)
@@ -182,10 +182,10 @@ static void test_incident_yields_one_notification_with_outcome_and_findings(void
 	runs(w, 1, "hostB", 2);
 	expect(w, 3, "hostA was lost: 1 domain does not run, 1 domain runs again");
 	assert_int_equal(w->last->severity, ERROR);
-	says(w, "- hostA was lost at 00:00:01 UTC. It was fenced after 1 min 10 s (ipmi: off).\n");
-	says(w, "Domains that DO NOT RUN:\n- web2 is stopped: ");
-	says(w, "Domains that run again:\n- web1 on hostB, after 1 min 15 s\n");
-	says(w, "- ERROR host hostA: dead. Remedy: repair it\n");
+	assert_notice_has(w, "- hostA was lost at 00:00:01 UTC. It was fenced after 1 min 10 s (ipmi: off).\n");
+	assert_notice_has(w, "Domains that DO NOT RUN:\n- web2 is stopped: ");
+	assert_notice_has(w, "Domains that run again:\n- web1 on hostB, after 1 min 15 s\n");
+	assert_notice_has(w, "- ERROR host hostA: dead. Remedy: repair it\n");
 	new_leader(w);
 	expect(w, 60 * MINUTE, NULL);
 	host_is(w, "hostA", "online");
@@ -202,14 +202,14 @@ static void test_ongoing_incident_and_its_end_are_both_notified(void **state)
 	host_is(w, "hostA", "lost");
 	note(w, "fence-failed", "no answer");
 	expect(w, 2 * MINUTE + 3, "hostA was lost, not fenced");
-	says(w, "NOT FENCED, so its domains (1) cannot restart");
-	says(w, "no answer");
-	says(w, "The incident is not over");
+	assert_notice_has(w, "NOT FENCED, so its domains (1) cannot restart");
+	assert_notice_has(w, "no answer");
+	assert_notice_has(w, "The incident is not over");
 	expect(w, 60 * MINUTE, NULL);
 	host_is(w, "hostA", "fencing");
 	host_is(w, "hostA", "dead");
 	expect(w, 33, "hostA was lost: 1 domain does not run");
-	says(w, "web1 is waiting for a host");
+	assert_notice_has(w, "web1 is waiting for a host");
 	expect(w, 60 * MINUTE, NULL);
 	runs(w, 1, "hostB", 2);
 	expect(w, 3, "hostA was lost: 1 domain runs again");
@@ -226,7 +226,7 @@ static void test_simultaneous_host_failures_share_one_notification(void **state)
 	expect(w, 10, NULL);
 	host_is(w, "hostB", "online");
 	expect(w, 3, "2 hosts were lost: no domain was affected");
-	says(w, "hostB was lost at 00:00:01 UTC. It was online again after 10.0 s.");
+	assert_notice_has(w, "hostB was lost at 00:00:01 UTC. It was online again after 10.0 s.");
 }
 
 static void test_powering_off_host_in_maintenance_sends_no_alert(void **state)
@@ -252,7 +252,7 @@ static void test_incident_summary_survives_event_log_overflow(void **state)
 	for (int i = 0; i < LIMIT_EVENTS_KEPT; i++)
 		note(w, "other", "noise");
 	expect(w, 3, "hostA was lost: 200 domains run again");
-	says(w, " more\n");
+	assert_notice_has(w, " more\n");
 }
 
 /* ---- findings */
@@ -303,8 +303,8 @@ static void test_alert_flood_of_one_kind_hides_no_other_alert(void **state)
 	}
 	finds(w, ERROR, "failed", "domain db", "failed:\r\nBcc: x \xc3");
 	expect(w, 10 * MINUTE, "domain db: failed:  Bcc: x ? (and 21 more)");
-	says(w, "others: there are more findings of the same kind");
-	assert_int_equal(w->f.m.state->notify->n_told, LIMIT_NOTIFY_OF_KIND + 2);
+	assert_notice_has(w, "others: there are more findings of the same kind");
+	assert_int_equal(w->f.m.state->notify->n_reported, LIMIT_NOTIFY_OF_KIND + 2);
 }
 
 /* ---- events */
@@ -315,14 +315,14 @@ static void test_failure_events_are_batched_into_one_notification(void **state)
 
 	note(w, "migration-failed", "its user has seen that");
 	expect(w, 10 * MINUTE, NULL);
-	note(w, "backup-failed", "no room");
-	expect(w, MINUTE + 2, "domain web1: no room");
+	note(w, "backup-failed", "no capacity");
+	expect(w, MINUTE + 2, "domain web1: no capacity");
 	for (int i = 0; i < 20; i++) {
 		note(w, "domain-crashed", "it has crashed");
 		expect(w, MINUTE, NULL);
 	}
 	expect(w, 60 * MINUTE, "domain web1: it has crashed");
-	says(w, "it has crashed (20 times)\n");
+	assert_notice_has(w, "it has crashed (20 times)\n");
 	note(w, "backup-failed", "in a storm of events");
 	for (int i = 0; i < LIMIT_EVENTS_KEPT / 2; i++)
 		note(w, "other", "noise");
@@ -347,26 +347,26 @@ static void test_notification_is_kept_until_delivered_to_all_targets(void **stat
 			  "'progress': {'dropped': 7}}}}");
 	put(w, "warning");
 	put(w, "error");
-	assert_int_equal(notify_target_next(s, notify_target_named(s, "boss"))->id, 3);
-	assert_int_equal(notify_target_named(s, "boss")->progress->dropped, 0);
+	assert_int_equal(notify_target_next_pending(s, notify_target_find(s, "boss"))->id, 3);
+	assert_int_equal(notify_target_find(s, "boss")->progress->dropped, 0);
 	fixture_ok(&w->f, "{'notify_sent': {'target': 'ops', 'id': 1, 'reason': 'refused'}}");
 	fixture_ok(&w->f, "{'notify_add': {'target': {'name': 'ops', 'url': 'http://y:81/z'}, 'change': true}}");
-	const Gantry__NotifyTarget *ops = notify_target_named(s, "ops");
+	const Gantry__NotifyTarget *ops = notify_target_find(s, "ops");
 	assert_string_equal(ops->server, "http://y:81");
 	assert_true(ops->progress->failing_ms && ops->progress->waiting == 3);
 	for (int id = 1; id <= 3; id++) {
-		assert_int_equal(notify_target_next(s, ops)->id, id);
+		assert_int_equal(notify_target_next_pending(s, ops)->id, id);
 		fixture_okf(&w->f, "{'notify_sent': {'target': 'ops', 'id': %d}}", id);
 	}
 	fixture_refused(&w->f, STATUS(RETRY), "outdated",
 			"{'notify_sent': {'target': 'ops', 'id': 3, 'reason': 'late'}}");
-	assert_true(!ops->progress->failing_ms && !notify_target_next(s, ops) && s->notify->n_outbox == 1);
+	assert_true(!ops->progress->failing_ms && !notify_target_next_pending(s, ops) && s->notify->n_outbox == 1);
 	fixture_ok(&w->f, "{'notify_delete': {'name': 'boss'}}");
 	assert_int_equal(s->notify->n_outbox, 0);
 	for (int i = 0; i < LIMIT_NOTIFY_OUTBOX + 2; i++)
 		put(w, "error");
 	assert_true(ops->progress->dropped == 2 && ops->progress->waiting == LIMIT_NOTIFY_OUTBOX);
-	assert_int_equal(notify_target_next(s, ops)->id, 6);
+	assert_int_equal(notify_target_next_pending(s, ops)->id, 6);
 }
 
 static void test_notification_targets_are_validated_and_limited(void **state)
@@ -406,9 +406,9 @@ static void test_notifications_back_off_and_one_host_sends_without_quorum(void *
 	assert_int_equal(notices_backoff_ms(1), 2000);
 	assert_int_equal(notices_backoff_ms(3), 8000);
 	assert_int_equal(notices_backoff_ms(100000), 300000);
-	assert_true(notices_speaks_alone(2, members, 2, NOTICES_ALONE_MS));
-	assert_false(notices_speaks_alone(2, members, 2, NOTICES_ALONE_MS - 1));
-	assert_false(notices_speaks_alone(4, members, 2, NOTICES_ALONE_MS));
+	assert_true(notices_reports_quorum_loss(2, members, 2, NOTICES_ALONE_MS));
+	assert_false(notices_reports_quorum_loss(2, members, 2, NOTICES_ALONE_MS - 1));
+	assert_false(notices_reports_quorum_loss(4, members, 2, NOTICES_ALONE_MS));
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)

@@ -1,4 +1,4 @@
-/* The number of hosts that are maintained at the same time, limited by room and quorum. */
+/* The number of hosts that are maintained at the same time, limited by capacity and quorum. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -50,7 +50,7 @@ static void test_parallel_maintenance_is_limited_by_spare_capacity(void **state)
 	assert_int_equal(in_hand(&f, 2, false, &why), 2);
 	/* All three cannot be away: something runs. */
 	assert_int_equal(in_hand(&f, 3, false, &why), 2);
-	/* Each finds room on hostC, but not both. */
+	/* Each finds capacity on hostC, but not both. */
 	add_domain(&f, 2, 6, "hostB");
 	assert_int_equal(in_hand(&f, 2, false, &why), 1);
 	fixture_end(&f);

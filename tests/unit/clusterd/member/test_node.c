@@ -85,9 +85,9 @@ static void test_hung_election_winner_is_excluded(void **state)
 	pass_time(20000);
 	assert_state(2, "taking over the log");
 	pass_time(15000);
-	w.answers = 0;
+	w.replies = 0;
 	note(&w.m[2], "goes on");
-	assert_int_equal(w.answers, 1);
+	assert_int_equal(w.replies, 1);
 	assert_int_equal(w.status, GANTRY__STATUS__STATUS_OK);
 	end();
 }
@@ -142,17 +142,17 @@ static void test_member_with_full_disk_stops_and_reports_it(void **state)
 static void test_unneeded_log_ack_is_not_sent(void **state)
 {
 	make_cluster(3);
-	w.answers = 0;
+	w.replies = 0;
 	w.m[3].disk_is_slow = true;
 	note(&w.m[1], "committed by the others");
-	assert_int_equal(w.answers, 1);
+	assert_int_equal(w.replies, 1);
 	w.m[3].disk_is_slow = false;
-	disk_answers(&w.m[3]);
+	complete_disk_writes(&w.m[3]);
 	assert_null(w.head);
 	/* Its next one counts for all. */
 	w.m[2].disk_is_slow = true;
 	note(&w.m[1], "committed by its ACK");
-	assert_int_equal(w.answers, 2);
+	assert_int_equal(w.replies, 2);
 	assert_int_equal(w.status, GANTRY__STATUS__STATUS_OK);
 	end();
 }
@@ -248,7 +248,7 @@ static void test_freshly_started_half_waits_for_manual_fence_confirmation(void *
 	node_free(w.m[1].node);
 	w.m[1].node = node_new(&o);
 	w.m[1].fences = 0;
-	assert_int_equal(node_install(w.m[1].node, snapshot.data, snapshot.len, NULL), 0);
+	assert_int_equal(node_load_snapshot(w.m[1].node, snapshot.data, snapshot.len, NULL), 0);
 	buf_free(&snapshot);
 	node_begin(w.m[1].node, 1, &disk, false, w.now_ms);
 	lose(2);
@@ -281,7 +281,7 @@ static void test_invariant_violation_is_reported_without_stopping_members(void *
 	disk.snapshot_epoch = disk.accepted_epoch = s->applied_epoch;
 	node_free(w.m[1].node);
 	w.m[1].node = node_new(&o);
-	assert_int_equal(node_install(w.m[1].node, snapshot.data, snapshot.len, NULL), 0);
+	assert_int_equal(node_load_snapshot(w.m[1].node, snapshot.data, snapshot.len, NULL), 0);
 	buf_free(&snapshot);
 	node_begin(w.m[1].node, 1, &disk, false, w.now_ms);
 	assert_non_null(strstr(node_faults(w.m[1].node), "tasks and events are sorted by number: event"));

@@ -42,7 +42,7 @@ static void note_repeatable(uint32_t id)
 	pb_set_string(&c->event_note->kind, "note");
 	pb_set_string(&c->client, "somebody");
 	c->seq = 1;
-	w.answers = 0;
+	w.replies = 0;
 	propose(&w.m[id], c);
 }
 
@@ -81,11 +81,11 @@ static void test_follower_commits_own_command_without_leader_announcement(void *
 		w.m[1].way_is_shut = true;
 		/* One disk after the other, until they are a quorum. */
 		for (uint32_t i = 1; i <= n / 2 + 1; i++) {
-			assert_int_equal(w.answers, 0);
+			assert_int_equal(w.replies, 0);
 			w.m[i].disk_is_slow = false;
 			settle();
 		}
-		assert_int_equal(w.answers, 1);
+		assert_int_equal(w.replies, 1);
 		assert_int_equal(applied(2), before + 1);
 		assert_int_equal(applied(1), before);
 		end();
@@ -235,11 +235,11 @@ static void test_command_lost_with_connection_is_applied_exactly_once(void **sta
 	/* Lost on its way to the leader, then the answer to it. */
 	w.m[1].way_is_shut = true;
 	note_repeatable(3);
-	assert_int_equal(w.answers, 0);
+	assert_int_equal(w.replies, 0);
 	connect(1, 3, false);
 	w.m[1].way_is_shut = false;
 	pass_time(NODE_TICK_MS);
-	assert_int_equal(w.answers, 1);
+	assert_int_equal(w.replies, 1);
 	assert_int_equal(w.status, GANTRY__STATUS__STATUS_OK);
 	assert_all_have(before + 1);
 	end();

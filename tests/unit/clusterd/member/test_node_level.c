@@ -9,21 +9,21 @@ static void agent_is_of(uint32_t id, uint32_t level)
 	c->host_info = PB_NEW(Gantry__CmdHostInfo, gantry__cmd_host_info__init);
 	c->host_info->host = new_host(id);
 	c->host_info->host->memory_bytes = 1 << 30;
-	pb_set_string(&c->host_info->host->agent_version, level_release(level));
+	pb_set_string(&c->host_info->host->agent_version, feature_level_first_release(level));
 	c->host_info->host->level = level;
 	propose(&w.m[1], c);
 	assert_int_equal(w.status, GANTRY__STATUS__STATUS_OK);
 }
 
 /* The same host with another program, which finds no log of its own and takes the others' over. */
-static void restart_as(uint32_t id, uint32_t speaks)
+static void restart_as(uint32_t id, uint32_t max_level)
 {
 	struct member *m = &w.m[id];
 
 	node_free(TAKE_PTR(m->node));
 	m->in_group = false;
 	regroup();
-	m->speaks = speaks;
+	m->max_level = max_level;
 	begin(m, &(struct clog_disk_state){0});
 	m->in_group = true;
 	regroup();
@@ -42,7 +42,7 @@ static void set_new_label(void)
 
 static uint32_t level_on(uint32_t id)
 {
-	return model_level(node_model(w.m[id].node));
+	return model_feature_level(node_model(w.m[id].node));
 }
 
 static void test_feature_level_rises_once_all_hosts_support_it(void **state)
@@ -53,12 +53,13 @@ static void test_feature_level_rises_once_all_hosts_support_it(void **state)
 	for (uint32_t i = 1; i <= 3; i++)
 		agent_is_of(i, LEVEL_NEWEST);
 	restart_as(1, 0);
-	agent_is_of(1, level_supported());
+	agent_is_of(1, feature_level_supported());
 	restart_as(2, 0);
-	agent_is_of(2, level_supported());
+	agent_is_of(2, feature_level_supported());
 	pass_time(2000);
 	assert_int_equal(level_on(1), LEVEL_NEWEST);
-	assert_string_equal(node_level_text(w.m[1].node, level_supported(), &who), "host3 runs " GANTRY_VERSION);
+	assert_string_equal(node_level_text(w.m[1].node, feature_level_supported(), &who),
+			    "host3 runs " GANTRY_VERSION);
 	buf_free(&who);
 	set_new_label();
 	assert_int_equal(w.status, GANTRY__STATUS__STATUS_CONSTRAINT);
@@ -71,10 +72,10 @@ static void test_feature_level_rises_once_all_hosts_support_it(void **state)
 	restart_as(3, 0);
 	pass_time(2000);
 	assert_int_equal(level_on(1), LEVEL_NEWEST); /* its agent is the old one yet */
-	agent_is_of(3, level_supported());
+	agent_is_of(3, feature_level_supported());
 	pass_time(2000);
 	for (uint32_t i = 1; i <= 3; i++) {
-		assert_int_equal(level_on(i), level_supported());
+		assert_int_equal(level_on(i), feature_level_supported());
 		assert_false(w.m[i].stopped);
 	}
 	set_new_label();

@@ -22,7 +22,7 @@ static void corosync_of_b_is_stopped(struct world *w)
 	step(w, 1,
 	     &(struct node_event){.type = NODE_EVENT_VIEW,
 				  .u.view = {.id = w->parts, .members = left, .n_members = 1}});
-	corosync_says(w, 1, false, false);
+	inject_quorum_event(w, 1, false, false);
 	run(w);
 }
 
@@ -37,7 +37,7 @@ static void test_lower_node_id_wins_fence_race(void **state)
 	assert_true(node_is_current(w.node[1]) && node_is_current(w.node[2]));
 	view(&w, "A", "");
 	assert_fences(&w, "A:hostB ");
-	assert_words(&w, 1, "no quorum: 1 of 2 voters is here (hostA); hostB is missing: hostB is being fenced");
+	assert_state_text(&w, 1, "no quorum: 1 of 2 voters is here (hostA); hostB is missing: hostB is being fenced");
 	off(&w, 2);
 	fenced(&w, 1, "hostB", 0, "off");
 	pass(&w, 100);
@@ -68,7 +68,7 @@ static void test_higher_node_id_delays_fencing(void **state)
 	fenced(&w, 2, "hostA", -5, "it is on");
 	pass(&w, 4000);
 	assert_fences(&w, "B?hostA ");
-	assert_words(&w, 2, "hostA is missing: fenced in a few seconds");
+	assert_state_text(&w, 2, "hostA is missing: fenced in a few seconds");
 	pass(&w, 1000);
 	assert_fences(&w, "B?hostA B:hostA ");
 	end_world(&w);
@@ -120,7 +120,7 @@ static void test_host_in_corosync_membership_is_not_fenced(void **state)
 	view(&w, "A", "B");
 	pass(&w, 60000);
 	assert_fences(&w, "");
-	assert_words(&w, 1, "corosync runs there and clusterd does not");
+	assert_state_text(&w, 1, "corosync runs there and clusterd does not");
 	/* Then the host goes. */
 	view(&w, "A", "");
 	assert_fences(&w, "A:hostB ");
@@ -179,7 +179,7 @@ static void test_freshly_started_host_waits_for_manual_fence_confirmation(void *
 	view(&w, "A", "");
 	pass(&w, 60000);
 	assert_fences(&w, "");
-	assert_words(&w, 1, "this clusterd has just begun and may have slept through what hostB did");
+	assert_state_text(&w, 1, "this clusterd has just begun and may have slept through what hostB did");
 	confirm(&w, 1, host, &status);
 	assert_int_equal(status, GANTRY__STATUS__STATUS_OK);
 	assert_true(node_is_current(w.node[1]));
@@ -198,7 +198,7 @@ static void test_host_name_mismatch_in_config_is_reported(void **state)
 	w.renamed = "node3";
 	begin(&w, 2);
 	view(&w, "AB", "");
-	assert_words(&w, 2, "host.yaml calls this host 'node3', the cluster knows it as 'hostB' (node 2)");
+	assert_state_text(&w, 2, "host.yaml calls this host 'node3', the cluster knows it as 'hostB' (node 2)");
 	end_world(&w);
 }
 
@@ -211,7 +211,7 @@ static void test_fencing_waits_for_restarting_corosync(void **state)
 	corosync_of_b_is_stopped(&w);
 	pass(&w, DEADLINE_RETURN_HALF_MS - 1000);
 	assert_fences(&w, "");
-	assert_words(&w, 1, "it has a few seconds to return");
+	assert_state_text(&w, 1, "it has a few seconds to return");
 	step(&w, 2, &(struct node_event){.type = NODE_EVENT_CONNECTED});
 	view(&w, "AB", "");
 	pass(&w, 60000);
@@ -232,9 +232,10 @@ static void test_half_cluster_blocks_without_fence_confirmation(void **state)
 	view(&w, "AB", "");
 	view(&w, "A", "");
 	fenced(&w, 1, "hostB", -5, "no answer");
-	assert_words(&w, 1,
-		     "hostB could not be confirmed dead: no answer (it is tried again). Bring it back, or confirm that "
-		     "it is off with 'clusterctl fence confirm hostB --yes'");
+	assert_state_text(
+		&w, 1,
+		"hostB could not be confirmed dead: no answer (it is tried again). Bring it back, or confirm that "
+		"it is off with 'clusterctl fence confirm hostB --yes'");
 	pass(&w, 4900);
 	assert_fences(&w, "A:hostB ");
 	pass(&w, 200);
@@ -249,7 +250,7 @@ static void test_half_cluster_blocks_without_fence_confirmation(void **state)
 	view(&w, "AB", "");
 	view(&w, "A", "");
 	assert_fences(&w, "");
-	assert_words(&w, 1, "hostB has no fence device. Bring it back, or confirm");
+	assert_state_text(&w, 1, "hostB has no fence device. Bring it back, or confirm");
 	end_world(&w);
 }
 
@@ -260,17 +261,17 @@ static void test_stale_qdevice_vote_is_ignored(void **state)
 	struct world w;
 
 	make_world(&w, 2, true);
-	corosync_says(&w, 1, true, true);
-	corosync_says(&w, 2, true, true);
+	inject_quorum_event(&w, 1, true, true);
+	inject_quorum_event(&w, 2, true, true);
 	view(&w, "AB", "");
-	corosync_says(&w, 1, true, true);
-	corosync_says(&w, 2, true, true);
+	inject_quorum_event(&w, 1, true, true);
+	inject_quorum_event(&w, 2, true, true);
 	view(&w, "A", "");
 	view(&w, "B", "");
 	pass(&w, 20000);
 	assert_fences(&w, "");
-	assert_words(&w, 1, "the quorum device has not given its vote to this half: bring hostB back, or confirm");
-	corosync_says(&w, 2, true, true);
+	assert_state_text(&w, 1, "the quorum device has not given its vote to this half: bring hostB back, or confirm");
+	inject_quorum_event(&w, 2, true, true);
 	pass(&w, 100);
 	assert_fences(&w, "B:hostA ");
 	end_world(&w);
@@ -286,16 +287,16 @@ static void test_two_of_four_hosts_continue_only_with_qdevice(void **state)
 	view(&w, "CD", "");
 	pass(&w, 20000);
 	assert_fences(&w, "");
-	assert_words(&w, 3, "two of four continue alone only with a quorum device");
-	assert_words(&w, 4, "the host of the lowest node id here sees to it");
+	assert_state_text(&w, 3, "two of four continue alone only with a quorum device");
+	assert_state_text(&w, 4, "the host of the lowest node id here sees to it");
 	for (size_t i = 3; i <= 4; i++)
-		corosync_says(&w, i, true, true);
+		inject_quorum_event(&w, i, true, true);
 	pass(&w, 100);
 	assert_fences(&w, "C:hostA C:hostB ");
 	off(&w, 1);
 	fenced(&w, 3, "hostA", 0, "off");
 	pass(&w, 1000);
-	assert_words(&w, 3, "hostA is confirmed dead, hostB is being fenced");
+	assert_state_text(&w, 3, "hostA is confirmed dead, hostB is being fenced");
 	assert_false(node_is_current(w.node[3]) || node_is_current(w.node[4]));
 	off(&w, 2);
 	fenced(&w, 3, "hostB", 0, "off");
@@ -372,7 +373,7 @@ static void test_watchdog_timeout_does_not_confirm_fencing_with_two_nodes(void *
 	run(&w);
 	pass(&w, 1000);
 	assert_false(node_is_current(w.node[1]));
-	assert_words(&w, 1, "only its watchdog says so");
+	assert_state_text(&w, 1, "only its watchdog says so");
 	end_world(&w);
 }
 
@@ -390,7 +391,7 @@ static void test_disarmed_two_node_cluster_does_not_fence(void **state)
 	view(&w, "A", "");
 	pass(&w, 50000);
 	assert_fences(&w, "");
-	assert_words(&w, 1, "automatic action is off");
+	assert_state_text(&w, 1, "automatic action is off");
 	/* Nobody can arm it again without a quorum. */
 	pass(&w, 15000);
 	assert_fences(&w, "A:hostB ");

@@ -48,10 +48,10 @@ static void test_worker_replaces_silent_member_within_a_second(void **state)
 
 	make_cluster(3);
 	worker = add_worker();
-	first = node_member(worker->node);
+	first = node_upstream_member(worker->node);
 	w.m[first].is_cut = true;
 	pass_time(1000);
-	assert_int_not_equal(node_member(worker->node), first);
+	assert_int_not_equal(node_upstream_member(worker->node), first);
 	note(worker, "n");
 	STATUS_IS(OK);
 	/* It continues where it was. */
@@ -115,7 +115,7 @@ static void test_worker_lease_is_granted_only_with_leader_knowledge(void **state
 	worker = add_worker();
 	w.m[1].is_cut = true;
 	pass_time(2000);
-	assert_in_range(node_member(worker->node), 2, 3);
+	assert_in_range(node_upstream_member(worker->node), 2, 3);
 	w.m[1].hung = true;
 	w.m[1].in_group = false;
 	since_ms = w.now_ms;
@@ -163,7 +163,7 @@ static void test_worker_state_with_discarded_log_entries_is_replaced(void **stat
 	make_cluster(3);
 	worker = add_worker();
 	state_of(worker)->applied_epoch--;
-	w.m[node_member(worker->node)].is_cut = true;
+	w.m[node_upstream_member(worker->node)].is_cut = true;
 	pass_time(2000);
 	assert_int_equal(worker->states, 2);
 	assert_true(node_is_current(worker->node));
@@ -269,7 +269,7 @@ static bool forge(struct member *worker, Gantry__Command *c, uint64_t pong_ms)
 	m.body_case = GANTRY__WORKER_MESSAGE__BODY_PROPOSE;
 	m.propose = &body;
 	pb_pack(&m, &message);
-	post(worker->id, node_member(worker->node), NODE_EVENT_WORKER_MESSAGE, message.data, message.len);
+	post(worker->id, node_upstream_member(worker->node), NODE_EVENT_WORKER_MESSAGE, message.data, message.len);
 	settle();
 	buf_free(&packed);
 	buf_free(&message);

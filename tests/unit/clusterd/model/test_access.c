@@ -53,7 +53,7 @@ static void start(struct fixture *f)
 }
 
 /* What clusterd would say to anna: 0, or the status. text may be NULL. */
-static int ask(struct fixture *f, const char *command, const char *text)
+static int check_access(struct fixture *f, const char *command, const char *text)
 {
 	char *copy = str_dup(command);
 	struct err err = {0};
@@ -63,7 +63,7 @@ static int ask(struct fixture *f, const char *command, const char *text)
 			*p = '"';
 	json_t *json = fixture_json(copy);
 	Gantry__Command *c = fixture_message(json, &gantry__command__descriptor);
-	int rc = access_check_command(&f->m, access_user(&f->m, "anna"), c, &err);
+	int rc = access_check_command(&f->m, access_find_user(&f->m, "anna"), c, &err);
 
 	if (text && !strstr(err.text, text))
 		fail_msg("'%s' is not in: %s", text, err.text);
@@ -93,8 +93,8 @@ static void test_every_user_command_requires_permission(void **state)
 		protobuf_c_message_init(f->descriptor, body);
 		c.body_case = (Gantry__Command__BodyCase)f->id;
 		c.domain_start = (Gantry__CmdDomainStart *)body;
-		row = command_row(c.body_case);
-		if ((access_of_command(&c, &on) != RIGHT_NONE) != !!(row->by & BY_USER))
+		row = command_lookup(c.body_case);
+		if ((access_right_for_command(&c, &on) != RIGHT_NONE) != !!(row->by & BY_USER))
 			fail_msg("%s: its row in access_commands.c does not fit who proposes it", f->name);
 		protobuf_c_message_free_unpacked(body, NULL);
 	}
@@ -105,9 +105,10 @@ static void test_user_without_role_sees_no_objects(void **state)
 	struct fixture f;
 
 	start(&f);
-	assert_int_equal(ask(&f, START_WEB, "no domain 'web1'"), STATUS(NO_SUCH));
-	assert_int_equal(ask(&f, "{'rule_delete': {'name': 'x'}}", "'cluster' on the cluster"), STATUS(PERMISSION));
-	assert_false(access_sees(&f.m, access_user(&f.m, "anna"), f.m.state->domains[0]));
+	assert_int_equal(check_access(&f, START_WEB, "no domain 'web1'"), STATUS(NO_SUCH));
+	assert_int_equal(check_access(&f, "{'rule_delete': {'name': 'x'}}", "'cluster' on the cluster"),
+			 STATUS(PERMISSION));
+	assert_false(access_sees(&f.m, access_find_user(&f.m, "anna"), f.m.state->domains[0]));
 	assert_true(access_sees(&f.m, NULL, f.m.state->domains[0]));
 	fixture_end(&f);
 }
@@ -118,14 +119,15 @@ static void test_cluster_wide_role_applies_to_all_objects(void **state)
 
 	start(&f);
 	fixture_ok(&f, GRANT("viewer", ""));
-	assert_int_equal(ask(&f, START_WEB, "the right 'operate' on domain 'web1' is missing"), STATUS(PERMISSION));
+	assert_int_equal(check_access(&f, START_WEB, "the right 'operate' on domain 'web1' is missing"),
+			 STATUS(PERMISSION));
 	fixture_ok(&f, GRANT("operator", ""));
-	assert_int_equal(ask(&f, START_WEB, NULL), 0);
-	assert_int_equal(ask(&f, "{'domain_undefine': {'domain': 'web1'}}", "'create'"), STATUS(PERMISSION));
+	assert_int_equal(check_access(&f, START_WEB, NULL), 0);
+	assert_int_equal(check_access(&f, "{'domain_undefine': {'domain': 'web1'}}", "'create'"), STATUS(PERMISSION));
 	fixture_ok(&f, "{'grant_set': {'user': 'anna', 'grant': {'role': 'operator'}, 'take': true}}");
-	assert_int_equal(ask(&f, START_WEB, NULL), STATUS(PERMISSION));
+	assert_int_equal(check_access(&f, START_WEB, NULL), STATUS(PERMISSION));
 	fixture_ok(&f, GRANT("admin", ""));
-	assert_int_equal(ask(&f, "{'user_delete': {'name': 'anna'}}", NULL), 0);
+	assert_int_equal(check_access(&f, "{'user_delete': {'name': 'anna'}}", NULL), 0);
 	fixture_end(&f);
 }
 
@@ -137,12 +139,12 @@ static void test_pool_scoped_role_covers_only_that_pool(void **state)
 
 	start(&f);
 	fixture_ok(&f, GRANT("admin", ", 'pool': 'vms'"));
-	anna = access_user(&f.m, "anna");
-	assert_int_equal(ask(&f, START_WEB, NULL), 0);
-	assert_int_equal(ask(&f, START_DB, "no domain 'db1'"), STATUS(NO_SUCH));
-	assert_int_equal(ask(&f, "{'volume_delete': {'pool': 'fast', 'name': 'disk'}}", "no pool 'fast'"),
+	anna = access_find_user(&f.m, "anna");
+	assert_int_equal(check_access(&f, START_WEB, NULL), 0);
+	assert_int_equal(check_access(&f, START_DB, "no domain 'db1'"), STATUS(NO_SUCH));
+	assert_int_equal(check_access(&f, "{'volume_delete': {'pool': 'fast', 'name': 'disk'}}", "no pool 'fast'"),
 			 STATUS(NO_SUCH));
-	assert_int_equal(ask(&f, "{'volume_delete': {'pool': 'none', 'name': 'disk'}}", "no pool 'none'"),
+	assert_int_equal(check_access(&f, "{'volume_delete': {'pool': 'none', 'name': 'disk'}}", "no pool 'none'"),
 			 STATUS(NO_SUCH));
 	assert_true(access_sees(&f.m, anna, model_pool(&f.m, "vms")));
 	assert_false(access_sees(&f.m, anna, model_pool(&f.m, "fast")));
@@ -161,15 +163,16 @@ static void test_host_paths_require_cluster_permission(void **state)
 	start(&f);
 	fixture_ok(&f, GRANT("admin", ", 'pool': 'vms'"));
 #define CREATE(more) "{'domain_create': {'spec': {'name': 'x', 'disks': [{'pool': 'vms', 'volume': 'a'}" more "}}}"
-	assert_int_equal(ask(&f, CREATE("]"), NULL), 0);
-	assert_int_equal(ask(&f, CREATE(", {'path': '/dev/sda'}]"), "'create'"), STATUS(PERMISSION));
-	assert_int_equal(ask(&f, CREATE(", {'pool': 'fast', 'volume': 'disk'}]"), "'create'"), STATUS(PERMISSION));
-	assert_int_equal(ask(&f, CREATE("], 'kernel': '/etc/shadow'"), "'cluster'"), STATUS(PERMISSION));
-	assert_int_equal(ask(&f, "{'domain_change': {'domain': 'web1', 'vcpus': 2}}", NULL), 0);
-	assert_int_equal(
-		ask(&f, "{'domain_change': {'domain': 'web1', 'attach_disk': {'path': '/dev/sda'}}}", "'cluster'"),
-		STATUS(PERMISSION));
-	assert_int_equal(ask(&f, "{'domain_save': {'domain': 'web1', 'path': '/etc/passwd'}}", "'cluster'"),
+	assert_int_equal(check_access(&f, CREATE("]"), NULL), 0);
+	assert_int_equal(check_access(&f, CREATE(", {'path': '/dev/sda'}]"), "'create'"), STATUS(PERMISSION));
+	assert_int_equal(check_access(&f, CREATE(", {'pool': 'fast', 'volume': 'disk'}]"), "'create'"),
+			 STATUS(PERMISSION));
+	assert_int_equal(check_access(&f, CREATE("], 'kernel': '/etc/shadow'"), "'cluster'"), STATUS(PERMISSION));
+	assert_int_equal(check_access(&f, "{'domain_change': {'domain': 'web1', 'vcpus': 2}}", NULL), 0);
+	assert_int_equal(check_access(&f, "{'domain_change': {'domain': 'web1', 'attach_disk': {'path': '/dev/sda'}}}",
+				      "'cluster'"),
+			 STATUS(PERMISSION));
+	assert_int_equal(check_access(&f, "{'domain_save': {'domain': 'web1', 'path': '/etc/passwd'}}", "'cluster'"),
 			 STATUS(PERMISSION));
 	fixture_end(&f);
 }
@@ -185,14 +188,14 @@ static void test_reusing_uuid_gives_no_access_to_old_saved_memory(void **state)
 	start(&f);
 	fixture_ok(&f, GRANT("admin", ", 'pool': 'vms'"));
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'db1'}}");
-	assert_int_equal(ask(&f, create, NULL), 0);
+	assert_int_equal(check_access(&f, create, NULL), 0);
 	pb_set_string(&image->place, "fast/db1");
 	pb_set_string(&image->domain_uuid, uuids[1]);
 	image->state = GANTRY__IMAGE_STATE__IMAGE_STATE_READY;
 	PB_APPEND(f.m.state, images, image);
-	assert_int_equal(ask(&f, create, "'cluster'"), STATUS(PERMISSION));
+	assert_int_equal(check_access(&f, create, "'cluster'"), STATUS(PERMISSION));
 	fixture_ok(&f, GRANT("admin", ""));
-	assert_int_equal(ask(&f, create, NULL), 0);
+	assert_int_equal(check_access(&f, create, NULL), 0);
 	fixture_end(&f);
 }
 
@@ -202,15 +205,15 @@ static void test_roles_can_be_scoped_to_label_or_domain(void **state)
 
 	start(&f);
 	fixture_ok(&f, GRANT("operator", ", 'label': 'tier=web'"));
-	assert_int_equal(ask(&f, START_WEB, NULL), STATUS(NO_SUCH));
+	assert_int_equal(check_access(&f, START_WEB, NULL), STATUS(NO_SUCH));
 	fixture_ok(&f, "{'label_set': {'domain': 'web1', 'labels': ['tier=web']}}");
-	assert_int_equal(ask(&f, START_WEB, NULL), 0);
+	assert_int_equal(check_access(&f, START_WEB, NULL), 0);
 	fixture_ok(&f, "{'grant_set': {'user': 'anna', 'grant': {'role': 'operator'}, 'domain': 'db1'}}");
-	assert_int_equal(ask(&f, START_DB, NULL), 0);
+	assert_int_equal(check_access(&f, START_DB, NULL), 0);
 	/* Another one of that name is another domain. */
 	fixture_ok(&f, "{'domain_rename': {'domain': 'db1', 'name': 'db2'}}");
-	assert_int_equal(ask(&f, "{'domain_start': {'domain': 'db2'}}", NULL), 0);
-	assert_int_equal(ask(&f, START_DB, NULL), STATUS(NO_SUCH));
+	assert_int_equal(check_access(&f, "{'domain_start': {'domain': 'db2'}}", NULL), 0);
+	assert_int_equal(check_access(&f, START_DB, NULL), STATUS(NO_SUCH));
 	fixture_end(&f);
 }
 
@@ -218,20 +221,20 @@ static void test_roles_can_be_scoped_to_label_or_domain(void **state)
 static void test_errors_do_not_name_invisible_domains(void **state)
 {
 	static const char text[] = "domain 'web1': MAC address 00:16:3e:00:00:01 is that of domain 'db1'";
-	struct buf said = {0};
+	struct buf output = {0};
 	struct fixture f;
-	char *told;
+	char *reported;
 
 	start(&f);
 	fixture_ok(&f, GRANT("admin", ", 'pool': 'vms'"));
-	told = access_text(&f.m, access_user(&f.m, "anna"), text, &said);
-	assert_string_equal(told, "domain 'web1': MAC address 00:16:3e:00:00:01 is that of domain '(not yours)'");
-	free(told);
-	buf_printf(&said, "rename to db1");
-	told = access_text(&f.m, access_user(&f.m, "anna"), "domain 'db1' exists already", &said);
-	assert_string_equal(told, "domain 'db1' exists already");
-	free(told);
-	buf_free(&said);
+	reported = access_redact_text(&f.m, access_find_user(&f.m, "anna"), text, &output);
+	assert_string_equal(reported, "domain 'web1': MAC address 00:16:3e:00:00:01 is that of domain '(not yours)'");
+	free(reported);
+	buf_printf(&output, "rename to db1");
+	reported = access_redact_text(&f.m, access_find_user(&f.m, "anna"), "domain 'db1' exists already", &output);
+	assert_string_equal(reported, "domain 'db1' exists already");
+	free(reported);
+	buf_free(&output);
 	fixture_end(&f);
 }
 
@@ -267,7 +270,7 @@ static void test_editing_domain_cannot_escalate_privileges(void **state)
 		char *text =
 			str_printf(edit, edits[i].kernel, edits[i].vdev, edits[i].format, edits[i].bridge, edits[i].ip);
 
-		assert_int_equal(ask(&f, text, NULL), edits[i].status);
+		assert_int_equal(check_access(&f, text, NULL), edits[i].status);
 		free(text);
 	}
 	fixture_end(&f);
@@ -284,7 +287,7 @@ static void test_custom_roles_are_validated_and_enforced(void **state)
 	fixture_refused(&f, STATUS(EXISTS), "there already",
 			"{'role_add': {'role': {'name': 'viewer', 'rights': ['view']}}}");
 	fixture_ok(&f, GRANT("starter", ""));
-	assert_int_equal(ask(&f, START_WEB, NULL), 0);
+	assert_int_equal(check_access(&f, START_WEB, NULL), 0);
 	fixture_refused(&f, STATUS(CONSTRAINT), "user 'anna' has it", "{'role_delete': {'name': 'starter'}}");
 	fixture_refused(&f, STATUS(NO_SUCH), "no role 'pilot'", GRANT("pilot", ""));
 	fixture_refused(&f, STATUS(NO_SUCH), "no user 'otto'",
@@ -301,31 +304,31 @@ static void test_tokens_expire_and_can_be_deleted(void **state)
 			"{'token_add': {'token': {'name': 't', 'user': 'otto', 'hash': '" HASH
 			"'}, 'valid_ms': 5000}}");
 	fixture_ok(&f, "{'token_add': {'token': {'name': 't', 'user': 'anna', 'hash': '" HASH "'}, 'valid_ms': 5000}}");
-	assert_non_null(access_by_token(&f.m, HASH, f.time_ms + 4999));
-	assert_null(access_by_token(&f.m, HASH, f.time_ms + 5000));
-	assert_null(access_by_token(&f.m, "", f.time_ms));
+	assert_non_null(access_user_by_token(&f.m, HASH, f.time_ms + 4999));
+	assert_null(access_user_by_token(&f.m, HASH, f.time_ms + 5000));
+	assert_null(access_user_by_token(&f.m, "", f.time_ms));
 	fixture_refused(&f, STATUS(EXISTS), "there already",
 			"{'token_add': {'token': {'name': 't', 'user': 'anna', 'hash': '" HASH
 			"'}, 'valid_ms': 5000}}");
 	fixture_ok(&f, "{'token_delete': {'name': 't'}}");
-	assert_null(access_by_token(&f.m, HASH, f.time_ms));
+	assert_null(access_user_by_token(&f.m, HASH, f.time_ms));
 	fixture_ok(&f, "{'token_add': {'token': {'name': 's', 'user': 'anna', 'session': true, 'hash': '" HASH
 		       "'}, 'valid_ms': 5000}}");
 	/* Whoever stole the password is out. */
 	fixture_ok(&f, "{'user_set': {'name': 'anna', 'password_hash': 'x'}}");
-	assert_null(access_by_token(&f.m, HASH, f.time_ms));
+	assert_null(access_user_by_token(&f.m, HASH, f.time_ms));
 	fixture_end(&f);
 }
 
-static bool is_told(const Gantry__CtlMe *me, enum right right, const char *kind, const char *name)
+static bool is_right_listed(const Gantry__CtlMe *me, enum right right, const char *kind, const char *name)
 {
-	bool told = pb_string_among(me->rights, me->n_rights, right_word(right));
+	bool reported = pb_strings_contain(me->rights, me->n_rights, right_to_string(right));
 
 	for (size_t i = 0; i < me->n_more; i++)
-		told |= strcmp(me->more[i]->kind, kind) == 0 &&
-			pb_string_among(me->more[i]->names, me->more[i]->n_names, name) &&
-			pb_string_among(me->more[i]->rights, me->more[i]->n_rights, right_word(right));
-	return told;
+		reported |= strcmp(me->more[i]->kind, kind) == 0 &&
+			    pb_strings_contain(me->more[i]->names, me->more[i]->n_names, name) &&
+			    pb_strings_contain(me->more[i]->rights, me->more[i]->n_rights, right_to_string(right));
+	return reported;
 }
 
 static void test_reported_permissions_match_enforced_ones(void **state)
@@ -344,16 +347,16 @@ static void test_reported_permissions_match_enforced_ones(void **state)
 	fixture_ok(&f, "{'label_set': {'domain': 'db1', 'labels': ['tier=db']}}");
 	for (size_t i = 0; i < ARRAY_SIZE(grants); i++) {
 		_cleanup_free_ char *grant = str_printf("{'grant_set': {'user': 'anna', %s}}", grants[i]);
-		const Gantry__User *anna = access_user(&f.m, "anna");
+		const Gantry__User *anna = access_find_user(&f.m, "anna");
 		Gantry__CtlMe *me;
 
 		fixture_ok(&f, grant);
-		me = access_view_me(&f.m, anna, f.time_ms);
+		me = access_view_own_rights(&f.m, anna, f.time_ms);
 		for (const struct access_object *on = objects; on < objects + ARRAY_SIZE(objects); on++)
 			for (enum right right = 1; right < RIGHTS; right++)
-				if (is_told(me, right, on->pool ? "pool" : "domain", on->pool ?: on->domain ?: "") !=
+				if (is_right_listed(me, right, on->pool ? "pool" : "domain", on->pool ?: on->domain ?: "") !=
 				    (access_check(&f.m, anna, right, on, NULL) == 0))
-					fail_msg("after %s: '%s' on object %td", grant, right_word(right),
+					fail_msg("after %s: '%s' on object %td", grant, right_to_string(right),
 						 on - objects);
 		gantry__ctl_me__free_unpacked(me, NULL);
 	}
@@ -369,7 +372,7 @@ static void test_permission_list_omits_invisible_domains(void **state)
 	fixture_ok(&f, "{'label_set': {'domain': 'db1', 'labels': ['tier=db']}}");
 	fixture_ok(&f, "{'role_add': {'role': {'name': 'blind', 'rights': ['operate']}}}");
 	fixture_ok(&f, "{'grant_set': {'user': 'anna', 'grant': {'role': 'blind', 'label': 'tier=db'}}}");
-	me = access_view_me(&f.m, access_user(&f.m, "anna"), f.time_ms);
+	me = access_view_own_rights(&f.m, access_find_user(&f.m, "anna"), f.time_ms);
 	assert_int_equal(me->n_more, 0);
 	gantry__ctl_me__free_unpacked(me, NULL);
 	fixture_end(&f);
@@ -385,7 +388,7 @@ static void test_role_on_a_deleted_domain_can_be_revoked(void **state)
 	fixture_ok(&f, "{'grant_set': {'user': 'anna', 'grant': {'role': 'admin'}, 'domain': 'db1'}}");
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'db1'}}");
 	fixture_ok(&f, take);
-	assert_int_equal(access_user(&f.m, "anna")->n_grants, 0);
+	assert_int_equal(access_find_user(&f.m, "anna")->n_grants, 0);
 	fixture_end(&f);
 }
 

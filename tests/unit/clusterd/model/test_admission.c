@@ -9,7 +9,7 @@
 #include "tests/unit/model_fixture.h"
 #include "tests/unit/node_world.h"
 
-static void ask(const char *text)
+static void submit_command(const char *text)
 {
 	char *copy = str_dup(text);
 	json_t *json;
@@ -23,9 +23,9 @@ static void ask(const char *text)
 	free(copy);
 }
 
-static void asked_and_done(const char *text)
+static void assert_admitted(const char *text)
 {
-	ask(text);
+	submit_command(text);
 	if (w.status)
 		fail_msg("refused with %d: %s\n%s", w.status, w.text, text);
 }
@@ -33,16 +33,16 @@ static void asked_and_done(const char *text)
 /* Takes the text. */
 static void done(char *text)
 {
-	asked_and_done(text);
+	assert_admitted(text);
 	free(text);
 }
 
-static void asked_and_refused(const char *words, const char *text)
+static void assert_refused(const char *expected, const char *text)
 {
-	ask(text);
+	submit_command(text);
 	assert_int_equal(w.status, GANTRY__STATUS__STATUS_CONSTRAINT);
-	if (!strstr(w.text, words))
-		fail_msg("'%s' is not in: %s", words, w.text);
+	if (!strstr(w.text, expected))
+		fail_msg("'%s' is not in: %s", expected, w.text);
 }
 
 /* 8 GiB each. */
@@ -68,7 +68,7 @@ static char *create(int number, const char *more)
 			  number, number, more);
 }
 
-/* Of three hosts with room for one such domain each, one is kept free. */
+/* Of three hosts with capacity for one such domain each, one is kept free. */
 static void test_start_that_uses_ha_reserve_is_rejected_by_default(void **state)
 {
 	char *third = create(3, ""), *plain = create(3, ", 'no_ha': true");
@@ -76,12 +76,12 @@ static void test_start_that_uses_ha_reserve_is_rejected_by_default(void **state)
 	three_hosts();
 	done(create(1, ""));
 	done(create(2, ""));
-	asked_and_refused("would have no place. Stop domains, add memory or a host, or start it with --break-reserve",
-			  third);
+	assert_refused("would have no place. Stop domains, add memory or a host, or start it with --break-reserve",
+		       third);
 	assert_non_null(
-		strstr(w.text, "domain 'd3' would take the room that is kept for HA domains: with it, if host"));
+		strstr(w.text, "domain 'd3' would take the capacity reserved for HA domains: with it, if host"));
 	/* One that is not HA needs no place itself, but takes theirs. */
-	asked_and_refused("would have no place", plain);
+	assert_refused("would have no place", plain);
 	done(create(3, ", 'break_reserve': true"));
 	end();
 	free(third);
@@ -91,7 +91,7 @@ static void test_start_that_uses_ha_reserve_is_rejected_by_default(void **state)
 static void test_every_start_is_admitted_without_ha_reserve(void **state)
 {
 	three_hosts();
-	asked_and_done("{'cluster_set': {'settings': [{'key': 'reserve_hosts', 'number': 0}]}}");
+	assert_admitted("{'cluster_set': {'settings': [{'key': 'reserve_hosts', 'number': 0}]}}");
 	for (int i = 1; i <= 3; i++)
 		done(create(i, ""));
 	end();
@@ -101,12 +101,12 @@ static void test_migration_to_explicit_host_obeys_placement_rules(void **state)
 {
 	three_hosts();
 	done(create(1, ", 'host': 'host1'"));
-	asked_and_done(
+	assert_admitted(
 		"{'rule_add': {'rule': {'name': 'old', 'kind': 'not_hosts', 'who': ['d1'], 'hosts': ['host3']}}}");
-	asked_and_refused("domain 'd1' cannot move to host3: rule 'old'",
-			  "{'migrate_start': {'domain': 'd1', 'destination': 'host3'}}");
+	assert_refused("domain 'd1' cannot move to host3: rule 'old'",
+		       "{'migrate_start': {'domain': 'd1', 'destination': 'host3'}}");
 	/* Then only the model has a word to say: it has not started yet. */
-	ask("{'migrate_start': {'domain': 'd1', 'destination': 'host3', 'options': {'to_cordoned': true}}}");
+	submit_command("{'migrate_start': {'domain': 'd1', 'destination': 'host3', 'options': {'to_cordoned': true}}}");
 	assert_null(strstr(w.text, "rule"));
 	end();
 }
@@ -129,8 +129,8 @@ static void test_rules_applied_together_must_be_jointly_satisfiable(void **state
 	done(create(1, ""));
 	done(create(2, ""));
 	both = all_at_once(only, near);
-	asked_and_refused("cannot hold together with rule", both);
-	asked_and_done(near);
+	assert_refused("cannot hold together with rule", both);
+	assert_admitted(near);
 	done(all_at_once("{'rule_delete': {'name': 'near'}}", only));
 	end();
 	free(both);
@@ -155,7 +155,7 @@ static void test_deferred_placements_run_before_next_manager_tick(void **state)
 		done(str_printf("{'domain_report': {'uuid': '%s', 'host': '%s', 'generation': 1, 'state': 'failed', "
 				"'reason': 'no memory', 'host_fault': true}}",
 				s->domains[i]->spec->uuid, s->domains[i]->host));
-	asked_and_done("{'host_mode': {'host': 'host2', 'mode': 'active'}}");
+	assert_admitted("{'host_mode': {'host': 'host2', 'mode': 'active'}}");
 	assert_string_equal(s->domains[0]->host, "");
 	pass_time(NODE_TICK_MS);
 	assert_string_equal(s->domains[0]->host, "host2");

@@ -55,12 +55,12 @@ static void end(struct world *w)
 }
 
 /* Plans and proposes the restore. Returns the status. */
-static int restore_as(struct world *w, const struct restore_wish *wish)
+static int restore_as(struct world *w, const struct restore_options *options)
 {
 	Gantry__Command *c = PB_NEW(Gantry__Command, gantry__command__init);
 	struct err err = {0};
 
-	if (backup_restore_plan(w->f.m.state, w->backup, wish, random_bytes, &c->backup_restore, &err) < 0)
+	if (backup_restore_plan(w->f.m.state, w->backup, options, random_bytes, &c->backup_restore, &err) < 0)
 		fail_msg("%s", err.text);
 	for (size_t i = 0; i < c->backup_restore->n_volumes; i++)
 		pb_set_string(&c->backup_restore->volumes[i]->host, "hostA");
@@ -72,12 +72,12 @@ static int restore_as(struct world *w, const struct restore_wish *wish)
 
 static int restore(struct world *w, const char *as, bool start)
 {
-	return restore_as(w,
-			  &(const struct restore_wish){.repository = "nas", .as = as, .pool = "vms", .start = start});
+	return restore_as(
+		w, &(const struct restore_options){.repository = "nas", .as = as, .pool = "vms", .start = start});
 }
 
 /* The answer of the host that restores the volume. */
-static void answer(struct fixture *f, const char *name, bool ok)
+static void report_result(struct fixture *f, const char *name, bool ok)
 {
 	const Gantry__Volume *v = model_volume(&f->m, "vms", name);
 	_cleanup_free_ char *text = str_printf(
@@ -111,9 +111,9 @@ static void test_restore_recreates_deleted_domain_with_its_identity(void **state
 
 	fixture_refused(&w.f, STATUS(RETRY), "being made", "{'domain_start': {'domain': 'web'}}");
 	fixture_refused(&w.f, STATUS(CONSTRAINT), "in use by task", "{'repository_remove': {'name': 'nas'}}");
-	answer(&w.f, "web", true);
+	report_result(&w.f, "web", true);
 	assert_int_equal(task->state, TASK(RUNNING));
-	answer(&w.f, "web-xvdb", true);
+	report_result(&w.f, "web-xvdb", true);
 	assert_int_equal(task->state, TASK(DONE));
 	assert_int_equal(d->state, DOM(STOPPED));
 	end(&w);
@@ -121,7 +121,7 @@ static void test_restore_recreates_deleted_domain_with_its_identity(void **state
 
 static void test_restore_under_new_name_gets_new_identity(void **state)
 {
-	const struct restore_wish again = {.repository = "nas"};
+	const struct restore_options again = {.repository = "nas"};
 	Gantry__CmdBackupRestore *none = NULL;
 	const Gantry__Domain *d;
 	struct err err = {0};
@@ -139,9 +139,9 @@ static void test_restore_under_new_name_gets_new_identity(void **state)
 	assert_string_equal(d->spec->disks[0]->volume, "a_b-xvda");
 	assert_int_equal(d->n_labels, 0);
 	assert_int_equal(d->policy->priority, 100);
-	answer(&w.f, "a_b-xvda", true);
+	report_result(&w.f, "a_b-xvda", true);
 	assert_int_equal(d->state, DOM(STOPPED));
-	answer(&w.f, "a_b-xvdb", true);
+	report_result(&w.f, "a_b-xvdb", true);
 	assert_int_equal(d->state, DOM(WAITING));
 	end(&w);
 }
@@ -155,12 +155,12 @@ static void test_failed_restore_cleans_up(void **state)
 	start(&w);
 	assert_int_equal(restore(&w, NULL, true), 0);
 	task = model_task(&w.f.m, w.f.result->task_id);
-	answer(&w.f, "web", false);
+	report_result(&w.f, "web", false);
 	assert_true(model_volume(&w.f.m, "vms", "web-xvdb")->give_up);
 	assert_int_equal(task->state, TASK(RUNNING));
-	answer(&w.f, "web-xvdb", false);
+	report_result(&w.f, "web-xvdb", false);
 	assert_int_equal(task->state, TASK(FAILED));
-	reason_show(task);
+	reason_fill_text(task);
 	assert_string_equal(task->reason, "hostA failed to create the volume: the backup is damaged");
 	assert_int_equal(w.f.m.state->n_domains, 0);
 	assert_int_equal(w.f.m.state->n_volumes, 0);
@@ -176,14 +176,14 @@ static void test_cancelled_restore_leaves_nothing(void **state)
 	start(&w);
 	assert_int_equal(restore(&w, NULL, false), 0);
 	task = model_task(&w.f.m, w.f.result->task_id);
-	answer(&w.f, "web", true);
+	report_result(&w.f, "web", true);
 	cancel = str_printf("{'task_cancel': {'task_id': %llu}}", (unsigned long long)task->id);
 	fixture_ok(&w.f, cancel);
-	answer(&w.f, "web-xvdb", false);
+	report_result(&w.f, "web-xvdb", false);
 	assert_int_equal(task->state, TASK(CANCELLED));
 	assert_int_equal(w.f.m.state->n_domains, 0);
 	assert_int_equal(model_volume(&w.f.m, "vms", "web")->state, VOL(DELETING));
-	answer(&w.f, "web", true);
+	report_result(&w.f, "web", true);
 	assert_int_equal(w.f.m.state->n_volumes, 0);
 	end(&w);
 }
@@ -195,9 +195,9 @@ static void test_domain_is_not_undefined_while_it_is_restored(void **state)
 
 	start(&w);
 	assert_int_equal(restore(&w, NULL, false), 0);
-	answer(&w.f, "web", true);
+	report_result(&w.f, "web", true);
 	fixture_refused(&w.f, STATUS(RETRY), "'clusterctl task cancel", "{'domain_undefine': {'domain': 'web'}}");
-	answer(&w.f, "web-xvdb", true);
+	report_result(&w.f, "web-xvdb", true);
 	fixture_ok(&w.f, "{'domain_undefine': {'domain': 'web'}}");
 	end(&w);
 }
@@ -211,9 +211,9 @@ static void test_uefi_variables_are_restored_and_deleted_with_domain(void **stat
 	assert_int_equal(restore(&w, NULL, false), 0);
 	assert_string_equal(model_volume(&w.f.m, "vms", "web")->firmware_of, WEB);
 	assert_string_equal(model_volume(&w.f.m, "vms", "web-xvdb")->firmware_of, "");
-	answer(&w.f, "web", true);
+	report_result(&w.f, "web", true);
 	assert_string_equal(model_volume(&w.f.m, "vms", "web")->firmware_of, "");
-	answer(&w.f, "web-xvdb", false);
+	report_result(&w.f, "web-xvdb", false);
 	assert_int_equal(w.f.m.state->n_domains, 0);
 	assert_int_equal(w.f.m.state->n_images, 1);
 	assert_string_equal(w.f.m.state->images[0]->name, WEB ".uefi");
@@ -233,10 +233,10 @@ static void test_restore_continues_after_host_and_leader_failure(void **state)
 	start(&w);
 	assert_int_equal(restore(&w, NULL, false), 0);
 	task = w.f.result->task_id;
-	answer(&w.f, "web-xvdb", true);
+	report_result(&w.f, "web-xvdb", true);
 	model_snapshot(&w.f.m, &snapshot);
 	model_init(&next);
-	assert_int_equal(model_install(&next, snapshot.data, snapshot.len, &err), 0);
+	assert_int_equal(model_load_snapshot(&next, snapshot.data, snapshot.len, &err), 0);
 	buf_free(&snapshot);
 	model_free(&w.f.m);
 	w.f.m = next;
@@ -248,7 +248,7 @@ static void test_restore_continues_after_host_and_leader_failure(void **state)
 			       (unsigned long long)model_volume(&w.f.m, "vms", "web")->task_id);
 	fixture_ok(&w.f, take_over);
 	assert_non_null(model_volume(&w.f.m, "vms", "web")->backup);
-	answer(&w.f, "web", true);
+	report_result(&w.f, "web", true);
 	assert_int_equal(model_task(&w.f.m, task)->state, TASK(DONE));
 	end(&w);
 }
@@ -268,11 +268,11 @@ static uint64_t start_live(struct world *w)
 	uint64_t task;
 
 	start(w);
-	assert_int_equal(restore_as(w, &(const struct restore_wish){.repository = "nas", .pool = "vms", .live = true}),
-			 0);
+	assert_int_equal(
+		restore_as(w, &(const struct restore_options){.repository = "nas", .pool = "vms", .live = true}), 0);
 	task = w->f.result->task_id;
-	answer(&w->f, "web", true);
-	answer(&w->f, "web-xvdb", true);
+	report_result(&w->f, "web", true);
+	report_result(&w->f, "web-xvdb", true);
 	assert_int_equal(model_domain(&w->f.m, "web")->state, DOM(WAITING));
 	fixture_ok(&w->f, "{'domain_place': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 1}}");
 	fixture_ok(&w->f,
@@ -300,8 +300,8 @@ static void test_live_restore_ends_when_all_volumes_are_complete(void **state)
 	assert_int_equal(n_fills(&w.f, "hostA"), 2);
 	assert_int_equal(n_fills(&w.f, "hostB"), 0);
 	assert_int_equal(model_volume(&w.f.m, "vms", "web")->format, GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2);
-	assert_true(model_backup_is_read(&w.f.m, "nas", WEB, 5000));
-	assert_false(model_backup_is_read(&w.f.m, "nas", WEB, 5001));
+	assert_true(model_backup_is_in_use(&w.f.m, "nas", WEB, 5000));
+	assert_false(model_backup_is_in_use(&w.f.m, "nas", WEB, 5001));
 	first = filled(&w.f, "web", "hostA");
 	elsewhere = filled(&w.f, "web", "hostB");
 	second = filled(&w.f, "web-xvdb", "hostA");
@@ -313,7 +313,7 @@ static void test_live_restore_ends_when_all_volumes_are_complete(void **state)
 	fixture_ok(&w.f, second);
 	assert_int_equal(model_task(&w.f.m, task)->state, TASK(DONE));
 	assert_int_equal(n_fills(&w.f, "hostA"), 0);
-	assert_false(model_backup_is_read(&w.f.m, "nas", WEB, 5000));
+	assert_false(model_backup_is_in_use(&w.f.m, "nas", WEB, 5000));
 	fixture_ok(&w.f, "{'snapshot_create': {'domain': 'web', 'name': 'a'}}");
 	end(&w);
 }
@@ -385,8 +385,9 @@ static void test_live_restores_need_qcow2_files(void **state)
 	start(&w);
 	fixture_ok(&w.f,
 		   "{'pool_add': {'pool': {'name': 'san', 'type': 'lvm', 'target': '/dev/san', 'shared': true}}}");
-	assert_int_equal(restore_as(&w, &(const struct restore_wish){.repository = "nas", .pool = "san", .live = true}),
-			 STATUS(CONSTRAINT));
+	assert_int_equal(
+		restore_as(&w, &(const struct restore_options){.repository = "nas", .pool = "san", .live = true}),
+		STATUS(CONSTRAINT));
 	assert_non_null(strstr(w.f.result->text, "--pool"));
 	fixture_ok(&w.f,
 		   "{'volume_create': {'volume': {'pool': 'vms', 'name': 'b', 'host': 'hostA', 'size_bytes': 512, "

@@ -49,16 +49,16 @@ static void test_storage_fencing_requires_san_pool(void **state)
 	fixture_end(&f);
 }
 
-static void assert_elsewhere(struct fixture *f, const char *words)
+static void assert_elsewhere(struct fixture *f, const char *expected)
 {
-	char *text = model_writes_elsewhere(&f->m, "hostB", model_host(&f->m, "hostB")->fence[0]);
+	char *text = model_find_unfenced_storage(&f->m, "hostB", model_host(&f->m, "hostB")->fence[0]);
 
-	if (words)
+	if (expected)
 		assert_non_null(text);
 	else
 		assert_null(text);
-	if (words && !strstr(text, words))
-		fail_msg("'%s' has not '%s'", text, words);
+	if (expected && !strstr(text, expected))
+		fail_msg("'%s' has not '%s'", text, expected);
 	free(text);
 }
 
@@ -122,7 +122,7 @@ static void test_storage_fence_device_cannot_be_removed_while_host_is_fenced(voi
 	fixture_end(&f);
 }
 
-static void say_boot(struct fixture *f, const char *boot)
+static void report_boot(struct fixture *f, const char *boot)
 {
 	char *text = str_printf("{'host_info': {'host': {'name': 'hostB', 'memory_bytes': 1, 'boot': '%s'}}}", boot);
 
@@ -138,17 +138,17 @@ static void test_storage_fenced_host_gets_no_domains_until_reboot(void **state)
 
 	start(&f);
 	h = model_host(&f.m, "hostB");
-	say_boot(&f, "one");
+	report_boot(&f, "one");
 	fence(&f, "san");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'fencing', 'incarnation': 1}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'confirmation': 'off', "
 		       "'confirmed_by': 'disks'}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'online', 'incarnation': 2}}");
-	say_boot(&f, "one");
+	report_boot(&f, "one");
 	assert_int_equal(h->mode, GANTRY__HOST_MODE__HOST_MODE_CORDONED);
 	assert_non_null(strstr(h->mode_reason, "lost its locks"));
-	say_boot(&f, "two");
+	report_boot(&f, "two");
 	assert_int_equal(h->mode, GANTRY__HOST_MODE__HOST_MODE_ACTIVE);
 	fixture_end(&f);
 }

@@ -20,11 +20,11 @@ static int apply(struct fixture *f, const char *text)
 	return status;
 }
 
-static void refused(struct fixture *f, int status, const char *words, const char *text)
+static void refused(struct fixture *f, int status, const char *expected, const char *text)
 {
 	assert_int_equal(apply(f, text), status);
-	if (!strstr(f->result->text, words))
-		fail_msg("'%s' is not in: %s", words, f->result->text);
+	if (!strstr(f->result->text, expected))
+		fail_msg("'%s' is not in: %s", expected, f->result->text);
 }
 
 static void add_host(struct fixture *f, unsigned id, const char *name, const char *fence)
@@ -226,7 +226,7 @@ static void test_what_if_shows_moves_and_changes_nothing(void **state)
 	assert_true(plan->quorate);
 	assert_int_equal(plan->n_notes, 0);
 	assert_string_equal(move_of(plan, "big")->to, "hostC");
-	assert_non_null(strstr(move_of(plan, "big")->reason, "room"));
+	assert_non_null(strstr(move_of(plan, "big")->reason, "capacity"));
 	assert_string_equal(move_of(plan, "cheap")->from, "hostC"); /* is preempted, and fits beside fill */
 	assert_string_equal(move_of(plan, "cheap")->to, "hostB");
 	assert_string_equal(move_of(plan, "alone")->to, "");
@@ -242,7 +242,7 @@ static void test_what_if_shows_moves_and_changes_nothing(void **state)
 	/* Nothing happens to hostB, but it loses the quorum. */
 	assert_string_equal(move_of(plan, "fill")->from, "hostB");
 	assert_string_equal(move_of(plan, "fill")->reason, "hostB loses the quorum, and ends it after 20 s");
-	assert_int_equal(move_of(plan, "fill")->fate, GANTRY__PLAN_FATE__PLAN_FATE_NO_QUORUM);
+	assert_int_equal(move_of(plan, "fill")->outcome, GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_NO_QUORUM);
 	assert_int_equal(plan->n_moves, 4);
 	gantry__ctl_plan__free_unpacked(plan, NULL);
 

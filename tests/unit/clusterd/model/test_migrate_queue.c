@@ -55,7 +55,7 @@ static void expect_task(struct fixture *f, uint64_t id, Gantry__MigrationStage s
 {
 	Gantry__Task *task = model_task(&f->m, id);
 
-	reason_show(task);
+	reason_fill_text(task);
 	assert_int_equal(task->stage, stage);
 	assert_string_equal(task->reason, reason);
 }
@@ -96,8 +96,8 @@ static void test_third_migration_is_queued_and_starts_automatically(void **state
 	expect_task(&f, fourth, STAGE(NONE), "queued behind 1 other: 2 migrations running on hostA");
 	assert_int_equal(moves_of(&f, "hostA"), 2);
 	assert_int_equal(moves_of(&f, "hostB"), 1);
-	/* The room is allocated from the beginning. */
-	model_host_use(&f.m, "hostB", &memory, NULL);
+	/* The capacity is allocated from the beginning. */
+	model_host_allocation(&f.m, "hostB", &memory, NULL);
 	assert_int_equal(memory, 3ull << 30);
 	f.m.own_host = "hostB";
 	f.m.touched = false;
@@ -135,7 +135,7 @@ static void test_migration_queue_survives_state_snapshot(void **state)
 	move(&f, "a2", "hostB");
 	uint64_t third = move(&f, "a3", "hostB");
 	model_snapshot(&f.m, &snapshot);
-	assert_int_equal(model_install(&f.m, snapshot.data, snapshot.len, &err), 0);
+	assert_int_equal(model_load_snapshot(&f.m, snapshot.data, snapshot.len, &err), 0);
 	buf_free(&snapshot);
 	f.epoch = 7;
 	abort_task(&f, first);
@@ -249,8 +249,8 @@ static void test_migrations_out_of_a_host_share_its_bandwidth(void **state)
 	assert_int_equal(bandwidth(&f, "hostB", second), 0);
 	assert_int_equal(bandwidth(&f, "hostA", waits), UINT64_MAX);
 	/* One that is only thought of would be the third. */
-	assert_int_equal(migration_check_limit(&f.m, "hostA", NULL), 100 * MIB / 3);
-	assert_int_equal(migration_check_limit(&f.m, "hostB", NULL), 100 * MIB);
+	assert_int_equal(migration_bandwidth_limit(&f.m, "hostA", NULL), 100 * MIB / 3);
+	assert_int_equal(migration_bandwidth_limit(&f.m, "hostB", NULL), 100 * MIB);
 	fixture_end(&f);
 }
 
@@ -337,7 +337,7 @@ static void test_migration_destination_is_chosen_and_explained(void **state)
 	move(&f, "a1", "");
 	assert_string_equal(model_task(&f.m, f.result->task_id)->destination, "hostB");
 	assert_string_equal(f.result->text,
-			    "hostB suits it best of 2 hosts with room (7168 MiB are free there after it)");
+			    "hostB suits it best of 2 hosts with capacity (7168 MiB are free there after it)");
 	fixture_ok(&f, "{'host_info': {'host': {'name': 'hostB', 'memory_bytes': 8589934592, 'cpus': 4, 'accel': "
 		       "'kvm', 'agent_connected': true}}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostC', 'state': 'lost', 'incarnation': 1, 'reason': 'x'}}");

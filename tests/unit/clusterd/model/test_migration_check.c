@@ -153,7 +153,7 @@ static void test_migration_precheck_lists_all_blockers(void **state)
 	assert_non_null(failed(&found, "nomigrate", FAILED));
 	assert_non_null(failed(&found, "machine", FAILED));
 	assert_non_null(strstr(failed(&found, "qemu", FAILED)->text, "before and after 9.0"));
-	assert_null(failed(&found, "room", FAILED));
+	assert_null(failed(&found, "capacity", FAILED));
 	assert_int_equal(migration_check_result(&found, "web1", "hostB", &text), STATUS(CONSTRAINT));
 	assert_non_null(strstr(buf_str(&text), "for 3 reasons: (1) "));
 	assert_non_null(strstr(buf_str(&text), "; (3) "));
@@ -171,7 +171,7 @@ static void test_migration_precheck_lists_all_blockers(void **state)
 static void test_unmigratable_disk_formats_are_rejected_early(void **state)
 {
 	static const struct {
-		const char *format, *word;
+		const char *format, *refusal;
 	} cases[] = {{"vhd", "disk xvdb is a vhd image"},
 		     {"qcow", "disk xvdb is a qcow image"},
 		     {"qcow2", NULL},
@@ -186,8 +186,8 @@ static void test_unmigratable_disk_formats_are_rejected_early(void **state)
 			 ", 'disks': [{'vdev': 'xvda', 'path': '/a'}, {'vdev': 'xvdb', 'path': '/b', 'format': '%s'}]",
 			 cases[i].format);
 		start(&f, disks, "hostA");
-		if (cases[i].word)
-			fixture_refused(&f, STATUS(CONSTRAINT), cases[i].word,
+		if (cases[i].refusal)
+			fixture_refused(&f, STATUS(CONSTRAINT), cases[i].refusal,
 					"{'migrate_start': {'domain': 'web1', 'destination': 'hostB'}}");
 		else
 			fixture_ok(&f, "{'migrate_start': {'domain': 'web1', 'destination': 'hostB'}}");
@@ -225,15 +225,15 @@ static void test_host_cpu_model_migrates_only_to_feature_superset(void **state)
 }
 
 /* One answer each of a source and a destination, and what must come of it. */
-struct answers_case {
-	const char *source, *destination, *check, *words;
+struct reply_case {
+	const char *source, *destination, *check, *expected;
 	int result;
 };
 
 #define VALID "'clock_ms': 100000, 'certificate_until_ms': 8640000000"
 #define FILE_(path, size, inode) "{'path': '" path "', 'found': true, 'size_bytes': " size ", 'inode': " inode "}"
 
-static const struct answers_case answers[] = {
+static const struct reply_case replies[] = {
 	{VALID, VALID, "clock", "agree", 0},
 	{VALID ", 'blockers': ['non-migratable device: 0000:00:02.0/nvme']", VALID, "devices",
 	 "non-migratable device: 0000:00:02.0/nvme", FAILED},
@@ -261,7 +261,7 @@ static const struct answers_case answers[] = {
 	 VALID ", 'bridges': [{'name': 'br7', 'found': true, 'heard': true}]", "network", "in one network", 0},
 };
 
-static Gantry__MigrationChecked *answer(const char *text)
+static Gantry__MigrationChecked *make_host_reply(const char *text)
 {
 	char *copy = str_printf("{%s}", text);
 	Gantry__MigrationChecked *c;
@@ -287,14 +287,15 @@ static void test_agent_replies_become_migration_precheck_findings(void **state)
 		  ", 'kernel': '/kernel', 'disks': [{'vdev': 'xvda', 'path': '/disk'}, "
 		  "{'vdev': 'hdc', 'path': '/disc', 'cdrom': true, 'readonly': true}]",
 		  "hostA");
-	for (size_t i = 0; i < sizeof(answers) / sizeof(*answers); i++) {
-		Gantry__MigrationChecked *a = answer(answers[i].source), *b = answer(answers[i].destination);
+	for (size_t i = 0; i < sizeof(replies) / sizeof(*replies); i++) {
+		Gantry__MigrationChecked *a = make_host_reply(replies[i].source),
+					 *b = make_host_reply(replies[i].destination);
 		const struct migration_finding *finding;
 		struct migration_findings found = {0};
 
 		migration_check_agents(d, "hostA", a, "hostB", b, 50, &found);
-		finding = failed(&found, answers[i].check, (Gantry__CheckResult)answers[i].result);
-		if (!finding || !strstr(finding->text, answers[i].words))
+		finding = failed(&found, replies[i].check, (Gantry__CheckResult)replies[i].result);
+		if (!finding || !strstr(finding->text, replies[i].expected))
 			fail_msg("case %zu: %s", i, finding ? finding->text : "no such finding");
 		gantry__migration_checked__free_unpacked(a, NULL);
 		gantry__migration_checked__free_unpacked(b, NULL);

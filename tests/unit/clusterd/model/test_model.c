@@ -164,7 +164,7 @@ static void test_busy_clients_do_not_evict_dedup_entry_of_slow_client(void **sta
 	note_of(f, "another", 1);
 	/* The same after a snapshot, where the index is made anew. */
 	model_snapshot(&f->m, &packed);
-	assert_int_equal(model_install(&f->m, packed.data, packed.len, &err), 0);
+	assert_int_equal(model_load_snapshot(&f->m, packed.data, packed.len, &err), 0);
 	buf_free(&packed);
 	note_of(f, "a third", 1);
 	assert_int_equal(f->m.state->n_requests, LIMIT_REQUESTS_KEPT);
@@ -227,12 +227,13 @@ static void test_only_membership_commands_change_voters(void **state)
 		size_t n = 0;
 
 		pb_pack(c, &packed);
-		assert_int_equal(model_voters_of(packed.data, packed.len, old, 3, &voters, &n), table[i].names);
+		assert_int_equal(model_voters_after_command(packed.data, packed.len, old, 3, &voters, &n),
+				 table[i].names);
 		for (size_t cut = 0; cut < packed.len; cut++) {
 			uint8_t *part = mem_dup(packed.data, cut + 1);
 			uint32_t *ids = NULL;
 
-			model_voters_of(part, cut, old, 3, &ids, &n);
+			model_voters_after_command(part, cut, old, 3, &ids, &n);
 			free(ids);
 			free(part);
 		}
@@ -240,7 +241,7 @@ static void test_only_membership_commands_change_voters(void **state)
 		buf_free(&packed);
 		gantry__command__free_unpacked(c, NULL);
 	}
-	assert_false(model_voters_of((const uint8_t *)damaged, sizeof(damaged) - 1, old, 3, NULL, NULL));
+	assert_false(model_voters_after_command((const uint8_t *)damaged, sizeof(damaged) - 1, old, 3, NULL, NULL));
 }
 
 static void apply_raw(struct fixture *f, const void *data, size_t len, int rc)
@@ -300,9 +301,9 @@ static void test_state_snapshot_from_newer_release_is_rejected(void **state)
 	model_snapshot(&f->m, &packed);
 	f->m.state->format = LEVEL_NEWEST;
 	model_init(&other);
-	assert_int_equal(model_install(&other, packed.data, packed.len, &err), -ENOTSUP);
+	assert_int_equal(model_load_snapshot(&other, packed.data, packed.len, &err), -ENOTSUP);
 	assert_int_equal(other.state->n_hosts, 0);
-	assert_int_equal(model_install(&other, (const uint8_t *)"\xff\xff", 2, &err), -EBADMSG);
+	assert_int_equal(model_load_snapshot(&other, (const uint8_t *)"\xff\xff", 2, &err), -EBADMSG);
 	model_free(&other);
 	buf_free(&packed);
 }
@@ -324,7 +325,7 @@ static void voters_after(struct fixture *f, const char *text, const uint32_t *ol
 	json = fixture_json(copy);
 	c = fixture_message(json, &gantry__command__descriptor);
 	pb_pack(c, &packed);
-	if (model_voters_of(packed.data, packed.len, old, n_old, &voters, &n))
+	if (model_voters_after_command(packed.data, packed.len, old, n_old, &voters, &n))
 		for (size_t i = 0; i < n; i++)
 			at += (size_t)snprintf(got + at, sizeof(got) - at, "%s%u", i ? " " : "", voters[i]);
 	assert_string_equal(got, expected);
@@ -372,7 +373,7 @@ static void test_state_and_log_agree_on_voters_after_rejected_removal(void **sta
 	remove.name = "hostC";
 	remove.node_id = 3;
 	/* Who asks first is told, and nothing has happened. */
-	assert_true(model_check(&f->m, &c, &err) < 0);
+	assert_true(model_dry_run(&f->m, &c, &err) < 0);
 	assert_int_equal(err.status, 113);
 	assert_non_null(strstr(err.text, "web1"));
 	assert_int_equal(f->m.state->n_voters, 3);
@@ -415,7 +416,7 @@ static void test_model_lookups_find_objects(void **state)
 	fixture_ok(f, "{'migrate_start': {'domain': 'b', 'destination': 'hostC'}}");
 	/* A migration allocates capacity on both sides. */
 	for (int i = 0; i < 3; i++) {
-		model_host_use(&f->m, i == 0 ? "hostA" : i == 1 ? "hostB" : "hostC", &memory, &vcpus);
+		model_host_allocation(&f->m, i == 0 ? "hostA" : i == 1 ? "hostB" : "hostC", &memory, &vcpus);
 		assert_int_equal(memory, i == 1 ? 0 : 67108864);
 		assert_int_equal(vcpus, i == 1 ? 0 : 3);
 	}
@@ -509,12 +510,12 @@ static void test_pool_full_event_is_emitted_once(void **state)
 	assert_int_equal(pool_has_free(f, "hostB", 98), 0);
 	pool_has_free(f, "hostC", 98);
 	assert_int_equal(events_of(f, "pool-full"), 1);
-	/* A little room is not worth a word. */
+	/* A little capacity is not worth a word. */
 	assert_int_equal(pool_has_free(f, "hostB", 110), 0);
 	assert_int_equal(pool_has_free(f, "hostB", 130), 1);
-	assert_int_equal(events_of(f, "pool-has-room"), 0);
+	assert_int_equal(events_of(f, "pool-has-capacity"), 0);
 	pool_has_free(f, "hostC", 130);
-	assert_int_equal(events_of(f, "pool-has-room"), 1);
+	assert_int_equal(events_of(f, "pool-has-capacity"), 1);
 }
 
 int main(void)

@@ -133,10 +133,10 @@ static void dies(struct fixture *f, const char *host)
 	becomes(f, host, "dead");
 }
 
-static bool has_event(struct fixture *f, const char *kind, const char *words)
+static bool has_event(struct fixture *f, const char *kind, const char *expected)
 {
 	for (size_t i = 0; i < f->m.state->n_events; i++)
-		if (strcmp(f->m.state->events[i]->kind, kind) == 0 && strstr(f->m.state->events[i]->text, words))
+		if (strcmp(f->m.state->events[i]->kind, kind) == 0 && strstr(f->m.state->events[i]->text, expected))
 			return true;
 	return false;
 }
@@ -277,7 +277,7 @@ static void test_last_replica_is_not_deleted_implicitly(void **state)
 	fixture_refused(f, STATUS(NEEDS_FORCE), "all that is left", "{'domain_undefine': {'domain': 'db1'}}");
 	fixture_refused(f, STATUS(NEEDS_FORCE), "all that is left", REPLICATION_SET("'host': 'hostB', 'every_s': 60"));
 	/* Only tried: the log would take the host's vote in any case. */
-	assert_true(model_check(&f->m, removal, &err) < 0);
+	assert_true(model_dry_run(&f->m, removal, &err) < 0);
 	assert_non_null(strstr(err.text, "all that is left"));
 	gantry__command__free_unpacked(removal, NULL);
 	json_decref(json);
@@ -322,7 +322,7 @@ static void test_replication_never_deletes_preexisting_file(void **state)
 }
 
 /* Returns whether the plan for this failure, so many minutes from now, has the words in a note or reason. */
-static bool predicts(struct fixture *f, const char *host, unsigned minutes, const char *words)
+static bool predicts(struct fixture *f, const char *host, unsigned minutes, const char *expected)
 {
 	Gantry__CtlPlan *plan;
 	bool found = false;
@@ -330,9 +330,9 @@ static bool predicts(struct fixture *f, const char *host, unsigned minutes, cons
 	assert_int_equal(whatif_fail_at(&f->m, f->time_ms + minutes * MINUTE, &(char *){(char *)host}, 1, &plan, NULL),
 			 0);
 	for (size_t i = 0; i < plan->n_notes; i++)
-		found |= strstr(plan->notes[i], words) != NULL;
+		found |= strstr(plan->notes[i], expected) != NULL;
 	for (size_t i = 0; i < plan->n_moves; i++)
-		found |= strstr(plan->moves[i]->reason, words) != NULL;
+		found |= strstr(plan->moves[i]->reason, expected) != NULL;
 	gantry__ctl_plan__free_unpacked(plan, NULL);
 	return found;
 }

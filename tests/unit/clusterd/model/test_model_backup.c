@@ -48,11 +48,11 @@ static size_t report(struct fixture *f, const char *host, const char *domain)
 			   "\", \"generation\": 1, \"state\": \"running\"%s}]}",
 			   host, (unsigned long long)f->index, domain);
 	json_t *json = fixture_json(text);
-	Gantry__AgentReport *said = fixture_message(json, &gantry__agent_report__descriptor);
+	Gantry__AgentReport *reported = fixture_message(json, &gantry__agent_report__descriptor);
 	Gantry__Command **commands = NULL;
 	size_t n = 0, backups = 0;
 
-	model_commands_for_report(&f->m, host, said, &commands, &n);
+	model_commands_for_report(&f->m, host, reported, &commands, &n);
 	for (size_t i = 0; i < n; i++) {
 		if (commands[i]->body_case == GANTRY__COMMAND__BODY_BACKUP_REPORT) {
 			assert_int_equal(fixture_apply(f, commands[i]), 0);
@@ -61,7 +61,7 @@ static size_t report(struct fixture *f, const char *host, const char *domain)
 		gantry__command__free_unpacked(commands[i], NULL);
 	}
 	free(commands);
-	gantry__agent_report__free_unpacked(said, NULL);
+	gantry__agent_report__free_unpacked(reported, NULL);
 	json_decref(json);
 	return backups;
 }
@@ -413,7 +413,7 @@ static void test_user_starts_repo_sync_on_demand(void **state)
 
 	fixture_ok(&f, now);
 	task = f.m.state->tasks[f.m.state->n_tasks - 1];
-	fixture_okf(&f, "{'repository_synced': {'name': 'nas', 'into': 'far', 'task_id': %u, 'reason': 'no room'}}",
+	fixture_okf(&f, "{'repository_synced': {'name': 'nas', 'into': 'far', 'task_id': %u, 'reason': 'no capacity'}}",
 		    (unsigned)task->id);
 	assert_int_equal(task->state, GANTRY__TASK_STATE__TASK_STATE_FAILED);
 	fixture_ok(&f, now);

@@ -85,7 +85,7 @@ static void test_saved_domain_keeps_its_hardware_until_next_boot(void **state)
 	fixture_end(&f);
 }
 
-static void answer(struct fixture *f, uint64_t task, bool ok)
+static void report_result(struct fixture *f, uint64_t task, bool ok)
 {
 	char text[160];
 
@@ -102,7 +102,7 @@ static void test_invalid_domain_changes_are_rejected(void **state)
 {
 	static const struct {
 		int status;
-		const char *words, *command;
+		const char *expected, *command;
 	} table[] = {
 		{STATUS(NO_SUCH), "no domain 'x'", CHANGE("x", "'vcpus': 1")},
 		{STATUS(BAD_DATA), "the least is 64 MiB", CHANGE("web", "'memory_bytes': 1048576")},
@@ -139,7 +139,7 @@ static void test_invalid_domain_changes_are_rejected(void **state)
 	/* The same whether it is stopped or runs. */
 	for (int running = 0; running < 2; running++) {
 		for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++)
-			fixture_refused(&f, table[i].status, table[i].words, table[i].command);
+			fixture_refused(&f, table[i].status, table[i].expected, table[i].command);
 		if (!running)
 			run_web(&f);
 	}
@@ -188,19 +188,19 @@ static void test_live_change_applies_when_host_confirms(void **state)
 	fixture_refused(&f, STATUS(CONSTRAINT), "'vms/data' is disk xvdb",
 			"{'volume_delete': {'pool': 'vms', 'name': 'data'}}");
 	fixture_refused(&f, STATUS(RETRY), "being changed by task", CHANGE("web", "'vcpus': 2"));
-	answer(&f, task, false);
+	report_result(&f, task, false);
 	assert_int_equal(d->spec->n_disks, 2);
 	assert_null(d->change);
 	assert_int_equal(model_task(&f.m, task)->state, GANTRY__TASK_STATE__TASK_STATE_FAILED);
 	assert_string_equal(model_task(&f.m, task)->reason, "the guest said no");
 	fixture_ok(&f, CHANGE("web", DATA));
-	answer(&f, f.result->task_id, true);
+	report_result(&f, f.result->task_id, true);
 	assert_int_equal(d->spec->n_disks, 3);
 	/* On its way out it is still the domain's. */
 	fixture_ok(&f, CHANGE("web", "'detach_disk': 'xvdb'"));
 	task = f.result->task_id;
 	fixture_refused(&f, STATUS(CONSTRAINT), "used for writing by domain 'web'", CHANGE("db", DATA));
-	answer(&f, task, true);
+	report_result(&f, task, true);
 	fixture_ok(&f, CHANGE("db", DATA));
 	fixture_end(&f);
 }
@@ -215,15 +215,15 @@ static void test_memory_is_reserved_before_live_increase(void **state)
 	run_web(&f);
 	fixture_ok(&f, CHANGE("web", "'memory_bytes': 2147483648"));
 	task = f.result->task_id;
-	model_host_use(&f.m, "hostA", &memory, &vcpus);
+	model_host_allocation(&f.m, "hostA", &memory, &vcpus);
 	assert_int_equal(memory, 2048 * MIB);
-	answer(&f, task, true);
+	report_result(&f, task, true);
 	fixture_ok(&f, CHANGE("web", "'memory_bytes': 536870912"));
 	task = f.result->task_id;
-	model_host_use(&f.m, "hostA", &memory, &vcpus);
+	model_host_allocation(&f.m, "hostA", &memory, &vcpus);
 	assert_int_equal(memory, 2048 * MIB);
-	answer(&f, task, true);
-	model_host_use(&f.m, "hostA", &memory, &vcpus);
+	report_result(&f, task, true);
+	model_host_allocation(&f.m, "hostA", &memory, &vcpus);
 	assert_int_equal(memory, 512 * MIB);
 	/* The maximum waits for its next start. */
 	fixture_ok(&f, CHANGE("web", "'max_memory_bytes': 1073741824"));
@@ -251,7 +251,7 @@ static void test_pending_change_fails_when_domain_stops(void **state)
 	assert_int_equal(model_task(&f.m, task)->state, GANTRY__TASK_STATE__TASK_STATE_FAILED);
 	assert_null(model_domain(&f.m, "web")->change);
 	assert_int_equal(model_domain(&f.m, "web")->spec->memory_bytes, 1024 * MIB);
-	model_host_use(&f.m, "hostA", &memory, &vcpus);
+	model_host_allocation(&f.m, "hostA", &memory, &vcpus);
 	assert_int_equal(memory, 0);
 	fixture_end(&f);
 }
@@ -366,7 +366,7 @@ static void test_notes_and_protection_apply_at_once_and_survive_pending_change(v
 			EDIT("'notes': 'one\\ntwo'", "'notes': '\\u001b[2J'"));
 	fixture_refused(&f, STATUS(BAD_DATA), "control characters",
 			EDIT("'notes': 'one\\ntwo'", "'notes': '\\u009b2J'"));
-	answer(&f, task, true);
+	report_result(&f, task, true);
 	d = model_domain(&f.m, "web");
 	assert_int_equal(d->spec->n_disks, 3);
 	assert_int_equal(d->n_pending, 0);

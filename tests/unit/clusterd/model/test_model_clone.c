@@ -21,13 +21,13 @@
 #define GIB "1073741824"
 
 /* The answer to what a host has in hand with this volume. */
-static void answer(struct fixture *f, const char *name, bool ok)
+static void report_result(struct fixture *f, const char *name, bool ok)
 {
 	const Gantry__Volume *v = model_volume(&f->m, "vms", name);
 	_cleanup_free_ char *text = str_printf(
 		"{'volume_report': {'pool': 'vms', 'name': '%s', 'host': '%s', 'task_id': %llu, 'ok': %s, 'reason': "
 		"'%s'}}",
-		name, v->host, (unsigned long long)v->task_id, ok ? "true" : "false", ok ? "" : "no room");
+		name, v->host, (unsigned long long)v->task_id, ok ? "true" : "false", ok ? "" : "no capacity");
 
 	fixture_ok(f, text);
 }
@@ -54,7 +54,7 @@ static void start(struct fixture *f)
 	fixture_ok(f, "{'pool_add': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.79.0.254/pool'}}}");
 	fixture_ok(f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'old', 'format': 'raw', 'size_bytes': "
 		      "1048576, 'host': 'hostB'}}}");
-	answer(f, "old", true);
+	report_result(f, "old", true);
 	fixture_ok(f, "{'domain_create': {'spec': {'name': 'old', 'uuid': '00000000-0000-4000-8000-000000000001', "
 		      "'memory_bytes': " GIB ", 'vcpus': 1, 'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'old', "
 		      "'format': 'raw'}]}}}");
@@ -84,7 +84,7 @@ static void test_clones_are_made_and_started(void **state)
 	}
 	fixture_refused(&f, STATUS(RETRY), "being made", "{'domain_start': {'domain': 'web1'}}");
 	for (size_t i = 0; i < 3; i++) {
-		answer(&f, names[i], true);
+		report_result(&f, names[i], true);
 		assert_int_equal(model_domain(&f.m, names[i])->state, GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING);
 		run_on(&f, names[i], i ? "hostB" : "hostC", "running");
 		assert_int_equal(task->state, i < 2 ? TASK(RUNNING) : TASK(DONE));
@@ -103,7 +103,7 @@ static void test_removed_clone_does_not_block_clone_task(void **state)
 	Gantry__Task *task = model_task(&f.m, f.result->task_id);
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'web1'}}");
 	assert_int_equal(task->state, TASK(FAILED));
-	reason_show(task);
+	reason_fill_text(task);
 	assert_non_null(strstr(task->reason, "undefined meanwhile"));
 	fixture_end(&f);
 }
@@ -115,25 +115,26 @@ static void test_partially_created_clone_is_removed(void **state)
 	start(&f);
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'data', 'format': 'qcow2', 'size_bytes': "
 		       "1048576, 'host': 'hostB'}}}");
-	answer(&f, "data", true);
+	report_result(&f, "data", true);
 	fixture_ok(&f, "{'domain_change': {'domain': 'debian', 'attach_disk': {'vdev': 'xvdb', 'pool': 'vms', "
 		       "'volume': 'data', 'format': 'qcow2'}}}");
 	fixture_ok(&f, "{'domain_clone': {'source': 'debian', 'clones': [" SPEC("web1", "11", GIB) ", " SPEC(
 			       "web2", "12", GIB) "]}}");
 	Gantry__Task *task = model_task(&f.m, f.result->task_id);
-	answer(&f, "web1", true);
-	answer(&f, "web1-xvdb", false);
+	report_result(&f, "web1", true);
+	report_result(&f, "web1-xvdb", false);
 	assert_null(model_domain(&f.m, "web1"));
 	assert_int_equal(model_volume(&f.m, "vms", "web1")->state, VOL(DELETING));
-	answer(&f, "web1", true);
+	report_result(&f, "web1", true);
 	assert_null(model_volume(&f.m, "vms", "web1"));
 	assert_int_equal(task->state, TASK(RUNNING));
-	answer(&f, "web2-xvdb", true);
-	answer(&f, "web2", true);
+	report_result(&f, "web2-xvdb", true);
+	report_result(&f, "web2", true);
 	assert_int_equal(task->state, TASK(FAILED));
-	reason_show(task);
-	assert_string_equal(task->reason,
-			    "hostA failed to create the volume: no room; 1 of 2 clones failed, the first one is web1");
+	reason_fill_text(task);
+	assert_string_equal(
+		task->reason,
+		"hostA failed to create the volume: no capacity; 1 of 2 clones failed, the first one is web1");
 	assert_int_equal(model_domain(&f.m, "web2")->state, GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED);
 	fixture_end(&f);
 }
@@ -158,19 +159,19 @@ static void test_cancelled_clone_task_removes_unfinished_clones(void **state)
 			       "web2", "12", GIB) ", " SPEC("web3", "13", GIB) "]}}");
 	Gantry__Task *task = model_task(&f.m, f.result->task_id);
 	_cleanup_free_ char *cancel = str_printf("{'task_cancel': {'task_id': %llu}}", (unsigned long long)task->id);
-	answer(&f, "web1", true);
+	report_result(&f, "web1", true);
 	fixture_ok(&f, cancel);
 	assert_false(model_volume(&f.m, "vms", "web1")->give_up);
 	assert_true(model_volume(&f.m, "vms", "web2")->give_up);
 	assert_int_equal(task->state, TASK(RUNNING));
-	answer(&f, "web2", false);
+	report_result(&f, "web2", false);
 	assert_null(model_domain(&f.m, "web2"));
 	assert_null(model_volume(&f.m, "vms", "web2"));
-	answer(&f, "web3", true);
+	report_result(&f, "web3", true);
 	assert_null(model_domain(&f.m, "web3"));
 	assert_int_equal(model_volume(&f.m, "vms", "web3")->state, VOL(DELETING));
 	assert_int_equal(task->state, GANTRY__TASK_STATE__TASK_STATE_CANCELLED);
-	reason_show(task);
+	reason_fill_text(task);
 	assert_string_equal(task->reason, "it was cancelled; 2 of 3 clones failed, the first one is web2");
 	assert_int_equal(count_events(&f, "clone-cancelled", GANTRY__EVENT_SEVERITY__EVENT_INFO), 2);
 	assert_int_equal(count_events(&f, "volume-cancelled", GANTRY__EVENT_SEVERITY__EVENT_INFO), 1);
@@ -195,7 +196,7 @@ static void test_cloning_continues_on_another_host_after_failure(void **state)
 		str_printf("{'volume_take_over': {'pool': 'vms', 'name': 'web1', 'task_id': %llu, 'host': 'hostB'}}",
 			   (unsigned long long)v->task_id);
 	fixture_ok(&f, text);
-	answer(&f, "web1", true);
+	report_result(&f, "web1", true);
 	assert_int_equal(task->state, TASK(DONE));
 	fixture_end(&f);
 }
@@ -210,7 +211,7 @@ static void test_template_with_linked_clones_is_immutable(void **state)
 			"{'snapshot_create': {'domain': 'debian', 'name': 'one'}}");
 	fixture_ok(&f, "{'pool_add': {'pool': {'name': 'new', 'type': 'nfs', 'target': 'nfs://10.79.0.254/new'}}}");
 	fixture_ok(&f, "{'domain_clone': {'source': 'debian', 'clones': [" SPEC("web1", "11", GIB) "]}}");
-	answer(&f, "web1", true);
+	report_result(&f, "web1", true);
 	fixture_refused(&f, STATUS(CONSTRAINT), "in use: web1 has", "{'domain_undefine': {'domain': 'debian'}}");
 	fixture_refused(&f, STATUS(CONSTRAINT), "depend on it: web1",
 			"{'volume_resize': {'pool': 'vms', 'name': 'old', 'more_bytes': 1048576}}");
@@ -232,7 +233,7 @@ static void test_template_with_linked_clones_is_immutable(void **state)
 		"{'volume_report': {'pool': 'new', 'name': 'web1', 'host': '%s', 'task_id': %llu, 'ok': true}}",
 		moved->host, (unsigned long long)moved->task_id);
 	fixture_ok(&f, made);
-	answer(&f, "web1", true);
+	report_result(&f, "web1", true);
 	fixture_ok(&f, "{'volume_delete': {'pool': 'vms', 'name': 'old'}}");
 	fixture_end(&f);
 }
@@ -250,7 +251,7 @@ static void test_linked_clones_work_in_lvm_but_cannot_be_hotplugged(void **state
 		"{'volume_report': {'pool': 'san', 'name': 'old', 'host': '%s', 'task_id': %llu, 'ok': true}}",
 		moved->host, (unsigned long long)moved->task_id);
 	fixture_ok(&f, made);
-	answer(&f, "old", true);
+	report_result(&f, "old", true);
 	fixture_ok(&f, "{'domain_clone': {'source': 'debian', 'clones': [" SPEC("web1", "11", GIB) "]}}");
 	assert_string_equal(model_volume(&f.m, "san", "web1")->stands_on, "old");
 	fixture_ok(&f, "{'domain_create': {'spec': " SPEC("runs", "12", GIB) "}}");
@@ -274,7 +275,7 @@ static void test_invalid_clone_request_creates_nothing(void **state)
 	fixture_refused(&f, STATUS(BAD_DATA), "the same name",
 			"{'domain_clone': {'source': 'debian', 'clones': [" SPEC("web1", "11", GIB) ", " SPEC(
 				"web1", "12", GIB) "]}}");
-	/* Each host has 8 GiB: one of 5 finds room on each of them, and no fourth one. */
+	/* Each host has 8 GiB: one of 5 finds capacity on each of them, and no fourth one. */
 	fixture_refused(
 		&f, STATUS(CONSTRAINT), "3 of 4 clones of 'debian' find a host",
 		"{'domain_clone': {'source': 'debian', 'start': true, 'clones': [" SPEC(
@@ -300,7 +301,7 @@ static void test_full_clones_do_not_depend_on_template(void **state)
 	fixture_ok(&f, "{'domain_clone': {'source': 'debian', 'full': true, 'clones': [" SPEC("web1", "11", GIB) "]}}");
 	assert_string_equal(model_volume(&f.m, "vms", "web1")->copy_of, "old");
 	assert_string_equal(model_volume(&f.m, "vms", "web1")->stands_on, "");
-	answer(&f, "web1", true);
+	report_result(&f, "web1", true);
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'debian'}}");
 	fixture_ok(&f, "{'domain_clone': {'source': 'web1', 'clones': [" SPEC("web2", "12", GIB) "]}}");
 	assert_string_equal(model_volume(&f.m, "vms", "web2")->copy_of, "web1");

@@ -30,15 +30,15 @@ static void test_every_command_type_has_one_table_row(void **state)
 	unsigned at = 0, bodies = 0, rows = 0;
 
 	while ((f = next_body(&at))) {
-		const struct command_row *row = command_row((Gantry__Command__BodyCase)f->id);
+		const struct command_row *row = command_lookup((Gantry__Command__BodyCase)f->id);
 
 		if (!row)
 			fail_msg("%s (%u) has no row in command_table.h", f->name, f->id);
-		assert_true(row->by && row->says[0]);
+		assert_true(row->by && row->description[0]);
 		bodies++;
 	}
 	for (unsigned id = 0; id < 10000; id++)
-		rows += command_row((Gantry__Command__BodyCase)id) != NULL;
+		rows += command_lookup((Gantry__Command__BodyCase)id) != NULL;
 	assert_int_equal(rows, bodies);
 }
 
@@ -55,9 +55,9 @@ static void test_commands_are_restricted_to_user_host_or_leader(void **state)
 {
 	Gantry__Command *place = parse("{\"domain_place\": {}}"), *none = parse("{}");
 
-	assert_null(command_only_by(place, BY_LEADER));
-	assert_string_equal(command_only_by(place, BY_USER | BY_HOST), "the leader");
-	assert_string_equal(command_only_by(none, BY_USER | BY_HOST | BY_LEADER | BY_LOG), "nobody");
+	assert_null(command_required_proposer(place, BY_LEADER));
+	assert_string_equal(command_required_proposer(place, BY_USER | BY_HOST), "the leader");
+	assert_string_equal(command_required_proposer(none, BY_USER | BY_HOST | BY_LEADER | BY_LOG), "nobody");
 	gantry__command__free_unpacked(place, NULL);
 	gantry__command__free_unpacked(none, NULL);
 }

@@ -15,9 +15,9 @@
 #include "tests/unit/model_fixture.h"
 
 #define UUID "aaaaaaaa-0000-4000-8000-00000000000"
-#define CARD(address, group) "{'address': '0000:" address "', 'id': '10de:2204', 'group': '" group "'}"
+#define NIC(address, group) "{'address': '0000:" address "', 'id': '10de:2204', 'group': '" group "'}"
 #define SOUND "{'address': '0000:03:00.1', 'id': '10de:1aef', 'group': '1'}"
-#define FUNCTION(n) "{'address': '0000:08:10." n "', 'id': '8086:1520', 'group': '2" n "', 'card': 'eno2'}"
+#define FUNCTION(n) "{'address': '0000:08:10." n "', 'id': '8086:1520', 'group': '2" n "', 'nic': 'eno2'}"
 #define PARTS "{'kind': 'mdev', 'address': '0000:03:00.0', 'id': '10de:2204', 'mdev_type': 'half', 'instances': 2}"
 #define GPU "'pci': ['gpu']"
 
@@ -36,8 +36,8 @@ static int setup(void **state)
 
 	fixture_start(f);
 	fixture_three_hosts(f);
-	has(f, "hostA", CARD("03:00.0", "1") "," SOUND "," CARD("04:00.0", "2") "," FUNCTION("0"));
-	has(f, "hostB", CARD("03:00.0", "1") "," PARTS);
+	has(f, "hostA", NIC("03:00.0", "1") "," SOUND "," NIC("04:00.0", "2") "," FUNCTION("0"));
+	has(f, "hostB", NIC("03:00.0", "1") "," PARTS);
 	has(f, "hostC",
 	    "{'address': '0000:03:00.0', 'id': '10de:2204', 'group': '1', 'obstacle': 'it is the console'}");
 	fixture_ok(f, "{'device_add': {'device': {'name': 'gpu', 'match': 'pci:10de:2204'}}}");
@@ -72,9 +72,9 @@ static const Gantry__Domain *run(struct fixture *f, int n, const char *host, con
 	return f->m.state->domains[f->m.state->n_domains - 1];
 }
 
-static void refused(struct fixture *f, const char *words, const char *command)
+static void refused(struct fixture *f, const char *expected, const char *command)
 {
-	fixture_refused(f, STATUS(CONSTRAINT), words, command);
+	fixture_refused(f, STATUS(CONSTRAINT), expected, command);
 }
 
 static void test_pci_and_usb_specs_are_parsed_like_xl(void **state)
@@ -104,7 +104,7 @@ static void test_pci_and_usb_specs_are_parsed_like_xl(void **state)
 		if (!rows[i][2])
 			continue;
 		assert_string_equal(item, rows[i][2]);
-		assert_true(device_item_ok(kind, item));
+		assert_true(device_item_is_valid(kind, item));
 	}
 }
 
@@ -191,11 +191,11 @@ static void test_nic_in_sriov_network_is_virtual_function(void **state)
 	/* The agent neither creates nor removes a tap for it. */
 	diff = domain_diff(have, d->change);
 	assert_int_equal(diff.op, DIFF_DEVICE_IN);
-	domain_diff_close(have, d->change, &diff);
+	domain_diff_apply(have, d->change, &diff);
 	assert_int_equal(domain_diff(have, d->change).op, DIFF_NONE);
 	diff = domain_diff(have, d->spec);
 	assert_int_equal(diff.op, DIFF_DEVICE_OUT);
-	domain_diff_close(have, d->spec, &diff);
+	domain_diff_apply(have, d->spec, &diff);
 	assert_int_equal(domain_diff(have, d->spec).op, DIFF_NONE);
 	gantry__domain_spec__free_unpacked(have, NULL);
 }
@@ -259,7 +259,8 @@ static void test_rules_and_ha_reserve_account_for_passthrough_devices(void **sta
 	fixture_ok(f, "{'rule_add': {'rule': {'name': 'r', 'kind': 'apart', 'who': ['d1', 'd2']}}}");
 	planner = planner_new(&f->m);
 	assert_string_equal(
-		planner_choose(planner, model_domain(&f->m, "d2"), &(struct planner_request){0}, NULL)->name, "hostB");
+		planner_choose_host(planner, model_domain(&f->m, "d2"), &(struct planner_request){0}, NULL)->name,
+		"hostB");
 	planner_free(planner);
 	buf_free(&why);
 }
@@ -274,7 +275,7 @@ static bool may_edit(struct fixture *f, const char *fields)
 		*c = '"';
 	json_t *json = fixture_json(text);
 	Gantry__Command *command = fixture_message(json, &gantry__command__descriptor);
-	int rc = access_check_command(&f->m, access_user(&f->m, "otto"), command, &(struct err){0});
+	int rc = access_check_command(&f->m, access_find_user(&f->m, "otto"), command, &(struct err){0});
 
 	json_decref(json);
 	gantry__command__free_unpacked(command, NULL);

@@ -38,13 +38,13 @@ static int end(void **state)
 /* want: "WHO...: ID RULE; ID RULE" */
 static void expect_set(const struct fixture *f, const char *name, const char *want)
 {
-	const Gantry__FirewallSet *set = firewall_set_named(f->m.state, name);
+	const Gantry__FirewallSet *set = firewall_find_set(f->m.state, name);
 	struct buf text = {0};
 
 	for (size_t i = 0; i < set->n_who; i++)
 		buf_printf(&text, "%s%s", i ? " " : "", set->who[i]);
 	for (size_t i = 0; i < set->n_rules; i++) {
-		_cleanup_free_ char *rule = firewall_rule_text(set->rules[i]);
+		_cleanup_free_ char *rule = firewall_rule_to_string(set->rules[i]);
 
 		buf_printf(&text, "%s %u %s", i ? ";" : ":", set->rules[i]->id, rule);
 	}
@@ -170,7 +170,7 @@ static bool sends_goals(struct fixture *f, struct goals_sent *sent)
 	if (goals)
 		model_goals_view_free(goals);
 	f->m.touched = false;
-	assert_true(goals_sent_are_right(sent, &f->m, f->m.own_host));
+	assert_true(goals_sent_are_in_sync(sent, &f->m, f->m.own_host));
 	return sends;
 }
 
@@ -188,7 +188,7 @@ static void test_firewall_group_change_reaches_other_hosts(void **state)
 	assert_true(sends_goals(f, &sent));
 	world_domain(f, 6, "new", "br0", "");
 	assert_true(sends_goals(f, &sent));
-	/* The other card waits for the end of the domain. */
+	/* The other NIC waits for the end of the domain. */
 	fixture_ok(f, "{'domain_edit': {'domain': 'app2', 'seen': {'nics': [{'mac': '" MAC_OF(
 			      4) "', 'bridge': "
 				 "'br1'}]}, 'spec': {'nics': [{'mac': '" MAC_OF(9) "', 'bridge': 'br1'}]}}}");
@@ -198,7 +198,7 @@ static void test_firewall_group_change_reaches_other_hosts(void **state)
 	fixture_ok(f, "{'domain_report': {'uuid': '" UUID_OF(4) "', 'host': 'hostA', 'generation': 1, 'state': "
 								"'stopped'}}");
 	assert_true(sends_goals(f, &sent));
-	goals_sent_forget(&sent);
+	goals_sent_clear(&sent);
 }
 
 /* ---- a tenant ------------------------------------------------------------------ */
@@ -242,9 +242,9 @@ static void test_change_of_hardware_does_not_undo_a_rename(void **state)
 	expect_goals(f, "hostA", "1:db @tier=app=3/3 ");
 }
 
-static int attach_as_tenant(const struct fixture *f, const char *card, struct err *err)
+static int attach_as_tenant(const struct fixture *f, const char *nic, struct err *err)
 {
-	_cleanup_free_ char *text = str_printf("{'domain_change': {'domain': 'web1', 'attach_nic': {%s}}}", card);
+	_cleanup_free_ char *text = str_printf("{'domain_change': {'domain': 'web1', 'attach_nic': {%s}}}", nic);
 	Gantry__Command *command = world_message(text, &gantry__command__descriptor);
 	Gantry__User *user =
 		world_message("{'name': 'tenant', 'grants': [{'role': 'tenant'}]}", &gantry__user__descriptor);
@@ -257,22 +257,22 @@ static int attach_as_tenant(const struct fixture *f, const char *card, struct er
 
 static void test_tenant_chooses_no_address_that_the_firewall_trusts(void **state)
 {
-	static const char *const cards[] = {"'ip': '10.1.0.2'", "'bridge': 'flat', 'ip': '10.5.0.5'",
-					    "'bridge': 'lan', 'mac': '52:54:00:00:00:01'", "'bridge': 'fast'"};
+	static const char *const nics[] = {"'ip': '10.1.0.2'", "'bridge': 'flat', 'ip': '10.5.0.5'",
+					   "'bridge': 'lan', 'mac': '52:54:00:00:00:01'", "'bridge': 'fast'"};
 	struct fixture *f = *state;
 	struct err err = {0};
 
 	fixture_ok(f, "{'role_add': {'role': {'name': 'tenant', 'rights': ['view', 'change', 'network']}}}");
 	fixture_ok(f, "{'network_add': {'network': {'name': 'flat', 'type': 'isolated'}}}");
 	fixture_ok(f, "{'network_add': {'network': {'name': 'fast', 'type': 'sriov', 'bridge': 'eno2'}}}");
-	for (size_t i = 0; i < ARRAY_SIZE(cards); i++) {
-		assert_int_equal(attach_as_tenant(f, cards[i], &err), -EACCES);
+	for (size_t i = 0; i < ARRAY_SIZE(nics); i++) {
+		assert_int_equal(attach_as_tenant(f, nics[i], &err), -EACCES);
 		assert_non_null(strstr(err.text, "the firewall"));
 	}
 	assert_int_equal(attach_as_tenant(f, "'bridge': 'lan', 'ip': '10.5.0.9', 'mac': '" MAC_OF(9) "'", NULL), 0);
 	fixture_ok(f, "{'firewall_use': {'set': 'db', 'who': ['@tier=db'], 'stop': true}}");
-	for (size_t i = 0; i < ARRAY_SIZE(cards); i++)
-		assert_int_equal(attach_as_tenant(f, cards[i], NULL), 0);
+	for (size_t i = 0; i < ARRAY_SIZE(nics); i++)
+		assert_int_equal(attach_as_tenant(f, nics[i], NULL), 0);
 }
 
 static void test_verify_reports_firewall_bypasses(void **state)
@@ -326,11 +326,11 @@ static void test_fw_test_names_denying_rule_set_and_reason(void **state)
 	expect_test(f, "fd00::2", "db1", "5432", true, "app1: allowed");
 	expect_test(f, "app1", "db1", "udp/5432", false, "refused by db, which has no 'in' rule for udp/5432|");
 	expect_test(f, "db1", "8.8.8.8", "icmp", true, "db1: allowed, because its sets have no 'out' rule|");
-	expect_test(f, "app2", "db1", "5432", false, "the card of app2 has no ip=, so the firewall does not recognise");
+	expect_test(f, "app2", "db1", "5432", false, "the NIC of app2 has no ip=, so the firewall does not recognise");
 	expect_test(f, "nat1", "db1", "5432", false, "nat1 is behind the NAT of network lan");
 	fixture_ok(f, ADD("db", "'protocol': 'tcp', 'peer': '10.0.0.0/8'"));
 	expect_test(f, "10.9.9.9", "db1", "22", true, "rule 2");
-	expect_test(f, "web1", "db1", "5432", false, "@tier=app, 10.0.0.0/8|the card of web1 has no ip=, so rules for");
+	expect_test(f, "web1", "db1", "5432", false, "@tier=app, 10.0.0.0/8|the NIC of web1 has no ip=, so rules for");
 	fixture_ok(f, ADD("jail", "'direction': 'out'"));
 	fixture_ok(f, "{'firewall_use': {'set': 'jail', 'who': ['app1']}}");
 	expect_test(f, "app1", "db1", "5432", false,

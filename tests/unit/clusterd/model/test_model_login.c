@@ -33,7 +33,7 @@ static void start(struct fixture *f)
 
 static bool may(const struct fixture *f, const char *user, enum right right)
 {
-	return access_check(&f->m, access_user(&f->m, user), right, &(struct access_object){0}, NULL) == 0;
+	return access_check(&f->m, access_find_user(&f->m, user), right, &(struct access_object){0}, NULL) == 0;
 }
 
 /* Two hosts may have verified the same code before either knows of the other. */
@@ -81,11 +81,11 @@ static void test_new_second_factor_is_validated_and_ends_other_sessions(void **s
 	fixture_refused(&f, STATUS(CONSTRAINT), "limit", ADD("anna", "'name': 'x', 'totp_secret': 'B'"));
 	fixture_ok(&f, "{'factor_delete': {'user': 'anna', 'name': 'f3'}}");
 	fixture_refused(&f, STATUS(NO_SUCH), "no second factor", "{'factor_delete': {'user': 'anna', 'name': 'f3'}}");
-	assert_int_equal(access_user(&f.m, "anna")->n_factors, LIMIT_FACTORS - 1);
+	assert_int_equal(access_find_user(&f.m, "anna")->n_factors, LIMIT_FACTORS - 1);
 	assert_int_equal(f.m.state->access->n_tokens, 1);
 	assert_string_equal(f.m.state->access->tokens[0]->name, "own");
 	fixture_ok(&f, "{'factor_delete': {'user': 'anna'}}");
-	assert_int_equal(access_user(&f.m, "anna")->n_factors + f.m.state->access->n_tokens, 0);
+	assert_int_equal(access_find_user(&f.m, "anna")->n_factors + f.m.state->access->n_tokens, 0);
 	fixture_end(&f);
 }
 
@@ -95,7 +95,7 @@ static void test_oidc_login_refreshes_group_roles(void **state)
 
 	start(&f);
 	fixture_ok(&f, LOGIN("1", "oidc:olga", "'guests'"));
-	assert_null(access_user(&f.m, "oidc:olga"));
+	assert_null(access_find_user(&f.m, "oidc:olga"));
 	fixture_ok(&f, LOGIN("1", "oidc:olga", "'ops', '/All Staff'"));
 	assert_true(may(&f, "oidc:olga", RIGHT_OPERATE));
 	fixture_ok(&f, LOGIN("1", "oidc:renamed", "'/All Staff'"));
@@ -108,7 +108,7 @@ static void test_oidc_login_refreshes_group_roles(void **state)
 	assert_true(may(&f, "oidc:olga", RIGHT_METRICS));
 	fixture_ok(&f, "{'grant_set': {'user': 'oidc:olga', 'grant': {'role': 'scraper'}, 'take': true}}");
 	fixture_ok(&f, LOGIN("1", "oidc:olga", ""));
-	assert_null(access_user(&f.m, "oidc:olga"));
+	assert_null(access_find_user(&f.m, "oidc:olga"));
 	assert_int_equal(f.m.state->access->n_tokens, 0);
 	fixture_end(&f);
 }

@@ -19,7 +19,7 @@
 	"', 'memory_bytes': 1073741824, 'vcpus': 1, 'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'web1', "      \
 	"'format': 'raw'}]}}}"
 
-static void answer(struct fixture *f, const char *pool, const char *name, bool ok)
+static void report_result(struct fixture *f, const char *pool, const char *name, bool ok)
 {
 	const Gantry__Volume *v = model_volume(&f->m, pool, name);
 	_cleanup_free_ char *text = str_printf("{'volume_report': {'pool': '%s', 'name': '%s', 'host': '%s', "
@@ -39,7 +39,7 @@ static void start(struct fixture *f)
 	fixture_ok(f, "{'pool_add': {'pool': {'name': 'new', 'type': 'nfs', 'target': 'nfs://10.79.0.253/pool'}}}");
 	fixture_ok(f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'web1', 'format': 'raw', 'size_bytes': "
 		      "1048576, 'host': 'hostB'}}}");
-	answer(f, "vms", "web1", true);
+	report_result(f, "vms", "web1", true);
 	fixture_ok(f, WEB1);
 	fixture_ok(f, "{'domain_start': {'domain': 'web1'}}");
 	fixture_ok(f, "{'domain_place': {'uuid': '" UUID "', 'host': 'hostB', 'generation': 1}}");
@@ -117,7 +117,7 @@ static void test_pool_forget_removes_permanently_lost_pool(void **state)
 	fixture_ok(&f, "{'volume_delete': {'pool': 'vms', 'name': 'web1'}}");
 	task = f.result->task_id;
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'a', 'size_bytes': 9, 'host': 'hostB'}}}");
-	answer(&f, "vms", "a", true);
+	report_result(&f, "vms", "a", true);
 	fixture_ok(&f, "{'volume_delete': {'pool': 'vms', 'name': 'a'}}");
 	fixture_ok(&f, "{'volume_delete': {'pool': 'vms', 'name': 'a', 'forget': true}}");
 	assert_null(model_volume(&f.m, "vms", "a"));
@@ -136,7 +136,7 @@ static void test_cancelled_volume_move_ends_immediately(void **state)
 	start(&f);
 	fixture_ok(&f, "{'volume_move': {'pool': 'vms', 'name': 'web1', 'to': 'new'}}");
 	task = f.result->task_id;
-	answer(&f, "new", "web1", true);
+	report_result(&f, "new", "web1", true);
 	_cleanup_free_ char *cancel = str_printf("{'task_cancel': {'task_id': %llu}}", (unsigned long long)task);
 	fixture_ok(&f, cancel);
 	assert_int_equal(model_task(&f.m, task)->state, TASK(CANCELLED));
@@ -144,7 +144,7 @@ static void test_cancelled_volume_move_ends_immediately(void **state)
 	/* What was copied goes when its storage is back. */
 	assert_int_equal(model_volume(&f.m, "new", "web1")->state, VOL(DELETING));
 	assert_true(model_volume(&f.m, "new", "web1")->unwanted);
-	answer(&f, "new", "web1", true);
+	report_result(&f, "new", "web1", true);
 	assert_null(model_volume(&f.m, "new", "web1"));
 	fixture_end(&f);
 }
@@ -166,18 +166,18 @@ static void test_interrupted_volume_move_leaves_no_partial_volume(void **state)
 	assert_int_equal(copy->state, VOL(DELETING));
 	assert_true(copy->half);
 	assert_int_equal(copy->half_of, task);
-	answer(&f, "new", "web1", true);
+	report_result(&f, "new", "web1", true);
 	assert_null(model_volume(&f.m, "new", "web1"));
 	fixture_end(&f);
 }
 
-static void expect_reason(const struct fixture *f, const char *text, const char *words)
+static void expect_reason(const struct fixture *f, const char *text, const char *expected)
 {
 	Gantry__Volume *shown = pb_clone(model_volume(&f->m, "vms", "a"));
 
 	assert_string_equal(shown->reason, text);
-	reason_show(shown);
-	assert_string_equal(shown->reason, words);
+	reason_fill_text(shown);
+	assert_string_equal(shown->reason, expected);
 	gantry__volume__free_unpacked(shown, NULL);
 }
 
@@ -190,12 +190,12 @@ static void test_failed_volume_operation_has_reason_code(void **state)
 
 	start(&f);
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'a', 'size_bytes': 9, 'host': 'hostC'}}}");
-	answer(&f, "vms", "a", true);
+	report_result(&f, "vms", "a", true);
 	fixture_ok(&f, "{'volume_delete': {'pool': 'vms', 'name': 'a'}}");
-	answer(&f, "vms", "a", false);
+	report_result(&f, "vms", "a", false);
 	expect_reason(&f, "", "hostC failed to delete the volume: no answer");
 	fixture_ok(&f, export);
-	answer(&f, "vms", "a", true);
+	report_result(&f, "vms", "a", true);
 	expect_reason(&f, "", "");
 	fixture_ok(&f, export);
 	take_over = str_printf("{'volume_take_over': {'pool': 'vms', 'name': 'a', 'host': 'hostB', 'task_id': %llu}}",
@@ -242,17 +242,17 @@ static void test_volumes_in_ceph_are_raw(void **state)
 	v = model_volume(&f.m, "ceph", "a");
 	assert_int_equal(v->format, RAW);
 	assert_false(v->copy_of_qcow2);
-	answer(&f, "ceph", "a", true);
+	report_result(&f, "ceph", "a", true);
 	/* A copy is converted. */
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'b', 'format': 'qcow2', 'size_bytes': 9, "
 		       "'host': 'hostB'}}}");
-	answer(&f, "vms", "b", true);
+	report_result(&f, "vms", "b", true);
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'ceph', 'name': 'b', 'copy_of': 'b', 'copy_from': 'vms', "
 		       "'host': 'hostB'}}}");
 	v = model_volume(&f.m, "ceph", "b");
 	assert_int_equal(v->format, RAW);
 	assert_true(v->copy_of_qcow2);
-	answer(&f, "ceph", "b", true);
+	report_result(&f, "ceph", "b", true);
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'c', 'copy_of': 'b', 'copy_from': 'ceph', "
 		       "'host': 'hostB'}}}");
 	v = model_volume(&f.m, "vms", "c");
@@ -270,7 +270,7 @@ static void test_disk_that_moves_to_ceph_becomes_raw(void **state)
 	fixture_ok(&f, "{'pool_add': {'pool': {" CEPH ", " KEY "}}}");
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'b', 'format': 'qcow2', 'size_bytes': 9, "
 		       "'host': 'hostB'}}}");
-	answer(&f, "vms", "b", true);
+	report_result(&f, "vms", "b", true);
 	fixture_ok(&f, "{'domain_create': {'spec': {'name': 'b', 'uuid': '00000000-0000-4000-8000-000000000002', "
 		       "'memory_bytes': 1073741824, 'vcpus': 1, 'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': "
 		       "'b'}]}}}");
@@ -279,7 +279,7 @@ static void test_disk_that_moves_to_ceph_becomes_raw(void **state)
 			"{'snapshot_create': {'domain': 'web1', 'name': 's'}}");
 	fixture_ok(&f, "{'volume_move': {'pool': 'vms', 'name': 'b', 'to': 'ceph'}}");
 	task = f.result->task_id;
-	answer(&f, "ceph", "b", true);
+	report_result(&f, "ceph", "b", true);
 	assert_int_equal(model_task(&f.m, task)->state, TASK(DONE));
 	assert_string_equal(model_domain(&f.m, "b")->spec->disks[0]->pool, "ceph");
 	assert_int_equal(model_domain(&f.m, "b")->spec->disks[0]->format, RAW);

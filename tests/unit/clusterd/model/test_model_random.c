@@ -174,7 +174,7 @@ static void random_domain_command(const struct model *m, struct rng *r, Gantry__
 	}
 }
 
-static void random_owner_word(const struct model *m, struct rng *r, Gantry__Command *c)
+static void random_owner_report(const struct model *m, struct rng *r, Gantry__Command *c)
 {
 	const Gantry__Domain *d = any_domain(m, r);
 	char uuid[64];
@@ -194,7 +194,7 @@ static void random_owner_word(const struct model *m, struct rng *r, Gantry__Comm
 		c->domain_wait = PB_NEW(Gantry__CmdDomainWait, gantry__cmd_domain_wait__init);
 		pb_set_string(&c->domain_wait->uuid, d ? d->spec->uuid : uuid);
 		c->domain_wait->generation = (d ? d->generation : 0) + !rnd(r, 6);
-		pb_set_string(&c->domain_wait->reason, rnd(r, 2) ? "no room" : "no host");
+		pb_set_string(&c->domain_wait->reason, rnd(r, 2) ? "no capacity" : "no host");
 		break;
 	case 3:
 		c->body_case = BODY(GUEST_RESTARTED);
@@ -443,7 +443,7 @@ static Gantry__Command *random_command(const struct model *m, struct rng *r)
 	else if (kind < 34)
 		random_domain_command(m, r, c);
 	else if (kind < 68)
-		random_owner_word(m, r, c);
+		random_owner_report(m, r, c);
 	else if (kind < 82)
 		random_migration(m, r, c);
 	else if (kind < 89 && rnd(r, 4))
@@ -515,7 +515,7 @@ static void check_state(const struct model *m)
 		uint64_t memory;
 		uint32_t vcpus;
 
-		model_host_use(m, m->state->hosts[i]->name, &memory, &vcpus);
+		model_host_allocation(m, m->state->hosts[i]->name, &memory, &vcpus);
 		assert_true(memory <= 8 * GIB);
 	}
 }
@@ -644,7 +644,7 @@ static void reinstall(const struct model *m, struct model *twin)
 	struct err err = {0};
 
 	model_snapshot(m, &packed);
-	assert_int_equal(model_install(twin, packed.data, packed.len, &err), 0);
+	assert_int_equal(model_load_snapshot(twin, packed.data, packed.len, &err), 0);
 	buf_free(&packed);
 }
 

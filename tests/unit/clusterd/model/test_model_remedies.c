@@ -1,5 +1,5 @@
 /* Every refusal of the model names a remedy. This test follows each one in difficult states (a host is dead, its agent
- * is missing, there is no room); afterwards the command has to succeed. */
+ * is missing, there is no capacity); afterwards the command has to succeed. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -45,7 +45,7 @@ static const struct {
 	const char *before[STEPS]; /* after three hosts that are online */
 	const char *refused;
 	int status;
-	const char *words; /* of the refusal, and its remedy */
+	const char *expected; /* of the refusal, and its remedy */
 	const char *remedy[STEPS];
 	const char *then; /* NULL: what was refused is accepted now; "": the last step of the remedy did it */
 } situations[] = {
@@ -102,7 +102,7 @@ static const struct {
 	 "no volume",
 	 {"{'domain_change': {'domain': 'web1', 'detach_disk': 'xvda'}}"},
 	 NULL},
-	{"dead host whose domain finds no room elsewhere",
+	{"dead host whose domain finds no capacity elsewhere",
 	 {DOMAIN("true", ""), RUNS_ON("hostC"), LOST("hostC"), OFF("hostC")},
 	 NULL,
 	 0,
@@ -212,8 +212,8 @@ static const struct {
 	 NULL},
 };
 
-/* Its mere place in the log takes a vote away: it is asked about, never applied (model_check()). */
-static void removal_refused(struct fixture *f, int status, const char *words, const char *text)
+/* Its mere place in the log takes a vote away: it is asked about, never applied (model_dry_run()). */
+static void removal_refused(struct fixture *f, int status, const char *expected, const char *text)
 {
 	struct err err = {0};
 	char *copy = str_dup(text);
@@ -225,10 +225,10 @@ static void removal_refused(struct fixture *f, int status, const char *words, co
 	json = fixture_json(copy);
 	c = fixture_message(json, &gantry__command__descriptor);
 	c->version = LEVEL_NEWEST;
-	assert_int_equal(model_check(&f->m, c, &err), -EINVAL);
+	assert_int_equal(model_dry_run(&f->m, c, &err), -EINVAL);
 	assert_int_equal(err.status, status);
-	if (!strstr(err.text, words))
-		fail_msg("'%s' is not in: %s", words, err.text);
+	if (!strstr(err.text, expected))
+		fail_msg("'%s' is not in: %s", expected, err.text);
 	gantry__command__free_unpacked(c, NULL);
 	json_decref(json);
 	free(copy);
@@ -245,9 +245,9 @@ static void test_remedies_suggested_by_errors_work(void **state)
 		for (size_t k = 0; k < STEPS && situations[i].before[k]; k++)
 			fixture_ok(&f, situations[i].before[k]);
 		if (situations[i].refused && strstr(situations[i].refused, "host_remove"))
-			removal_refused(&f, situations[i].status, situations[i].words, situations[i].refused);
+			removal_refused(&f, situations[i].status, situations[i].expected, situations[i].refused);
 		else if (situations[i].refused)
-			fixture_refused(&f, situations[i].status, situations[i].words, situations[i].refused);
+			fixture_refused(&f, situations[i].status, situations[i].expected, situations[i].refused);
 		for (size_t k = 0; k < STEPS && situations[i].remedy[k]; k++)
 			fixture_ok(&f, situations[i].remedy[k]);
 		if (!situations[i].then || *situations[i].then)

@@ -89,16 +89,16 @@ static json_t *command_json(const Gantry__Command *c)
 
 static void step_apply(struct story *s, json_t *step)
 {
-	json_t *answer;
+	json_t *reply;
 
 	fixture_apply_json(&s->f, json_object_get(step, "apply"));
-	answer = json_pack("{s:i, s:s}", "status", (int)s->f.result->status, "text", s->f.result->text);
+	reply = json_pack("{s:i, s:s}", "status", (int)s->f.result->status, "text", s->f.result->text);
 	if (!*s->f.result->text)
-		json_object_del(answer, "text");
+		json_object_del(reply, "text");
 	if (s->f.result->status || json_object_get(step, "answer"))
-		expect(s, step, "answer", answer, true);
+		expect(s, step, "answer", reply, true);
 	else
-		json_decref(answer);
+		json_decref(reply);
 }
 
 static uint32_t *ids_of(const json_t *array, size_t *ret_n)
@@ -287,7 +287,7 @@ static json_t *shown(const void *object)
 	ProtobufCMessage *copy = pb_clone(object);
 	json_t *json;
 
-	reason_show(copy);
+	reason_fill_text(copy);
 	json = pbjson_from_message(copy, true);
 	protobuf_c_message_free_unpacked(copy, NULL);
 	return json;

@@ -52,7 +52,7 @@ static void place(struct fixture *f, const char *host)
 		    (unsigned long long)web(f)->generation + 1);
 }
 
-static void says(struct fixture *f, const char *state)
+static void report_from_host(struct fixture *f, const char *state)
 {
 	fixture_okf(f,
 		    "{'domain_report': {'uuid': '" WEB
@@ -64,7 +64,7 @@ static void run(struct fixture *f, const char *host)
 {
 	fixture_okf(f, "{'domain_start': {'domain': 'web', 'host': '%s'}}", host);
 	place(f, host);
-	says(f, "running");
+	report_from_host(f, "running");
 }
 
 /* What the goals of its host ask for. */
@@ -89,7 +89,7 @@ static void disks(struct fixture *f, bool done)
 {
 	fixture_okf(f,
 		    "{'snapshot_report': {'task_id': %llu, 'host': '%s', 'generation': %llu, 'ok': %s, 'reason': 'no "
-		    "room'}}",
+		    "capacity'}}",
 		    (unsigned long long)web(f)->task_id, web(f)->host, (unsigned long long)web(f)->generation,
 		    done ? "true" : "false");
 }
@@ -122,7 +122,7 @@ static void test_snapshot_of_running_domain_is_created_and_deleted(void **state)
 	assert_int_equal(work(&f, NULL), WORK(DELETE));
 	disks(&f, false);
 	assert_int_equal(f.m.state->snapshots[0]->state, SNAP(INCOMPLETE));
-	fixture_refused(&f, STATUS(CONSTRAINT), "incomplete (no room)", REVERT);
+	fixture_refused(&f, STATUS(CONSTRAINT), "incomplete (no capacity)", REVERT);
 	fixture_ok(&f, "{'snapshot_delete': {'domain': 'web', 'name': 'before'}}");
 	disks(&f, true);
 	assert_int_equal(f.m.state->n_snapshots, 0);
@@ -147,7 +147,7 @@ static void test_host_failure_marks_snapshot_incomplete(void **state)
 	assert_int_equal(f.m.state->snapshots[0]->state, SNAP(INCOMPLETE));
 	place(&f, "hostB");
 	assert_int_equal(work(&f, NULL), WORK(NONE));
-	says(&f, "running");
+	report_from_host(&f, "running");
 	/* What is left of it in the volumes is replaced. */
 	fixture_ok(&f, CREATE);
 	assert_int_equal(f.m.state->n_snapshots, 1);
@@ -156,7 +156,7 @@ static void test_host_failure_marks_snapshot_incomplete(void **state)
 	fixture_end(&f);
 }
 
-/* Given to a host for its disks alone: it takes no room there, and is stopped afterwards. */
+/* Given to a host for its disks alone: it takes no capacity there, and is stopped afterwards. */
 static void test_offline_snapshot_uses_no_capacity_and_leaves_domain_stopped(void **state)
 {
 	struct fixture f;
@@ -168,17 +168,17 @@ static void test_offline_snapshot_uses_no_capacity_and_leaves_domain_stopped(voi
 	task = f.result->task_id;
 	place(&f, "hostB");
 	assert_int_equal(work(&f, NULL), WORK(CREATE));
-	model_host_use(&f.m, "hostB", &memory, NULL);
+	model_host_allocation(&f.m, "hostB", &memory, NULL);
 	assert_int_equal(memory, 0);
 	disks(&f, true);
 	assert_int_equal(web(&f)->state, DOM(STOPPING));
 	assert_int_equal(task_state(&f, task), GANTRY__TASK_STATE__TASK_STATE_RUNNING);
-	says(&f, "stopped");
+	report_from_host(&f, "stopped");
 	assert_int_equal(task_state(&f, task), GANTRY__TASK_STATE__TASK_STATE_DONE);
 	assert_int_equal(web(&f)->state, DOM(STOPPED));
 	assert_int_equal(web(&f)->goal, GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED);
 	assert_false(web(&f)->disks_only);
-	model_host_use(&f.m, "hostB", &memory, NULL);
+	model_host_allocation(&f.m, "hostB", &memory, NULL);
 	assert_int_equal(memory, 0);
 	fixture_end(&f);
 }
@@ -192,7 +192,7 @@ static void test_partly_reverted_domain_is_never_started(void **state)
 	fixture_ok(&f, CREATE);
 	disks(&f, true);
 	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
-	says(&f, "stopped");
+	report_from_host(&f, "stopped");
 	/* Nobody has begun: nothing is half done. */
 	fixture_ok(&f, REVERT);
 	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
@@ -212,7 +212,7 @@ static void test_partly_reverted_domain_is_never_started(void **state)
 	/* A user gives up: the disks stay what they are, and are refused. */
 	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
 	assert_int_equal(work(&f, NULL), WORK(NONE));
-	says(&f, "stopped");
+	report_from_host(&f, "stopped");
 	assert_string_equal(web(&f)->half_reverted, "before");
 	fixture_refused(&f, STATUS(CONSTRAINT), "half back at snapshot 'before'",
 			"{'domain_start': {'domain': 'web'}}");
@@ -225,7 +225,7 @@ static void test_partly_reverted_domain_is_never_started(void **state)
 	fixture_ok(&f, REVERT);
 	place(&f, "hostC");
 	disks(&f, true);
-	says(&f, "stopped");
+	report_from_host(&f, "stopped");
 	assert_string_equal(web(&f)->half_reverted, "");
 	fixture_ok(&f, "{'domain_start': {'domain': 'web'}}");
 	fixture_end(&f);
@@ -257,7 +257,7 @@ static void test_revert_to_missing_snapshot_changes_nothing(void **state)
 	disks(&f, false);
 	assert_int_equal(task_state(&f, task), GANTRY__TASK_STATE__TASK_STATE_FAILED);
 	assert_string_equal(web(&f)->half_reverted, "");
-	says(&f, "stopped");
+	report_from_host(&f, "stopped");
 	fixture_ok(&f, "{'domain_start': {'domain': 'web'}}");
 	fixture_end(&f);
 }
@@ -295,7 +295,7 @@ static void test_memory_snapshot_owns_its_image_and_restores_hardware(void **sta
 	task = f.result->task_id;
 	assert_int_equal(work(&f, NULL), WORK(NONE));
 	assert_int_equal(web(&f)->spec->vcpus, 2);
-	says(&f, "stopped");
+	report_from_host(&f, "stopped");
 	assert_int_equal(web(&f)->state, DOM(WAITING));
 	assert_int_equal(web(&f)->spec->vcpus, 1);
 	place(&f, "hostB");
@@ -306,20 +306,20 @@ static void test_memory_snapshot_owns_its_image_and_restores_hardware(void **sta
 	assert_int_equal(work(&f, &restores), WORK(NONE));
 	assert_true(restores);
 	fixture_okf(&f, "{'image_use': {'task_id': %llu, 'host': 'hostB', 'generation': 2}}", (unsigned long long)task);
-	says(&f, "running");
+	report_from_host(&f, "running");
 	assert_int_equal(task_state(&f, task), GANTRY__TASK_STATE__TASK_STATE_DONE);
 	/* Kept, for the next time. */
 	assert_int_equal(f.m.state->n_images, 1);
 	assert_int_not_equal(f.m.state->images[0]->state, GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING);
 
 	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
-	says(&f, "stopped");
+	report_from_host(&f, "stopped");
 	fixture_ok(&f, REVERT);
 	place(&f, "hostC");
 	assert_int_equal(work(&f, &restores), WORK(REVERT));
 	assert_true(restores);
 	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
-	says(&f, "stopped");
+	report_from_host(&f, "stopped");
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'web'}}");
 	assert_int_equal(f.m.state->n_snapshots, 0);
 	assert_int_equal(f.m.state->images[0]->state, GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING);
@@ -341,7 +341,7 @@ static void test_snapshot_checks_disk_formats_and_changed_disk_set(void **state)
 	fixture_ok(&f, CREATE);
 	disks(&f, true);
 	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
-	says(&f, "stopped");
+	report_from_host(&f, "stopped");
 	fixture_okf(&f, attach, "data", "qcow2");
 	fixture_refused(&f, STATUS(CONSTRAINT), "got its disk xvdb (vms/data) after snapshot 'before'", REVERT);
 	fixture_ok(&f, "{'domain_change': {'domain': 'web', 'detach_disk': 'xvdb'}}");
@@ -371,7 +371,7 @@ static void test_snapshot_handles_domain_with_tpm(void **state)
 	fixture_ok(&f, CREATE);
 	disks(&f, true);
 	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
-	says(&f, "stopped");
+	report_from_host(&f, "stopped");
 
 	fixture_ok(&f, "{'pool_add': {'pool': {'name': 'far', 'type': 'nfs', 'target': 'nfs://10.0.0.9/far'}}}");
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'far', 'name': 'x', 'size_bytes': 1048576, 'host': "
@@ -389,7 +389,7 @@ static void test_snapshot_handles_domain_with_tpm(void **state)
 	assert_false(web(&f)->spec->secure_boot);
 	place(&f, "hostA");
 	disks(&f, true);
-	says(&f, "stopped");
+	report_from_host(&f, "stopped");
 
 	/* A domain that is defined again before its store is deleted keeps it, but not the snapshot's copy. */
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'web'}}");

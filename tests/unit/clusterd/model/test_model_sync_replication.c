@@ -60,7 +60,8 @@ static size_t work_of(struct fixture *f, const char *host)
 }
 
 /* The host asks for a state of the other replica, as of this index. Returns false if clusterd proposes nothing. */
-static bool ask(struct fixture *f, const char *host, Gantry__SecondaryState state, uint64_t index, int status)
+static bool request_replica_state(struct fixture *f, const char *host, Gantry__SecondaryState state, uint64_t index,
+				  int status)
 {
 	Gantry__SecondaryReport reported = GANTRY__SECONDARY_REPORT__INIT, *list[] = {&reported};
 	Gantry__AgentReport report = GANTRY__AGENT_REPORT__INIT;
@@ -182,11 +183,11 @@ static void test_domain_never_starts_from_stale_replica(void **state)
 	fixture_ok(&f, "{'domain_start': {'domain': 'db1'}}");
 	place(&f, "hostA", 1);
 	index = db1(&f)->replica->index;
-	assert_true(ask(&f, "hostA", SECONDARY(OLD), index, 0));
+	assert_true(request_replica_state(&f, "hostA", SECONDARY(OLD), index, 0));
 	replica_is(&f, "hostA", "hostB", SECONDARY(OLD));
 	assert_true(db1(&f)->replica->index > index);
 	/* What it asked for before it lost the other replica comes too late. */
-	assert_false(ask(&f, "hostA", SECONDARY(CURRENT), index, 0));
+	assert_false(request_replica_state(&f, "hostA", SECONDARY(CURRENT), index, 0));
 	fixture_refused(&f, STATUS(RETRY), "meanwhile",
 			"{'secondary_state': {'pool': 'ssd', 'volume': 'db1', 'host': 'hostA', 'state': 'current', "
 			"'index': 1}}");
@@ -210,8 +211,8 @@ static void test_domain_fails_over_to_host_of_its_replica(void **state)
 	replica_is(&f, "hostB", "hostA", SECONDARY(OLD));
 	assert_int_equal(db1(&f)->replica->generation, 2);
 	/* The dead host cannot say anything about the replicas any more. */
-	assert_false(ask(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
-	assert_true(ask(&f, "hostB", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
+	assert_false(request_replica_state(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
+	assert_true(request_replica_state(&f, "hostB", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
 	replica_is(&f, "hostB", "hostA", SECONDARY(CURRENT));
 	fixture_end(&f);
 }
@@ -258,7 +259,7 @@ static void test_migration_targets_secondary_replica_host(void **state)
 	fixture_okf(&f, "{'task_done': {'task_id': %llu}}", (unsigned long long)task->id);
 	/* The way back is closed while the replica there becomes old. */
 	task = migrate(&f, "hostA");
-	assert_true(ask(&f, "hostB", SECONDARY(OLD), db1(&f)->replica->index, 0));
+	assert_true(request_replica_state(&f, "hostB", SECONDARY(OLD), db1(&f)->replica->index, 0));
 	assert_int_equal(model_task(&f.m, task->id)->state, TASK(FAILED));
 	assert_string_equal(model_domain(&f.m, "db1")->host, "hostB");
 	fixture_end(&f);
@@ -289,11 +290,11 @@ static void test_migration_to_third_host_waits_for_replica_there(void **state)
 	replica_is(&f, "hostA", "hostC", SECONDARY(NEW));
 	assert_true(waits(&f, id));
 	work(&f, "hostC", true);
-	assert_true(ask(&f, "hostA", SECONDARY(OLD), db1(&f)->replica->index, 0));
+	assert_true(request_replica_state(&f, "hostA", SECONDARY(OLD), db1(&f)->replica->index, 0));
 	assert_true(waits(&f, id));
 	/* hostB deletes its replica only when hostC has a complete one. */
 	assert_int_equal(work_of(&f, "hostB"), 0);
-	assert_true(ask(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
+	assert_true(request_replica_state(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
 	assert_false(waits(&f, id));
 	assert_int_equal(work_of(&f, "hostB"), 1);
 	fixture_okf(&f, "{'migrate_commit': {'task_id': %llu, 'generation': 2}}", (unsigned long long)id);
@@ -307,10 +308,10 @@ static void test_migration_waits_for_replica_resync(void **state)
 	uint64_t id;
 
 	runs_on_a(&f);
-	assert_true(ask(&f, "hostA", SECONDARY(OLD), db1(&f)->replica->index, 0));
+	assert_true(request_replica_state(&f, "hostA", SECONDARY(OLD), db1(&f)->replica->index, 0));
 	id = migrate(&f, "hostB")->id;
 	assert_true(waits(&f, id) && db1(&f)->replica->awaited);
-	assert_true(ask(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
+	assert_true(request_replica_state(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
 	assert_false(waits(&f, id) || db1(&f)->replica->awaited);
 	fixture_end(&f);
 }
@@ -364,14 +365,14 @@ static void test_replica_of_lost_host_is_placed_elsewhere(void **state)
 	fixture_ok(&f, "{'domain_start': {'domain': 'db1'}}");
 	place(&f, "hostA", 1);
 	dies(&f, "hostB");
-	assert_true(ask(&f, "hostA", SECONDARY(OLD), db1(&f)->replica->index, 0));
+	assert_true(request_replica_state(&f, "hostA", SECONDARY(OLD), db1(&f)->replica->index, 0));
 	fixture_ok(&f, "{'secondary_place': {'pool': 'ssd', 'volume': 'db1', 'host': 'hostC', 'instead_of': 'hostB'}}");
 	replica_is(&f, "hostA", "hostC", SECONDARY(NEW));
 	work(&f, "hostC", true);
 	/* It exists, and has nothing yet. */
 	replica_is(&f, "hostA", "hostC", SECONDARY(OLD));
 	assert_int_equal(work_of(&f, "hostB"), 0);
-	assert_true(ask(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
+	assert_true(request_replica_state(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
 	assert_int_equal(work_of(&f, "hostB"), 1);
 	fixture_ok(&f, "{'host_remove': {'name': 'hostB', 'node_id': 2, 'lost': true}}");
 	assert_int_equal(f.m.state->n_former_replicas, 0);
@@ -386,9 +387,9 @@ static void test_stale_last_replica_is_used_after_host_removal(void **state)
 	start(&f);
 	fixture_ok(&f, "{'domain_start': {'domain': 'db1'}}");
 	place(&f, "hostA", 1);
-	assert_true(ask(&f, "hostA", SECONDARY(OLD), db1(&f)->replica->index, 0));
+	assert_true(request_replica_state(&f, "hostA", SECONDARY(OLD), db1(&f)->replica->index, 0));
 	dies(&f, "hostA");
-	assert_true(model_host_has_alone(&f.m, "hostA", &alone));
+	assert_true(model_host_has_unique_data(&f.m, "hostA", &alone));
 	assert_non_null(strstr(buf_str(&alone), "ssd/db1"));
 	buf_free(&alone);
 	fixture_ok(&f, "{'host_remove': {'name': 'hostA', 'node_id': 1, 'lost': true}}");

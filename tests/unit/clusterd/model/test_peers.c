@@ -48,42 +48,42 @@ static int teardown(void **state)
 	return 0;
 }
 
-static Gantry__PeerAsk *due(struct pair *p)
+static Gantry__PeerRequest *due(struct pair *p)
 {
-	return peer_ask_due(&p->north.m, model_task(&p->north.m, TASK_ID));
+	return peer_next_request(&p->north.m, model_task(&p->north.m, TASK_ID));
 }
 
 /* Applies an answer in the source; returns the status. */
-static int answer(struct pair *p, Gantry__PeerVerb verb, Gantry__PeerState state, const char *host)
+static int apply_reply(struct pair *p, Gantry__PeerVerb verb, Gantry__PeerState state, const char *host)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdPeerAnswer body = GANTRY__CMD_PEER_ANSWER__INIT;
-	Gantry__PeerAnswer said = GANTRY__PEER_ANSWER__INIT;
+	Gantry__CmdPeerReply body = GANTRY__CMD_PEER_REPLY__INIT;
+	Gantry__PeerReply reported = GANTRY__PEER_REPLY__INIT;
 
-	said.id = model_task(&p->north.m, TASK_ID)->remote->id;
-	said.state = state;
-	said.host = said.address = (char *)host;
-	said.reason = (char *)"no\033[2J";
+	reported.id = model_task(&p->north.m, TASK_ID)->remote->id;
+	reported.state = state;
+	reported.host = reported.address = (char *)host;
+	reported.reason = (char *)"no\033[2J";
 	body.task_id = TASK_ID;
 	body.verb = verb;
-	body.answer = &said;
-	command.body_case = GANTRY__COMMAND__BODY_PEER_ANSWER;
-	command.peer_answer = &body;
+	body.reply = &reported;
+	command.body_case = GANTRY__COMMAND__BODY_PEER_REPLY;
+	command.peer_reply = &body;
 	return fixture_apply(&p->north, &command);
 }
 
 static void fall_into_doubt(struct pair *p)
 {
 	fixture_ok(&p->north, MIGRATE(""));
-	assert_int_equal(answer(p, PEER_VERB(OFFER), PEER_STATE(WAITING), "hostA"), 0);
+	assert_int_equal(apply_reply(p, PEER_VERB(OFFER), PEER_STATE(WAITING), "hostA"), 0);
 	fixture_okf(&p->north, "{'peer_release': {'task_id': %d}}", TASK_ID);
 }
 
 /* Returns the real offer with these changes, written with ' for ". */
-static Gantry__PeerAsk *changed(const Gantry__PeerAsk *real, const char *changes)
+static Gantry__PeerRequest *changed(const Gantry__PeerRequest *real, const char *changes)
 {
 	_cleanup_free_ char *text = str_dup(changes);
-	Gantry__PeerAsk *ask = pb_clone(real);
+	Gantry__PeerRequest *request = pb_clone(real);
 	json_t *json = pbjson_from_message(&real->offer->base, false), *more;
 
 	for (char *c = text; (c = strchr(c, '\''));)
@@ -91,12 +91,12 @@ static Gantry__PeerAsk *changed(const Gantry__PeerAsk *real, const char *changes
 	more = fixture_json(text);
 	json_object_del(json, "token");
 	json_object_update_recursive(json, more);
-	gantry__peer_offer__free_unpacked(ask->offer, NULL);
-	ask->offer = fixture_message(json, &gantry__peer_offer__descriptor);
-	pb_set_bytes(&ask->offer->token, real->offer->token.data, real->offer->token.len);
+	gantry__peer_offer__free_unpacked(request->offer, NULL);
+	request->offer = fixture_message(json, &gantry__peer_offer__descriptor);
+	pb_set_bytes(&request->offer->token, real->offer->token.data, real->offer->token.len);
 	json_decref(more);
 	json_decref(json);
-	return ask;
+	return request;
 }
 
 #define DISK(fields) "{'spec': {'disks': [{'vdev': 'xvda', " fields "}]}}"
@@ -149,8 +149,8 @@ static void test_peer_cluster_gets_only_allowed_pools_and_networks(void **state)
 		{"{'channels': 1000}", "channels"},
 	};
 	struct pair *p = *state;
-	Gantry__PeerAnswer *said;
-	Gantry__PeerAsk *real;
+	Gantry__PeerReply *reported;
+	Gantry__PeerRequest *real;
 
 	fixture_ok(&p->south, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'theirs', 'size_bytes': 1048576, "
 			      "'host': 'hostA'}}}");
@@ -161,38 +161,38 @@ static void test_peer_cluster_gets_only_allowed_pools_and_networks(void **state)
 	fixture_ok(&p->north, MIGRATE(""));
 	real = due(p);
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		Gantry__PeerAsk *ask = changed(real, rows[i][0]);
+		Gantry__PeerRequest *request = changed(real, rows[i][0]);
 
-		said = peer_take(&p->south, ask);
-		if (said->state != PEER_STATE(REFUSED) || !strstr(said->reason, rows[i][1]))
-			fail_msg("%s: %s", rows[i][0], said->reason);
+		reported = peer_take(&p->south, request);
+		if (reported->state != PEER_STATE(REFUSED) || !strstr(reported->reason, rows[i][1]))
+			fail_msg("%s: %s", rows[i][0], reported->reason);
 		assert_int_equal(p->south.m.state->n_domains + p->south.m.state->n_volumes, 2);
-		gantry__peer_answer__free_unpacked(said, NULL);
-		gantry__peer_ask__free_unpacked(ask, NULL);
+		gantry__peer_reply__free_unpacked(reported, NULL);
+		gantry__peer_request__free_unpacked(request, NULL);
 	}
-	said = peer_take(&p->south, real);
-	assert_int_equal(said->state, PEER_STATE(PREPARING));
-	gantry__peer_answer__free_unpacked(said, NULL);
-	gantry__peer_ask__free_unpacked(real, NULL);
+	reported = peer_take(&p->south, real);
+	assert_int_equal(reported->state, PEER_STATE(PREPARING));
+	gantry__peer_reply__free_unpacked(reported, NULL);
+	gantry__peer_request__free_unpacked(real, NULL);
 }
 
 static void test_deleting_peer_cluster_aborts_its_incoming_migrations(void **state)
 {
 	struct pair *p = *state;
-	Gantry__PeerAnswer *said;
-	Gantry__PeerAsk *ask;
+	Gantry__PeerReply *reported;
+	Gantry__PeerRequest *request;
 
 	fixture_ok(&p->north, MIGRATE(""));
-	ask = due(p);
-	gantry__peer_answer__free_unpacked(peer_take(&p->south, ask), NULL);
+	request = due(p);
+	gantry__peer_reply__free_unpacked(peer_take(&p->south, request), NULL);
 	fixture_refused(&p->south, STATUS(RETRY), "still arriving", "{'domain_undefine': {'domain': 'web1'}}");
 	fixture_ok(&p->south, "{'peer_delete': {'name': 'other'}}");
 	assert_null(model_domain(&p->south.m, "web1"));
 	assert_int_equal(model_volume(&p->south.m, "vms", "web1")->state, VOL(DELETING));
-	said = peer_take(&p->south, ask);
-	assert_string_equal(said->reason, "the token is no longer valid");
-	gantry__peer_answer__free_unpacked(said, NULL);
-	gantry__peer_ask__free_unpacked(ask, NULL);
+	reported = peer_take(&p->south, request);
+	assert_string_equal(reported->reason, "the token is no longer valid");
+	gantry__peer_reply__free_unpacked(reported, NULL);
+	gantry__peer_request__free_unpacked(request, NULL);
 }
 
 /* The simulated failure removes the arriving domain, so the others change their places. */
@@ -200,11 +200,11 @@ static void test_what_if_works_during_incoming_cross_cluster_migration(void **st
 {
 	struct pair *p = *state;
 	Gantry__CtlPlan *plan = NULL;
-	Gantry__PeerAsk *ask;
+	Gantry__PeerRequest *request;
 
 	fixture_ok(&p->north, MIGRATE(""));
-	ask = due(p);
-	gantry__peer_answer__free_unpacked(peer_take(&p->south, ask), NULL);
+	request = due(p);
+	gantry__peer_reply__free_unpacked(peer_take(&p->south, request), NULL);
 	fixture_ok(&p->south, "{'domain_create': {'start': true, 'spec': {'name': 'db1', 'uuid': '" DB1 "', "
 			      "'memory_bytes': 134217728, 'vcpus': 1}}}");
 	fixture_ok(&p->south, "{'domain_place': {'uuid': '" DB1 "', 'host': 'hostA', 'generation': 1}}");
@@ -214,35 +214,36 @@ static void test_what_if_works_during_incoming_cross_cluster_migration(void **st
 	assert_string_equal(plan->moves[0]->domain, "db1");
 	assert_string_not_equal(plan->moves[0]->to, "");
 	gantry__ctl_plan__free_unpacked(plan, NULL);
-	gantry__peer_ask__free_unpacked(ask, NULL);
+	gantry__peer_request__free_unpacked(request, NULL);
 }
 
 static void test_cross_cluster_migration_maps_pools_and_networks(void **state)
 {
 	struct pair *p = *state;
-	Gantry__PeerAsk *ask;
+	Gantry__PeerRequest *request;
 
 	fixture_refused(&p->north, STATUS(BAD_DATA), "names no pool", MIGRATE(", 'pools': ['vms=']"));
 	fixture_ok(&p->north, MIGRATE(", 'pools': ['vms=fast', 'slow'], 'networks': ['la=x', 'office']"));
-	ask = due(p);
-	assert_string_equal(ask->offer->spec->disks[0]->pool, "fast");
-	assert_string_equal(ask->offer->spec->nics[0]->bridge, "office");
-	gantry__peer_ask__free_unpacked(ask, NULL);
+	request = due(p);
+	assert_string_equal(request->offer->spec->disks[0]->pool, "fast");
+	assert_string_equal(request->offer->spec->nics[0]->bridge, "office");
+	gantry__peer_request__free_unpacked(request, NULL);
 }
 
 /* Sends the offer of the source's last task, with these changes. refusal: NULL if it must be accepted. */
 static void assert_offer(struct pair *p, const char *changes, const char *refusal)
 {
-	Gantry__PeerAsk *real = peer_ask_due(&p->north.m, model_task(&p->north.m, p->north.m.state->next_task_id - 1));
-	Gantry__PeerAsk *ask = changes ? changed(real, changes) : pb_clone(real);
-	Gantry__PeerAnswer *said = peer_take(&p->south, ask);
+	Gantry__PeerRequest *real =
+		peer_next_request(&p->north.m, model_task(&p->north.m, p->north.m.state->next_task_id - 1));
+	Gantry__PeerRequest *request = changes ? changed(real, changes) : pb_clone(real);
+	Gantry__PeerReply *reported = peer_take(&p->south, request);
 
-	if (said->state != (refusal ? PEER_STATE(REFUSED) : PEER_STATE(PREPARING)) ||
-	    !strstr(said->reason, refusal ?: ""))
-		fail_msg("state %d: %s", said->state, said->reason);
-	gantry__peer_answer__free_unpacked(said, NULL);
-	gantry__peer_ask__free_unpacked(ask, NULL);
-	gantry__peer_ask__free_unpacked(real, NULL);
+	if (reported->state != (refusal ? PEER_STATE(REFUSED) : PEER_STATE(PREPARING)) ||
+	    !strstr(reported->reason, refusal ?: ""))
+		fail_msg("state %d: %s", reported->state, reported->reason);
+	gantry__peer_reply__free_unpacked(reported, NULL);
+	gantry__peer_request__free_unpacked(request, NULL);
+	gantry__peer_request__free_unpacked(real, NULL);
 }
 
 static void test_incoming_domain_keeps_only_allowed_labels(void **state)
@@ -371,8 +372,8 @@ static void test_peer_cluster_cannot_claim_unreleased_domain(void **state)
 	struct pair *p = *state;
 
 	fixture_ok(&p->north, MIGRATE(""));
-	assert_int_equal(answer(p, PEER_VERB(RELEASE), PEER_STATE(ARRIVED), ""), STATUS(RETRY));
-	assert_int_equal(answer(p, PEER_VERB(OFFER), PEER_STATE(ARRIVED), ""), 0);
+	assert_int_equal(apply_reply(p, PEER_VERB(RELEASE), PEER_STATE(ARRIVED), ""), STATUS(RETRY));
+	assert_int_equal(apply_reply(p, PEER_VERB(OFFER), PEER_STATE(ARRIVED), ""), 0);
 	assert_int_equal(model_task(&p->north.m, TASK_ID)->state, TASK(FAILED));
 	assert_string_equal(model_task(&p->north.m, TASK_ID)->why->args[1], "no?[2J");
 	assert_int_equal(model_domain(&p->north.m, "web1")->state, DOM(RUNNING));
@@ -385,8 +386,8 @@ static void test_handover_stays_in_doubt_if_peer_has_no_record(void **state)
 	struct pair *p = *state;
 
 	fall_into_doubt(p);
-	assert_int_equal(answer(p, PEER_VERB(RELEASE), PEER_STATE(UNKNOWN), ""), 0);
-	assert_int_equal(answer(p, PEER_VERB(RELEASE), PEER_STATE(UNKNOWN), ""), STATUS(RETRY));
+	assert_int_equal(apply_reply(p, PEER_VERB(RELEASE), PEER_STATE(UNKNOWN), ""), 0);
+	assert_int_equal(apply_reply(p, PEER_VERB(RELEASE), PEER_STATE(UNKNOWN), ""), STATUS(RETRY));
 	assert_true(peer_in_doubt(model_task(&p->north.m, TASK_ID)));
 	fixture_refused(&p->north, STATUS(BAD_DATA), "--here or --there", "{'peer_resolve': {'domain': 'web1'}}");
 	fixture_ok(&p->north, "{'peer_resolve': {'domain': 'web1', 'there': true}}");
@@ -401,9 +402,9 @@ static void test_cluster_restore_keeps_handover_in_doubt(void **state)
 	uint32_t node_id;
 
 	fall_into_doubt(p);
-	assert_int_equal(model_begin_again(&p->north.m, "hostN", "10.79.0.9", 2000, &node_id, &err), 0);
+	assert_int_equal(model_restore_cluster(&p->north.m, "hostN", "10.79.0.9", 2000, &node_id, &err), 0);
 	assert_int_equal(model_domain(&p->north.m, "web1")->state, DOM(STOPPED));
-	assert_int_equal(peer_verb_due(&p->north.m, model_task(&p->north.m, TASK_ID)), PEER_VERB(RELEASE));
+	assert_int_equal(peer_next_request_type(&p->north.m, model_task(&p->north.m, TASK_ID)), PEER_VERB(RELEASE));
 }
 
 int main(void)

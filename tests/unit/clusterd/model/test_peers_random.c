@@ -46,7 +46,7 @@ struct cluster {
 struct message {
 	struct cluster *to;
 	Gantry__Command *command;
-	Gantry__PeerAsk *ask;
+	Gantry__PeerRequest *request;
 	uint64_t task_id; /* of the cluster that asks */
 };
 
@@ -108,7 +108,7 @@ __attribute__((format(printf, 2, 3))) static void attempt(struct cluster *c, con
 static void drop(struct message *m)
 {
 	gantry__command__free_unpacked(m->command, NULL);
-	gantry__peer_ask__free_unpacked(m->ask, NULL);
+	gantry__peer_request__free_unpacked(m->request, NULL);
 	*m = (struct message){0};
 }
 
@@ -130,42 +130,42 @@ static void post(struct world *w, struct message m)
 }
 
 /* Takes ownership of the answer. */
-static void post_answer(struct world *w, struct cluster *to, uint64_t task_id, Gantry__PeerVerb verb,
-			Gantry__PeerAnswer *answer)
+static void post_reply(struct world *w, struct cluster *to, uint64_t task_id, Gantry__PeerVerb verb,
+		       Gantry__PeerReply *reply)
 {
 	Gantry__Command *c = PB_NEW(Gantry__Command, gantry__command__init);
 
-	c->body_case = GANTRY__COMMAND__BODY_PEER_ANSWER;
-	c->peer_answer = PB_NEW(Gantry__CmdPeerAnswer, gantry__cmd_peer_answer__init);
-	c->peer_answer->task_id = task_id;
-	c->peer_answer->verb = verb;
-	c->peer_answer->answer = answer;
+	c->body_case = GANTRY__COMMAND__BODY_PEER_REPLY;
+	c->peer_reply = PB_NEW(Gantry__CmdPeerReply, gantry__cmd_peer_reply__init);
+	c->peer_reply->task_id = task_id;
+	c->peer_reply->verb = verb;
+	c->peer_reply->reply = reply;
 	post(w, (struct message){.to = to, .command = c});
 }
 
 static void deliver(struct world *w, const struct message *m)
 {
 	const Gantry__Task *task;
-	Gantry__PeerAnswer *answer;
+	Gantry__PeerReply *reply;
 
 	if (m->command) {
-		task = m->command->body_case == GANTRY__COMMAND__BODY_PEER_ANSWER
-			       ? model_task(&m->to->f.m, m->command->peer_answer->task_id)
+		task = m->command->body_case == GANTRY__COMMAND__BODY_PEER_REPLY
+			       ? model_task(&m->to->f.m, m->command->peer_reply->task_id)
 			       : NULL;
 		if (peer_in_doubt(task)) {
-			seen.arrived += m->command->peer_answer->answer->state == PEER_STATE(ARRIVED);
-			seen.taken += m->command->peer_answer->answer->state == PEER_STATE(TAKEN);
-			seen.aborted_in_doubt += m->command->peer_answer->answer->state == PEER_STATE(ABORTED);
+			seen.arrived += m->command->peer_reply->reply->state == PEER_STATE(ARRIVED);
+			seen.taken += m->command->peer_reply->reply->state == PEER_STATE(TAKEN);
+			seen.aborted_in_doubt += m->command->peer_reply->reply->state == PEER_STATE(ABORTED);
 			seen.lost_in_doubt += !*model_domain(&m->to->f.m, WEB1)->host;
 		}
 		fixture_apply(&m->to->f, m->command);
 		return;
 	}
-	answer = peer_take(&m->to->f, m->ask);
+	reply = peer_take(&m->to->f, m->request);
 	/* The host has lost its quorum after it had proposed the request. */
 	if (by_chance(w, 12))
-		answer->state = by_chance(w, 2) ? PEER_STATE(REFUSED) : PEER_STATE(UNREACHABLE);
-	post_answer(w, other(w, m->to), m->task_id, m->ask->verb, answer);
+		reply->state = by_chance(w, 2) ? PEER_STATE(REFUSED) : PEER_STATE(UNREACHABLE);
+	post_reply(w, other(w, m->to), m->task_id, m->request->verb, reply);
 }
 
 static void deliver_late(struct world *w, size_t i)
@@ -360,13 +360,13 @@ static void lead(struct world *w, struct cluster *c)
 
 	if (task && task->cancel_requested)
 		attempt(c, "{'migrate_abort': {'task_id': %llu, 'cancelled': true}}", (unsigned long long)task->id);
-	else if (d && model_domain_wants_place(d))
+	else if (d && model_domain_needs_placement(d))
 		attempt(c, "{'domain_place': {'uuid': '" WEB1 "', 'host': '%s', 'generation': %llu}}",
 			host_names[draw(w, HOSTS)], (unsigned long long)d->generation + 1);
 	for (size_t i = 0; i < m->state->n_tasks; i++)
-		if (peer_verb_due(m, m->state->tasks[i]) != PEER_VERB(CHECK))
+		if (peer_next_request_type(m, m->state->tasks[i]) != PEER_VERB(CHECK))
 			post(w, (struct message){.to = other(w, c),
-						 .ask = peer_ask_due(m, m->state->tasks[i]),
+						 .request = peer_next_request(m, m->state->tasks[i]),
 						 .task_id = m->state->tasks[i]->id});
 }
 
@@ -526,7 +526,7 @@ static void test_random_faults_never_run_domain_in_both_clusters(void **state)
 
 static void test_cross_cluster_checker_catches_each_mutant(void **state)
 {
-#define BUG(name, words) {MUTANT_##name, #name},
+#define BUG(name, description) {MUTANT_##name, #name},
 	static const struct {
 		enum mutant mutant;
 		const char *name;

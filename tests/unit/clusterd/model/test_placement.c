@@ -62,7 +62,7 @@ static const struct placement_case cases[] = {
 	 GIB,
 	 1,
 	 .expected = "host3",
-	 .reason = "1 host with room"},
+	 .reason = "1 host with capacity"},
 	{"failed placement gives each host's reason",
 	 {{.memory_bytes = 8 * GIB, .cpus = 4, .state = GANTRY__HOST_STATE__HOST_STATE_DEAD},
 	  {.memory_bytes = 8 * GIB, .cpus = 4, .agent_away = true, ON},
@@ -167,11 +167,11 @@ static void test_case(void **state)
 
 	build(&m, c);
 	p = planner_new(&m);
-	h = planner_choose(p, m.state->domains[m.state->n_domains - 1],
-			   &(struct planner_request){.host = c->wanted,
-						     .exclude = {c->exclude},
-						     .exclude_why = {"a start has just failed there"}},
-			   &reason);
+	h = planner_choose_host(p, m.state->domains[m.state->n_domains - 1],
+				&(struct planner_request){.host = c->wanted,
+							  .exclude = {c->exclude},
+							  .exclude_why = {"a start has just failed there"}},
+				&reason);
 	assert_string_equal(h ? h->name : "nowhere", c->expected ? c->expected : "nowhere");
 	assert_true(reason.len > 0);
 	if (c->reason && !strstr(buf_str(&reason), c->reason))
@@ -198,13 +198,13 @@ static void test_placement_does_not_double_book_capacity(void **state)
 	add_domain(&m, 1002, "", 2 * GIB, 1);
 	p = planner_new(&m);
 	for (size_t i = 0; i < 2; i++) {
-		const Gantry__Host *h = planner_choose(p, m.state->domains[i], &(struct planner_request){0}, &why);
+		const Gantry__Host *h = planner_choose_host(p, m.state->domains[i], &(struct planner_request){0}, &why);
 
 		assert_string_equal(h->name, i ? "host2" : "host1");
 		planner_allocate(p, m.state->domains[i], h);
 	}
 	buf_consume(&why, why.len);
-	assert_null(planner_choose(p, m.state->domains[2], &(struct planner_request){0}, &why));
+	assert_null(planner_choose_host(p, m.state->domains[2], &(struct planner_request){0}, &why));
 	assert_string_equal(buf_str(&why), "host1: needs 2048 MiB, 1024 of 3072 MiB are free; host2: needs 2048 MiB, "
 					   "0 of 2048 MiB are free; host3: dead");
 	buf_free(&why);
@@ -235,8 +235,8 @@ static void test_no_capacity_reason_is_aggregated_over_hosts(void **state)
 		PB_APPEND(m.state, hosts, h);
 	}
 	p = planner_new(&m);
-	assert_null(planner_choose(p, m.state->domains[0], &(struct planner_request){0}, &why));
-	assert_string_equal(buf_str(&why), "no host that may take it has room for its 2048 MiB and 1 vCPUs "
+	assert_null(planner_choose_host(p, m.state->domains[0], &(struct planner_request){0}, &why));
+	assert_string_equal(buf_str(&why), "no host that may take it has capacity for its 2048 MiB and 1 vCPUs "
 					   "('clusterctl plan start web1' has each host's reason)");
 	buf_free(&why);
 	planner_free(p);

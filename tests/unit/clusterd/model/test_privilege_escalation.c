@@ -202,7 +202,7 @@ static const struct row rows[] = {
 	{"model_request",    "{'access_lists': true}",                   NOTHING, "access", CLUSTERS},
 	{"model_request",    "{'secrets_of': '@'}",                      DOMAIN,  "", ROOT},
 	{"model_request",    "{'fence_secrets': true}",                  NOTHING, "", ROOT},
-	{"setup_ask",        "{}",                                       NOTHING, "", OWNER},
+	{"setup_request",        "{}",                                       NOTHING, "", OWNER},
 	{"who_am_i",         "{}",                                       NOTHING, "", OWNER},
 	{"own_password",     "{}",                                       NOTHING, "", OWNER}, /* test_clusterd_users */
 	{"own_token",        "{'name': 't'}",                            NOTHING, "", OWNER},
@@ -214,7 +214,7 @@ static const struct row rows[] = {
 	{"factors",          "{'verb': 'add'}",                          NOTHING, "", OWNER}, /* his own */
 	{"factors",          "{'verb': 'list', 'user': 'otto'}",         NOTHING, "access", CLUSTERS},
 	{"factors",          "{'verb': 'delete', 'user': 'otto'}",       NOTHING, "access", CLUSTERS},
-	{"oidc_ask",         "{'test': true}",                           NOTHING, "access", CLUSTERS},
+	{"oidc_request",         "{'test': true}",                           NOTHING, "access", CLUSTERS},
 	{"login",            "{'user': 'otto'}",                         NOTHING, "", OWNER},
 	{"present",          "{}",                                       NOTHING, "", OWNER},
 	{"console_open",     "{'domain': '@'}",                          DOMAIN,  "console", OWNER},
@@ -228,11 +228,11 @@ static const struct row rows[] = {
 	{"migrate_check",    "{'domain': '@', 'options': {'cluster': 'south'}}", DOMAIN, "migrate cluster", CLUSTERS},
 	{"peer_allow_token", "{'name': 'north'}",                        NOTHING, "access", CLUSTERS},
 	{"peer_call",        "{}",                                       NOTHING, "", ROOT}, /* by its own secret */
-	{"usage_ask",        "{'domain': '@'}",                          DOMAIN,  "view", OWNER},
-	{"usage_ask",        "{'host': 'hostA'}",                        NOTHING, "view", CLUSTERS},
-	{"usage_ask",        "{}",                                       NOTHING, "", OWNER}, /* of what he sees */
+	{"usage_request",        "{'domain': '@'}",                          DOMAIN,  "view", OWNER},
+	{"usage_request",        "{'host': 'hostA'}",                        NOTHING, "view", CLUSTERS},
+	{"usage_request",        "{}",                                       NOTHING, "", OWNER}, /* of what he sees */
 	{"what_if",          "{'failed': ['hostA']}",                    NOTHING, "view", CLUSTERS},
-	{"plan_ask",         "{'question': 'start', 'name': '@'}",       DOMAIN,  "view", CLUSTERS},
+	{"plan_request",         "{'query': 'start', 'name': '@'}",       DOMAIN,  "view", CLUSTERS},
 	{"cpu_baseline",     "{}",                                       NOTHING, "view", CLUSTERS},
 	{"firewall_status",  "{'counters': true}",                       NOTHING, "view", CLUSTERS},
 	{"firewall_test",    "{'from': 'mine', 'to': '@'}",              DOMAIN,  "view", CLUSTERS},
@@ -245,17 +245,17 @@ static const struct row rows[] = {
 	{"fence_test",       "{'host': 'hostB'}",                        NOTHING, "hosts", CLUSTERS},
 	{"notify_test",      "{'name': 'ops'}",                          NOTHING, "cluster", CLUSTERS},
 	{"pool_check",       "{'pool': {'name': '@'}}",                  POOL,    "cluster", CLUSTERS},
-	{"repository_ask",   "{'verb': 'list', 'domain': '@'}",          DOMAIN,  "snapshot", OWNER},
-	{"repository_ask",   "{'verb': 'list'}",                         NOTHING, "snapshot", CLUSTERS},
-	{"repository_ask",   "{'verb': 'show', 'uuid': '22222222-2222-4222-8222-222222222222'}", NOTHING, "snapshot",
+	{"repository_request",   "{'verb': 'list', 'domain': '@'}",          DOMAIN,  "snapshot", OWNER},
+	{"repository_request",   "{'verb': 'list'}",                         NOTHING, "snapshot", CLUSTERS},
+	{"repository_request",   "{'verb': 'show', 'uuid': '22222222-2222-4222-8222-222222222222'}", NOTHING, "snapshot",
 	 CLUSTERS},
-	{"repository_ask",   "{'verb': 'files', 'domain': '@', 'path': '/etc/shadow'}", DOMAIN, "snapshot", OWNER},
-	{"repository_ask",   "{'verb': 'delete', 'domain': '@'}",        DOMAIN,  "storage", OWNER},
-	{"repository_ask",   "{'verb': 'gc'}",                        NOTHING, "cluster", CLUSTERS},
-	{"repository_ask",   "{'verb': 'probe'}",                        NOTHING, "cluster", CLUSTERS},
+	{"repository_request",   "{'verb': 'files', 'domain': '@', 'path': '/etc/shadow'}", DOMAIN, "snapshot", OWNER},
+	{"repository_request",   "{'verb': 'delete', 'domain': '@'}",        DOMAIN,  "storage", OWNER},
+	{"repository_request",   "{'verb': 'gc'}",                        NOTHING, "cluster", CLUSTERS},
+	{"repository_request",   "{'verb': 'probe'}",                        NOTHING, "cluster", CLUSTERS},
 	{"upload_begin",     "{'pool': '@', 'name': 'a'}",               POOL,    "storage", OWNER},
 	{"export_begin",     "{'pool': '@', 'name': 'disk'}",            POOL,    "snapshot storage", OWNER},
-	{"transfer_ask",     "{}",                                       NOTHING, "", OWNER}, /* of his own */
+	{"transfer_request",     "{}",                                       NOTHING, "", OWNER}, /* of his own */
 	{"backup",           "{}",                                       NOTHING, "access", CLUSTERS},
 	{"join",             "{}",                                       NOTHING, "", ROOT},
 	{"host_check",       "{}",                                       NOTHING, "", ROOT},
@@ -273,7 +273,7 @@ static const struct row rows[] = {
 /* clang-format on */
 
 /* What clusterd says, and is never asked. */
-static const char *const answers[] = {
+static const char *const replies[] = {
 	"ca_key_is",
 	"result",
 	"status",
@@ -294,7 +294,7 @@ static const char *const answers[] = {
 	"firewall_sets",
 	"firewall_flows",
 	"firewall_tested",
-	"peer_said",
+	"peer_reply",
 	"planned",
 	"membership",
 	"backup_part",
@@ -340,7 +340,7 @@ static char *with(const char *text, const char *name)
 	return out.len ? (char *)buf_str(&out) : str_dup("");
 }
 
-static Gantry__CtlMessage *question(const struct row *row, const char *name)
+static Gantry__CtlMessage *make_request(const struct row *row, const char *name)
 {
 	_cleanup_free_ char *body = with(row->text, name);
 	_cleanup_free_ char *text =
@@ -354,23 +354,23 @@ static Gantry__CtlMessage *question(const struct row *row, const char *name)
 }
 
 /* 0, or the status of the refusal. ret_text: with @ for the name. Owner: caller. */
-static int ask(const struct fixture *f, const Gantry__User *user, const struct row *row, const char *name,
-	       char **ret_text)
+static int check_access(const struct fixture *f, const Gantry__User *user, const struct row *row, const char *name,
+			char **ret_text)
 {
-	Gantry__CtlMessage *m = question(row, name);
-	struct buf said = {0};
+	Gantry__CtlMessage *m = make_request(row, name);
+	struct buf output = {0};
 	struct err err = {0};
-	int rc = access_check_question(&f->m, user, m, &err);
+	int rc = access_check_query(&f->m, user, m, &err);
 
 	for (const char *p = err.text; *p;) {
 		bool is_name = *name && strncmp(p, name, strlen(name)) == 0;
 
-		buf_append(&said, is_name ? "@" : p, 1);
+		buf_append(&output, is_name ? "@" : p, 1);
 		p += is_name ? strlen(name) : 1;
 	}
 	if (ret_text)
-		*ret_text = str_dup(buf_str(&said));
-	buf_free(&said);
+		*ret_text = str_dup(buf_str(&output));
+	buf_free(&output);
 	gantry__ctl_message__free_unpacked(m, NULL);
 	return rc ? err.status : 0;
 }
@@ -418,8 +418,8 @@ static void start(struct fixture *f)
 		    sides[i][DOMAIN], uuids[i], sides[i][POOL], i + 1, sides[i][NETWORK]);
 	}
 	for (unsigned right = 1; right < RIGHTS; right++)
-		add(f, "{'role_add': {'role': {'name': 'may-%s', 'rights': ['%s']}}}", right_word(right),
-		    right_word(right));
+		add(f, "{'role_add': {'role': {'name': 'may-%s', 'rights': ['%s']}}}", right_to_string(right),
+		    right_to_string(right));
 }
 
 struct person {
@@ -453,10 +453,11 @@ static void with_rights(struct person *p, const char *rights, enum right without
 
 	begin(p);
 	for (unsigned right = 1; right < RIGHTS; right++) {
-		_cleanup_free_ char *list = str_printf(" %s ", rights), *word = str_printf(" %s ", right_word(right));
+		_cleanup_free_ char *list = str_printf(" %s ", rights),
+				    *name = str_printf(" %s ", right_to_string(right));
 
-		snprintf(role, sizeof(role), "may-%s", right_word(right));
-		if (right != without && strstr(list, word))
+		snprintf(role, sizeof(role), "may-%s", right_to_string(right));
+		if (right != without && strstr(list, name))
 			grant(p, role);
 	}
 }
@@ -486,7 +487,7 @@ static void test_permission_table_covers_every_request(void **state)
 					 *messages = &gantry__ctl_message__descriptor;
 
 	for (unsigned i = 0; i < commands->n_fields; i++) {
-		const struct command_row *row = command_row((Gantry__Command__BodyCase)commands->fields[i].id);
+		const struct command_row *row = command_lookup((Gantry__Command__BodyCase)commands->fields[i].id);
 
 		if (commands->fields[i].flags & PROTOBUF_C_FIELD_FLAG_ONEOF && row && row->by & BY_USER &&
 		    !has_row(commands->fields[i].name))
@@ -494,11 +495,11 @@ static void test_permission_table_covers_every_request(void **state)
 	}
 	for (unsigned i = 0; i < messages->n_fields; i++) {
 		const char *name = messages->fields[i].name;
-		bool is_answer = strcmp(name, "propose") == 0;
+		bool is_reply = strcmp(name, "propose") == 0;
 
-		for (const char *const *a = answers; *a; a++)
-			is_answer = is_answer || strcmp(*a, name) == 0;
-		if (messages->fields[i].flags & PROTOBUF_C_FIELD_FLAG_ONEOF && !is_answer && !has_row(name))
+		for (const char *const *a = replies; *a; a++)
+			is_reply = is_reply || strcmp(*a, name) == 0;
+		if (messages->fields[i].flags & PROTOBUF_C_FIELD_FLAG_ONEOF && !is_reply && !has_row(name))
 			fail_msg("question %s: what may a thief do with it?", name);
 	}
 	for (const struct route *r = routes; r->method; r++)
@@ -517,18 +518,18 @@ static void test_each_request_needs_exactly_its_permissions(void **state)
 		char *text;
 
 		with_rights(&p, r->rights, RIGHT_NONE);
-		if (!ask(&f, &p.user, r, his[r->thing], &text) != (r->who != ROOT))
+		if (!check_access(&f, &p.user, r, his[r->thing], &text) != (r->who != ROOT))
 			fail_msg("%s %s with '%s': %s", r->target, r->text, r->rights, text);
 		free(text);
 		for (unsigned right = 1; right < RIGHTS; right++) {
 			_cleanup_free_ char *list = str_printf(" %s ", r->rights);
-			_cleanup_free_ char *word = str_printf(" %s ", right_word(right));
+			_cleanup_free_ char *name = str_printf(" %s ", right_to_string(right));
 
-			if (!strstr(list, word))
+			if (!strstr(list, name))
 				continue;
 			with_rights(&p, r->rights, right);
-			if (ask(&f, &p.user, r, his[r->thing], NULL) == 0)
-				fail_msg("%s %s goes without '%s'", r->target, r->text, right_word(right));
+			if (check_access(&f, &p.user, r, his[r->thing], NULL) == 0)
+				fail_msg("%s %s goes without '%s'", r->target, r->text, right_to_string(right));
 		}
 	}
 	fixture_end(&f);
@@ -536,16 +537,16 @@ static void test_each_request_needs_exactly_its_permissions(void **state)
 
 static void test_foreign_objects_are_indistinguishable_from_missing_ones(void **state)
 {
-	struct person thief;
+	struct person attacker;
 	struct fixture f;
 
 	start(&f);
-	with_his_own(&thief);
+	with_his_own(&attacker);
 	for (const struct row *r = rows; r->target; r++) {
 		char *own, *victims, *none;
-		int status = ask(&f, &thief.user, r, his[r->thing], &own),
-		    stolen = ask(&f, &thief.user, r, others[r->thing], &victims),
-		    missing = ask(&f, &thief.user, r, nobodys[r->thing], &none);
+		int status = check_access(&f, &attacker.user, r, his[r->thing], &own),
+		    stolen = check_access(&f, &attacker.user, r, others[r->thing], &victims),
+		    missing = check_access(&f, &attacker.user, r, nobodys[r->thing], &none);
 
 		if (!status != (r->who == OWNER))
 			fail_msg("%s %s of his own: %s", r->target, r->text, own);
@@ -560,7 +561,7 @@ static void test_foreign_objects_are_indistinguishable_from_missing_ones(void **
 	fixture_end(&f);
 }
 
-static void look(const struct fixture *f, const Gantry__User *user, void *const *items, size_t n)
+static void check_visibility(const struct fixture *f, const Gantry__User *user, void *const *items, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		struct buf packed = {0};
@@ -576,19 +577,19 @@ static void look(const struct fixture *f, const Gantry__User *user, void *const 
 static void test_user_sees_no_objects_of_other_users(void **state)
 {
 	const Gantry__ClusterModel *s;
-	struct person thief;
+	struct person attacker;
 	struct fixture f;
 
 	start(&f);
-	with_his_own(&thief);
+	with_his_own(&attacker);
 	s = f.m.state;
-	assert_true(access_sees(&f.m, &thief.user, model_domain(&f.m, "mine")));
-	look(&f, &thief.user, (void *const *)s->domains, s->n_domains);
-	look(&f, &thief.user, (void *const *)s->volumes, s->n_volumes);
-	look(&f, &thief.user, (void *const *)s->pools, s->n_pools);
-	look(&f, &thief.user, (void *const *)s->tasks, s->n_tasks);
-	look(&f, &thief.user, (void *const *)s->events, s->n_events);
-	look(&f, &thief.user, (void *const *)s->hosts, s->n_hosts);
+	assert_true(access_sees(&f.m, &attacker.user, model_domain(&f.m, "mine")));
+	check_visibility(&f, &attacker.user, (void *const *)s->domains, s->n_domains);
+	check_visibility(&f, &attacker.user, (void *const *)s->volumes, s->n_volumes);
+	check_visibility(&f, &attacker.user, (void *const *)s->pools, s->n_pools);
+	check_visibility(&f, &attacker.user, (void *const *)s->tasks, s->n_tasks);
+	check_visibility(&f, &attacker.user, (void *const *)s->events, s->n_events);
+	check_visibility(&f, &attacker.user, (void *const *)s->hosts, s->n_hosts);
 	fixture_end(&f);
 }
 
@@ -628,16 +629,16 @@ static void test_rename_cannot_redirect_authorized_command(void **state)
 
 	start(&f);
 	for (const struct row *r = rows; r->target; r++) {
-		Gantry__CtlMessage *m = r->thing == DOMAIN ? question(r, "mine") : NULL;
+		Gantry__CtlMessage *m = r->thing == DOMAIN ? make_request(r, "mine") : NULL;
 		struct access_object on = {0};
 
 		if (!m)
 			continue;
-		access_name_by_uuid(&f.m, m);
+		access_names_to_uuids(&f.m, m);
 		if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE)
-			access_of_command(m->propose->command, &on);
+			access_right_for_command(m->propose->command, &on);
 		else
-			access_of_question(m, &on);
+			access_right_for_query(m, &on);
 		if (on.named)
 			assert_string_equal(*on.named, uuids[0]);
 		else if (r->who == OWNER && *r->rights)

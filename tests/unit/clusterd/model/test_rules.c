@@ -32,15 +32,15 @@ static void three_domains(struct fixture *f)
 }
 
 /* Where it would go, or why nowhere. */
-static void assert_goes(const struct fixture *f, const char *domain, const char *host, const char *words)
+static void assert_goes(const struct fixture *f, const char *domain, const char *host, const char *text)
 {
 	struct planner *p = planner_new(&f->m);
 	struct buf why = {0};
-	const Gantry__Host *h = planner_choose(p, model_domain(&f->m, domain), &(struct planner_request){0}, &why);
+	const Gantry__Host *h = planner_choose_host(p, model_domain(&f->m, domain), &(struct planner_request){0}, &why);
 
 	assert_string_equal(h ? h->name : "nowhere", host);
-	if (!strstr(buf_str(&why), words))
-		fail_msg("'%s' is not in: %s", words, buf_str(&why));
+	if (!strstr(buf_str(&why), text))
+		fail_msg("'%s' is not in: %s", text, buf_str(&why));
 	buf_free(&why);
 	planner_free(p);
 }
@@ -67,7 +67,7 @@ static void test_placement_obeys_affinity_rules(void **state)
 	fixture_end(&f);
 }
 
-/* db1 has a disc that hostA alone has; db2 runs by KVM, which only hostB has, and web can begin there, not move. */
+/* db1 has a CD-ROM that hostA alone has; db2 runs by KVM, which only hostB has, and web can begin there, not move. */
 static void test_planner_knows_host_constraints_of_each_domain(void **state)
 {
 	struct sched_result verdicts[3];
@@ -105,7 +105,7 @@ static void test_planner_knows_host_constraints_of_each_domain(void **state)
 static void test_invalid_placement_rule_is_rejected(void **state)
 {
 	static const struct {
-		const char *rule, *words;
+		const char *rule, *names;
 		int status;
 	} cases[] = {
 		{"'name': 'a', 'kind': 'apart', 'who': ['db1']", "needs two domains or more", STATUS(BAD_DATA)},
@@ -125,7 +125,7 @@ static void test_invalid_placement_rule_is_rejected(void **state)
 	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
 		char *text = str_printf("{'rule_add': {'rule': {%s}}}", cases[i].rule);
 
-		fixture_refused(&f, cases[i].status, cases[i].words, text);
+		fixture_refused(&f, cases[i].status, cases[i].names, text);
 		free(text);
 	}
 	fixture_refused(&f, STATUS(NO_SUCH), "no rule 'x'", "{'rule_delete': {'name': 'x'}}");
@@ -163,9 +163,9 @@ static void test_conflicting_placement_rules_are_reported(void **state)
 	rule.who = who;
 	rule.n_who = 2;
 	rule.kind = GANTRY__RULE_KIND__RULE_APART;
-	assert_true(planner_rule_holds(&f.m, &rule, &refusal));
+	assert_true(planner_is_rule_satisfiable(&f.m, &rule, &refusal));
 	rule.kind = GANTRY__RULE_KIND__RULE_TOGETHER;
-	assert_false(planner_rule_holds(&f.m, &rule, &refusal));
+	assert_false(planner_is_rule_satisfiable(&f.m, &rule, &refusal));
 	if (!strstr(buf_str(&refusal), "rule 'near' cannot hold together with rule 'dbs'") ||
 	    !strstr(buf_str(&refusal), "db1"))
 		fail_msg("%s", buf_str(&refusal));
@@ -189,7 +189,7 @@ static void test_placement_rules_follow_renames_and_removals(void **state)
 		       "['hostB', 'hostC']}}}");
 	assert_int_equal(fixture_set(&f, "balance-never", "db2"), 0);
 	fixture_ok(&f, "{'domain_rename': {'domain': 'db2', 'name': 'spare'}}");
-	assert_string_equal(f.m.state->settings[0]->words[0], "spare");
+	assert_string_equal(f.m.state->settings[0]->names[0], "spare");
 	assert_string_equal(rule_at(&f, 0)->who[1], "spare");
 	assert_string_equal(rule_at(&f, 1)->who[1], "spare");
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'spare'}}");
@@ -225,17 +225,17 @@ static void start_on(struct fixture *f, int number, const char *host)
 	free(report);
 }
 
-static Gantry__CtlPlanned *asked(const struct fixture *f, Gantry__PlanQuestion question, const char *name)
+static Gantry__CtlPlanned *query_plan(const struct fixture *f, Gantry__PlanQuery query, const char *name)
 {
-	Gantry__CtlPlanAsk ask = GANTRY__CTL_PLAN_ASK__INIT;
-	Gantry__CtlPlanned *told = NULL;
+	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
+	Gantry__CtlPlanned *planned = NULL;
 	struct err err = {0};
 
-	ask.question = question;
-	ask.name = (char *)name;
-	if (explain(&f->m, &(struct explain_by){0}, &ask, &told, &err) < 0)
+	request.query = query;
+	request.name = (char *)name;
+	if (explain(&f->m, &(struct explain_by){0}, &request, &planned, &err) < 0)
 		fail_msg("%s", err.text);
-	return told;
+	return planned;
 }
 
 /* Both run on hostA when the rule comes. */
@@ -244,33 +244,33 @@ static void test_violated_rule_is_reported_with_needed_migrations(void **state)
 	struct planner *p;
 	struct buf why = {0};
 	struct fixture f;
-	Gantry__CtlPlanned *told;
+	Gantry__CtlPlanned *planned;
 
 	three_domains(&f);
 	start_on(&f, 1, "hostA");
 	start_on(&f, 2, "hostA");
-	told = asked(&f, GANTRY__PLAN_QUESTION__PLAN_QUESTION_RULES, "");
-	assert_int_equal(told->n_breaches, 0);
-	gantry__ctl_planned__free_unpacked(told, NULL);
+	planned = query_plan(&f, GANTRY__PLAN_QUERY__PLAN_QUERY_RULES, "");
+	assert_int_equal(planned->n_breaches, 0);
+	gantry__ctl_planned__free_unpacked(planned, NULL);
 	fixture_ok(&f, "{'rule_add': {'rule': {'name': 'dbs', 'kind': 'apart', 'who': ['db1', 'db2', 'web']}}}");
-	told = asked(&f, GANTRY__PLAN_QUESTION__PLAN_QUESTION_RULES, "");
-	assert_int_equal(told->n_breaches, 1);
-	assert_string_equal(told->breaches[0]->rule, "dbs");
-	assert_int_equal(told->breaches[0]->moves, 1);
-	gantry__ctl_planned__free_unpacked(told, NULL);
-	told = asked(&f, GANTRY__PLAN_QUESTION__PLAN_QUESTION_START, "web");
-	assert_string_equal(told->verdicts[0]->filter, "rules");
-	assert_string_equal(told->host, "hostB");
-	assert_true(told->verdicts[1]->score > 0 && told->verdicts[1]->n_parts > 3);
-	gantry__ctl_planned__free_unpacked(told, NULL);
-	told = asked(&f, GANTRY__PLAN_QUESTION__PLAN_QUESTION_DRAIN, "hostA");
-	assert_int_equal(told->n_steps, 2);
-	assert_string_not_equal(told->steps[0]->to, told->steps[1]->to);
-	gantry__ctl_planned__free_unpacked(told, NULL);
+	planned = query_plan(&f, GANTRY__PLAN_QUERY__PLAN_QUERY_RULES, "");
+	assert_int_equal(planned->n_breaches, 1);
+	assert_string_equal(planned->breaches[0]->rule, "dbs");
+	assert_int_equal(planned->breaches[0]->moves, 1);
+	gantry__ctl_planned__free_unpacked(planned, NULL);
+	planned = query_plan(&f, GANTRY__PLAN_QUERY__PLAN_QUERY_START, "web");
+	assert_string_equal(planned->verdicts[0]->filter, "rules");
+	assert_string_equal(planned->host, "hostB");
+	assert_true(planned->verdicts[1]->score > 0 && planned->verdicts[1]->n_parts > 3);
+	gantry__ctl_planned__free_unpacked(planned, NULL);
+	planned = query_plan(&f, GANTRY__PLAN_QUERY__PLAN_QUERY_DRAIN, "hostA");
+	assert_int_equal(planned->n_steps, 2);
+	assert_string_not_equal(planned->steps[0]->to, planned->steps[1]->to);
+	gantry__ctl_planned__free_unpacked(planned, NULL);
 	p = planner_new(&f.m);
-	assert_true(planner_rule_against(p, model_domain(&f.m, "web"), model_host(&f.m, "hostA"), &why));
+	assert_true(planner_rule_forbids_host(p, model_domain(&f.m, "web"), model_host(&f.m, "hostA"), &why));
 	assert_non_null(strstr(buf_str(&why), "rule 'dbs'"));
-	assert_false(planner_rule_against(p, model_domain(&f.m, "web"), model_host(&f.m, "hostC"), &why));
+	assert_false(planner_rule_forbids_host(p, model_domain(&f.m, "web"), model_host(&f.m, "hostC"), &why));
 	planner_free(p);
 	buf_free(&why);
 	fixture_end(&f);
@@ -279,27 +279,27 @@ static void test_violated_rule_is_reported_with_needed_migrations(void **state)
 /* "migrate web to hostA; ", or the refusal. Owner: caller. */
 static char *mode_steps(const struct fixture *f, Gantry__HostMode mode, bool no_move, bool stay)
 {
-	Gantry__CtlPlanAsk ask = GANTRY__CTL_PLAN_ASK__INIT;
+	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	Gantry__HostDrain drain = GANTRY__HOST_DRAIN__INIT;
-	Gantry__CtlPlanned *told = NULL;
+	Gantry__CtlPlanned *planned = NULL;
 	struct buf text = {0};
 	struct err err = {0};
 	char *ret;
 
 	drain.no_move = no_move;
-	ask.question = GANTRY__PLAN_QUESTION__PLAN_QUESTION_MODE;
-	ask.name = (char *)"hostA";
-	ask.mode = mode;
-	ask.drain = &drain;
-	ask.stay = stay;
-	if (explain(&f->m, &(struct explain_by){0}, &ask, &told, &err) < 0)
+	request.query = GANTRY__PLAN_QUERY__PLAN_QUERY_MODE;
+	request.name = (char *)"hostA";
+	request.mode = mode;
+	request.drain = &drain;
+	request.stay = stay;
+	if (explain(&f->m, &(struct explain_by){0}, &request, &planned, &err) < 0)
 		return str_dup(err.text);
-	for (size_t i = 0; i < told->n_steps; i++)
-		buf_printf(&text, "%s %s to '%s'; ", told->steps[i]->action, told->steps[i]->domain,
-			   told->steps[i]->to);
+	for (size_t i = 0; i < planned->n_steps; i++)
+		buf_printf(&text, "%s %s to '%s'; ", planned->steps[i]->action, planned->steps[i]->domain,
+			   planned->steps[i]->to);
 	ret = str_dup(text.len ? buf_str(&text) : "nothing");
 	buf_free(&text);
-	gantry__ctl_planned__free_unpacked(told, NULL);
+	gantry__ctl_planned__free_unpacked(planned, NULL);
 	return ret;
 }
 

@@ -32,7 +32,7 @@ static void test_demotion_waits_until_pool_is_known_to_use_sanlock(void **state)
 	fixture_end(&f);
 }
 
-#define RUNS_DLM(word) "{'host_info': {'host': {'name': 'hostC', 'memory_bytes': 8589934592, 'runs_dlm': " word "}}}"
+#define RUNS_DLM(value) "{'host_info': {'host': {'name': 'hostC', 'memory_bytes': 8589934592, 'runs_dlm': " value "}}}"
 
 static void test_demotion_waits_until_dlm_or_its_host_has_stopped(void **state)
 {

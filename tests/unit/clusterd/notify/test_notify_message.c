@@ -135,7 +135,7 @@ static void test_secrets_are_redacted_from_server_responses(void **state)
 
 	notify_target_complete(t);
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		_cleanup_free_ char *shown = notify_message_answer(t, rows[i][0]);
+		_cleanup_free_ char *shown = notify_message_sanitize_reply(t, rows[i][0]);
 
 		assert_string_equal(shown, rows[i][1]);
 	}

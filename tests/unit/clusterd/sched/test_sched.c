@@ -180,7 +180,7 @@ static void test_ha_reserve_uses_bin_packing_not_total_memory(void **state)
 		{{4, 4, 4, 4, 8}, 0, NULL, 0},	 {{4, 4, 4, 4, 8}, 1, NULL, 0},
 		{{4, 4, 4, 4, 8}, 2, NULL, 5},	 /* 24 GiB on one host of 16: each may be the one too much */
 		{{9, 1, 9, 1, 9}, 1, NULL, 3},	 /* 21 GiB are free in all, and nowhere 9 */
-		{{4, 1, 1, 4, 4}, 1, &apart, 3}, /* there is room, but two would have to be on one host */
+		{{4, 1, 1, 4, 4}, 1, &apart, 3}, /* there is capacity, but two would have to be on one host */
 	};
 
 	(void)state;
@@ -199,14 +199,14 @@ static void test_ha_reserve_uses_bin_packing_not_total_memory(void **state)
 		c.rules = cases[i].rule;
 		c.n_rules = cases[i].rule ? 1 : 0;
 		s = sched_new(&c);
-		n = sched_reserve(s, gaps, 5);
+		n = sched_check_reserve(s, gaps, 5);
 		if (cases[i].losses == 2)
 			assert_true(n > 0);
 		else
 			assert_int_equal(n, cases[i].without);
 		for (size_t g = 0; g < n; g++)
 			assert_true(is_lost(&gaps[g].lost, domains[gaps[g].domain].host));
-		assert_int_equal(sched_reserve(s, NULL, 0), n);
+		assert_int_equal(sched_check_reserve(s, NULL, 0), n);
 		sched_free(s);
 	}
 }
@@ -225,14 +225,14 @@ static void test_ha_reserve_finds_packing_that_first_fit_misses(void **state)
 	domains[3].ha = domains[4].ha = false;
 	c.reserve_hosts = 1;
 	s = sched_new(&c);
-	assert_int_equal(sched_reserve(s, NULL, 0), 0);
+	assert_int_equal(sched_check_reserve(s, NULL, 0), 0);
 	sched_free(s);
 }
 
 static void test_host_bound_domain_needs_no_ha_reserve(void **state)
 {
-	/* Its disc is on hostA, or a rule keeps it there: room elsewhere is of no use to it. */
-	struct constraint constraint = {.hosts = {{6}}, .why = "its disc is on hostA"};
+	/* Its CD-ROM is on hostA, or a rule keeps it there: capacity elsewhere is of no use to it. */
+	struct constraint constraint = {.hosts = {{6}}, .why = "its CD-ROM is on hostA"};
 	const struct sched_rule rule = {.name = "r", .kind = SCHED_HOSTS, WHO("a"), .hosts = {{1}}};
 
 	(void)state;
@@ -250,7 +250,7 @@ static void test_host_bound_domain_needs_no_ha_reserve(void **state)
 		c.n_rules = i == 2;
 		c.reserve_hosts = 1;
 		s = sched_new(&c);
-		assert_int_equal(sched_reserve(s, NULL, 0), i == 0);
+		assert_int_equal(sched_check_reserve(s, NULL, 0), i == 0);
 		sched_free(s);
 	}
 }
@@ -270,10 +270,10 @@ static void test_start_that_would_use_ha_reserve_is_reported(void **state)
 	domains[3].ha = false;
 	c.reserve_hosts = 1;
 	s = sched_new(&c);
-	assert_int_equal(sched_reserve(s, NULL, 0), 0);
+	assert_int_equal(sched_check_reserve(s, NULL, 0), 0);
 	assert_int_equal(sched_place(s, 3, NULL), 1);
 	assert_int_not_equal(sched_admit(s, 3, &reserve), 1);
-	assert_int_equal(sched_reserve_with(s, 3, 1, &gap, 1), 1);
+	assert_int_equal(sched_check_reserve_with(s, 3, 1, &gap, 1), 1);
 	assert_int_equal(gap.domain, 0);
 	assert_int_equal(gap.lost.n, 1);
 	assert_int_equal(gap.lost.hosts[0], 0);
@@ -284,7 +284,7 @@ static void test_start_that_would_use_ha_reserve_is_reported(void **state)
 	assert_int_equal(sched_admit(s, 3, &reserve), SCHED_NOWHERE);
 	assert_true(reserve);
 	sched_free(s);
-	/* One that moves: not to where the room is kept, and it has not left by the question. */
+	/* One that moves: not to where the capacity is kept, and it has not left by the question. */
 	domains[3].memory_bytes = 4 * GIB;
 	domains[3].host = 2;
 	s = sched_new(&c);
@@ -333,7 +333,7 @@ static void test_violated_rule_lists_domains_to_migrate(void **state)
 		c.rules = &cases[i].rule;
 		c.n_rules = 1;
 		s = sched_new(&c);
-		assert_int_equal(sched_breaches(s, &breach, 1), cases[i].moves ? 1 : 0);
+		assert_int_equal(sched_rule_violations(s, &breach, 1), cases[i].moves ? 1 : 0);
 		if (cases[i].moves) {
 			assert_int_equal(breach.moves, cases[i].moves);
 			assert_string_equal(breach.why, cases[i].why);

@@ -100,13 +100,13 @@ static void make_cluster(struct test_cluster *t, uint64_t *seed)
 static size_t shortage(const struct test_cluster *t)
 {
 	struct sched *s = sched_new(&t->c);
-	size_t n = sched__shortage(s);
+	size_t n = sched__failover_shortage(s);
 
 	sched_free(s);
 	return n;
 }
 
-static void check_room(const struct test_cluster *t)
+static void check_capacity(const struct test_cluster *t)
 {
 	uint64_t used[SCHED_HOSTS_MAX] = {0};
 
@@ -199,7 +199,7 @@ static void carry_out(struct test_cluster *t, const struct sched_plan *plan, uin
 		}
 		while (ended < begun && done[ended])
 			ended++;
-		check_room(t);
+		check_capacity(t);
 		assert_true(broken_rules(t) <= broken);
 		assert_true(short_before || !shortage(t));
 	}
@@ -321,7 +321,7 @@ static void make_crowd(struct test_cluster *t, uint64_t *seed)
 
 static void test_pruned_ha_reserve_search_matches_full_search(void **state)
 {
-	size_t skipping = 0, short_of_room = 0;
+	size_t skipping = 0, short_of_capacity = 0;
 
 	for (seed_now = 0; next_seed();)
 		for (uint64_t i = 0, seed = seed_now; i < 10; i++) {
@@ -334,24 +334,24 @@ static void test_pruned_ha_reserve_search_matches_full_search(void **state)
 
 			make_crowd(&t, &seed);
 			s = sched_new(&t.c);
-			doubtful = sched__doubtful(s, t.c.reserve_hosts, &all);
+			doubtful = sched__hosts_at_risk(s, t.c.reserve_hosts, &all);
 			for (int k = 0; k < 2; k++) {
 				s->packs_all = k;
-				places[k] = sched__shortage(s);
-				n[k] = sched_reserve(s, gaps[k], 4);
+				places[k] = sched__failover_shortage(s);
+				n[k] = sched_check_reserve(s, gaps[k], 4);
 			}
 			assert_int_equal(places[0], places[1]);
 			assert_int_equal(n[0], n[1]);
 			assert_memory_equal(gaps[0], gaps[1], sizeof(gaps[0]));
 			skipping += !all && sched_hosts_count(&doubtful) < t.c.n_hosts / 2;
-			short_of_room += n[0] > 0;
+			short_of_capacity += n[0] > 0;
 			sched_free(s);
 			test_cluster_free(&t);
 		}
-	assert_true(getenv("GANTRY_SEED") || (skipping > n_seeds() && short_of_room > n_seeds()));
+	assert_true(getenv("GANTRY_SEED") || (skipping > n_seeds() && short_of_capacity > n_seeds()));
 }
 
-/* Each of them alone would find room on any other host. */
+/* Each of them alone would find capacity on any other host. */
 static void test_ha_reserve_keeps_anti_affinity_among_failed_domains(void **state)
 {
 	enum { HOSTS = 12 };
@@ -375,7 +375,7 @@ static void test_ha_reserve_keeps_anti_affinity_among_failed_domains(void **stat
 			.name = "apart", .kind = SCHED_APART, .who = who, .n_who = 1, .across = across ? "rack" : NULL};
 		t.c.reserve_hosts = 1;
 		s = sched_new(&t.c);
-		assert_int_equal(sched_reserve(s, NULL, 0), 1);
+		assert_int_equal(sched_check_reserve(s, NULL, 0), 1);
 		sched_free(s);
 		test_cluster_free(&t);
 	}

@@ -11,7 +11,7 @@
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 #define ONE "aaaaaaaa-0000-4000-8000-000000000001"
 #define TWO "aaaaaaaa-0000-4000-8000-000000000002"
@@ -115,8 +115,8 @@ static int kernel_write(const char *path, const char *text)
 	if (!strcmp(file, "unbind")) {
 		unlink(at(BUS "%s/driver", text));
 	} else if (!strcmp(file, "drivers_probe")) {
-		bind_driver(text,
-			    atomic_file_is(at(BUS "%s/driver_override", text), "vfio-pci\n") ? "vfio-pci" : "own");
+		bind_driver(text, atomic_file_has_content(at(BUS "%s/driver_override", text), "vfio-pci\n") ? "vfio-pci"
+													    : "own");
 	} else if (!strcmp(file, "create")) {
 		point(at("sys/bus/mdev/devices/%s", text), at(TYPE "/devices/%s", text));
 		point(at("sys/bus/mdev/devices/%s/iommu_group", text), at("sys/kernel/iommu_groups/6"));
@@ -139,7 +139,7 @@ static const struct device_tree tree = {root, kernel_write, run};
 /* A graphics card with sound behind a bridge of its group, and a USB controller with a dongle. */
 static int setup(void **state)
 {
-	temp_folder_make(root, sizeof(root));
+	temp_dir_make(root, sizeof(root));
 	refuses = NULL;
 	buf_free(&done);
 	add_pci("0000:00:01.0", "0x8086", "0x060400", 1, "pcieport");
@@ -164,8 +164,8 @@ static void assert_obstacle(Gantry__DeviceKind kind, const char *address, const 
 {
 	Gantry__HostFacts *all = host_devices_scan(&tree);
 
-	assert_non_null(device_at(all, kind, address));
-	assert_string_equal(device_at(all, kind, address)->obstacle, wanted);
+	assert_non_null(device_find_by_address(all, kind, address));
+	assert_string_equal(device_find_by_address(all, kind, address)->obstacle, wanted);
 	gantry__host_facts__free_unpacked(all, NULL);
 }
 
@@ -182,18 +182,19 @@ static void assert_obstacle(Gantry__DeviceKind kind, const char *address, const 
 
 static int take(const char *uuid, const Gantry__HeldDevice *held)
 {
-	return host_devices_take(&tree, &(struct device_owner){uuid, getuid(), held}, &(struct err){0});
+	return host_devices_acquire(&tree, &(struct device_owner){uuid, getuid(), held}, &(struct err){0});
 }
 
 static int give_back_all(void)
 {
-	return host_devices_give_back(&tree, NULL, 0, &(struct err){0});
+	return host_devices_release(&tree, NULL, 0, &(struct err){0});
 }
 
 static void test_device_list_omits_pci_bridges_and_usb_hubs(void **state)
 {
 	Gantry__HostFacts *all = host_devices_scan(&tree);
-	const Gantry__HostDevice *gpu = device_at(all, DEVICE(PCI), GPU), *usb = device_at(all, DEVICE(USB), "1-2");
+	const Gantry__HostDevice *gpu = device_find_by_address(all, DEVICE(PCI), GPU),
+				 *usb = device_find_by_address(all, DEVICE(USB), "1-2");
 
 	assert_int_equal(all->n_devices, 4);
 	assert_string_equal(gpu->id, "10de:2204");
@@ -250,7 +251,7 @@ static void test_whole_iommu_group_is_bound_to_vfio_and_released(void **state)
 		    " driver_override=vfio-pci drivers_probe=" SOUND " ");
 	assert_int_equal(take(ONE, owner.held), 0);
 	assert_int_equal(take(TWO, HELD(PCI, SOUND, "10df:2204")), -EBUSY);
-	assert_int_equal(host_devices_give_back(&tree, &owner, 1, NULL), 0);
+	assert_int_equal(host_devices_release(&tree, &owner, 1, NULL), 0);
 	assert_done("");
 	/* The sound card had no driver, and gets none. */
 	assert_int_equal(give_back_all(), 0);
@@ -315,11 +316,11 @@ static void test_mediated_device_is_created_and_removed(void **state)
 	put(at(TYPE "/available_instances"), "2");
 	assert_int_equal(take(ONE, held), 0);
 	all = host_devices_scan(&tree);
-	assert_int_equal(device_at(all, DEVICE(MDEV), "0000:06:00.0")->instances, 2);
+	assert_int_equal(device_find_by_address(all, DEVICE(MDEV), "0000:06:00.0")->instances, 2);
 	gantry__host_facts__free_unpacked(all, NULL);
 	assert_obstacle(DEVICE(PCI), "0000:06:00.0", "it has mediated devices");
 	assert_int_equal(give_back_all(), 0);
-	device_mdev_name(ONE, held, name);
+	device_mdev_uuid(ONE, held, name);
 	_cleanup_free_ char *wanted = str_printf("create=%s remove=1 ", name);
 
 	assert_int_equal(strlen(name), strlen(ONE));
@@ -330,16 +331,16 @@ static void test_virtual_function_gets_address_and_vlan(void **state)
 {
 	Gantry__HeldDevice *held = HELD(PCI, "0000:08:10.1", "8086:2204");
 
-	held->card = "eno2";
+	held->nic = "eno2";
 	held->item = "00:16:3e:00:00:01";
 	held->vlan = 42;
 	add_pci("0000:08:00.0", "0x8086", "0x020000", 8, "own");
 	add_class("net", "eno2", "pci/0000:08:00.0", "flags", "0x1");
-	assert_int_equal(host_devices_check_card(&tree, "eno2", NULL), -ENODEV);
+	assert_int_equal(host_devices_check_sriov_nic(&tree, "eno2", NULL), -ENODEV);
 	put(at(BUS "0000:08:00.0/sriov_totalvfs"), "7");
-	assert_int_equal(host_devices_check_card(&tree, "eno2", NULL), -EAGAIN);
-	assert_int_equal(host_devices_split_card(&tree, "eno2", NULL), 0);
-	assert_int_equal(host_devices_split_card(&tree, "eno2", NULL), 0);
+	assert_int_equal(host_devices_check_sriov_nic(&tree, "eno2", NULL), -EAGAIN);
+	assert_int_equal(host_devices_create_vfs(&tree, "eno2", NULL), 0);
+	assert_int_equal(host_devices_create_vfs(&tree, "eno2", NULL), 0);
 	assert_done("sriov_numvfs=7 ");
 	add_pci("0000:08:10.1", "0x8086", "0x020000", 9, "vfio-pci");
 	point(at(BUS "0000:08:10.1/physfn"), at(BUS "0000:08:00.0"));

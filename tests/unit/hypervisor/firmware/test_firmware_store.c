@@ -155,8 +155,8 @@ static void test_variables_of_older_ovmf_build_are_converted(void **state)
 	size_t len, expected;
 
 	assert_int_equal(atomic_file_read("/usr/share/OVMF/OVMF_VARS.ms.fd", FIRMWARE_VARS_BYTES, &old, NULL), 0);
-	assert_int_equal(uefi_keys_take_over(vars, old.data, 4096, NULL), -ENOTSUP);
-	assert_int_equal(uefi_keys_take_over(vars, old.data, old.len, NULL), 0);
+	assert_int_equal(uefi_keys_import_vars(vars, old.data, 4096, NULL), -ENOTSUP);
+	assert_int_equal(uefi_keys_import_vars(vars, old.data, old.len, NULL), 0);
 	const uint8_t *db = uefi_keys_get(vars, "db", &len), *usual = uefi_keys_get(enrolled, "db", &expected);
 	assert_int_equal(len, expected);
 	assert_memory_equal(db, usual, len);

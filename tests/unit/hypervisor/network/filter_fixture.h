@@ -26,14 +26,14 @@
 #include "hypervisor/network/firewall/port_filter.h"
 #include "lib/pb/pb.h"
 
-enum { APP, DB, THIEF, GUESTS, OUTSIDE = GUESTS, MACHINES };
+enum { APP, DB, ATTACKER, GUESTS, OUTSIDE = GUESTS, MACHINES };
 enum { FIN = 0x01, SYN = 0x02, ACK = 0x10 };
 
 /* The cluster knows only the addresses of the first. */
 static const struct filter_port ports[MACHINES] = {
 	[APP] = {"vif0", "app", "02:00:00:00:00:01", "10.0.0.1 fd00::1"},
 	[DB] = {"vif1", "db", "02:00:00:00:00:02", ""},
-	[THIEF] = {"vif2", "thief", "02:00:00:00:00:03", ""},
+	[ATTACKER] = {"vif2", "thief", "02:00:00:00:00:03", ""},
 	[OUTSIDE] = {"vif3", "", "02:00:00:00:00:04", ""},
 };
 static const char *const addresses[2][MACHINES] = {{"10.0.0.1", "10.0.0.2", "10.0.0.3", "192.0.2.4"},
@@ -178,12 +178,12 @@ static void add_set(unsigned guests, const char *rules)
 	for (char *line = strtok_r(text, ",", &rest); line; line = strtok_r(NULL, ",", &rest)) {
 		Gantry__FirewallRule *rule;
 		struct err err = {0};
-		const char *words[4];
+		const char *tokens[4];
 		size_t n = 0;
 
-		for (char *word = strtok(line, " "); word; word = strtok(NULL, " "))
-			words[n++] = word;
-		if (firewall_rule_parse(words, n, &rule, &err) < 0)
+		for (char *token = strtok(line, " "); token; token = strtok(NULL, " "))
+			tokens[n++] = token;
+		if (firewall_rule_parse(tokens, n, &rule, &err) < 0)
 			fail_msg("%s: %s", rules, err.text);
 		rule->id = ++last_rule_id;
 		if (rule->peer[0] == '@')
@@ -212,7 +212,7 @@ static void apply(void)
 	struct err err = {0};
 
 	if ((!filter && port_filter_new(ports, GUESTS, &filter, &err) < 0) ||
-	    port_filter_set(filter, goals, ports, GUESTS, &err) < 0)
+	    port_filter_set_rules(filter, goals, ports, GUESTS, &err) < 0)
 		fail_msg("%s", err.text);
 }
 

@@ -22,8 +22,8 @@
 
 #include "hypervisor/network/bridge.h"
 #include "hypervisor/network/net_driver.h"
-#include "hypervisor/network/owner_probe.h"
-#include "hypervisor/network/segment_mark.h"
+#include "hypervisor/network/arp_probe.h"
+#include "hypervisor/network/l2_probe.h"
 
 static int enter_namespace(void **state)
 {
@@ -154,9 +154,9 @@ static void address_of(const char *ifname, unsigned char ret[6])
 /* linux/if.h and net/if.h exclude each other. */
 unsigned if_nametoindex(const char *name);
 
-/* A tap that belongs to nobody stands for a network card, whose address is below those of a domain's taps (0xfe): the
+/* A tap that belongs to nobody stands for a NIC, whose address is below those of a domain's taps (0xfe): the
  * random one of a tap need not be. */
-static void make_card(const char *ifname)
+static void make_nic(const char *ifname)
 {
 	struct ifreq request = {.ifr_flags = IFF_TAP | IFF_NO_PI};
 	struct ifreq address = {.ifr_hwaddr = {.sa_family = ARPHRD_ETHER, .sa_data = {0x02, 0, 0, 0, 0, 1}}};
@@ -174,7 +174,7 @@ static void test_uplink_belongs_to_only_one_bridge(void **state)
 {
 	struct err err = {0};
 
-	make_card("nic0");
+	make_nic("nic0");
 	assert_int_equal(bridge_ensure("gbr0", "nic0", &err), 0);
 	assert_int_equal(bridge_ensure("gbr0", "nic0", &err), 0);
 	assert_int_equal(bridge_ensure("gbr1", "nic0", &err), -EBUSY);
@@ -189,17 +189,17 @@ static void test_bridge_without_uplink_is_detected(void **state)
 	struct rtnl_addr *address = rtnl_addr_alloc();
 	struct err err = {0};
 
-	assert_false(bridge_leads_out("gbr5"));
+	assert_false(bridge_has_outside_access("gbr5"));
 	assert_int_equal(bridge_ensure("gbr5", NULL, &err), 0);
 	assert_int_equal(tap_create("vif5.0", "gbr5", 0, 1, &err), 0);
-	assert_false(bridge_leads_out("gbr5"));
+	assert_false(bridge_has_outside_access("gbr5"));
 	/* The host may route for them. */
 	assert_int_equal(nl_connect(sock, NETLINK_ROUTE), 0);
 	assert_int_equal(nl_addr_parse("192.0.2.1/24", AF_INET, &local), 0);
 	rtnl_addr_set_ifindex(address, (int)if_nametoindex("gbr5"));
 	assert_int_equal(rtnl_addr_set_local(address, local), 0);
 	assert_int_equal(rtnl_addr_add(sock, address, 0), 0);
-	assert_true(bridge_leads_out("gbr5"));
+	assert_true(bridge_has_outside_access("gbr5"));
 	/* And what has an address of the host is no uplink: the host would be cut off. */
 	assert_int_equal(bridge_ensure("gbr6", "gbr5", &err), -EADDRINUSE);
 	assert_non_null(strstr(err.text, "unreachable"));
@@ -215,7 +215,7 @@ static void test_taps_do_not_change_the_address_of_the_bridge(void **state)
 	struct err err = {0};
 	char name[20];
 
-	make_card("nic2");
+	make_nic("nic2");
 	assert_int_equal(bridge_ensure("gbr2", "nic2", &err), 0);
 	address_of("gbr2", before);
 	for (int i = 0; i < 12; i++) {
@@ -265,14 +265,14 @@ static void test_tap_names_are_stable_and_short(void **state)
 static bool heard(const char *from, const char *to, uint32_t vlan, const uint8_t *mark, const uint8_t *listened_for)
 {
 	struct err err = {0};
-	int out = segment_mark_open(from, &err), in = segment_mark_open(to, &err);
+	int out = l2_probe_open(from, &err), in = l2_probe_open(to, &err);
 	bool yes = false;
 
 	assert_true(out >= 0 && in >= 0);
 	for (int i = 0; i < 30 && !yes; i++) {
-		assert_int_equal(segment_mark_send(out, vlan, mark, 0, &err), 0);
+		assert_int_equal(l2_probe_send(out, vlan, mark, 0, &err), 0);
 		usleep(10000);
-		yes = segment_mark_heard(in, listened_for);
+		yes = l2_probe_was_received(in, listened_for);
 	}
 	close(out);
 	close(in);
@@ -294,7 +294,7 @@ static void test_probe_crosses_connected_bridges(void **state)
 	assert_false(heard("seg0", "seg1", 0, mark, other));
 	assert_false(heard("seg0", "seg2", 0, mark, mark));
 	assert_true(heard("seg0", "seg1", 42, mark, mark));
-	assert_int_equal(segment_mark_open("seg3", &err), -ENODEV);
+	assert_int_equal(l2_probe_open("seg3", &err), -ENODEV);
 }
 
 /* Behind the joined bridges of the test before. */
@@ -303,38 +303,37 @@ static void test_probe_reports_frame_size_and_address_owner(void **state)
 	static const uint8_t mark[SEGMENT_MARK_BYTES] = "0123456789abcde";
 	uint8_t got[SEGMENT_MARK_BYTES], seg1[6];
 	struct err err = {0};
-	int out = segment_mark_open("seg0", &err), in = segment_mark_open("seg1", &err),
-	    ask = owner_probe_open("seg0", &err);
+	int out = l2_probe_open("seg0", &err), in = l2_probe_open("seg1", &err), probe = arp_probe_open("seg0", &err);
 	char mac[18], wanted[18];
 	uint32_t bytes = 0, address = 0;
 
-	assert_int_equal(segment_mark_send(out, 0, mark, link_mtu("seg0"), &err), 0);
-	for (int i = 0; i < 30 && !segment_mark_next(in, got, &bytes); i++)
+	assert_int_equal(l2_probe_send(out, 0, mark, link_mtu("seg0"), &err), 0);
+	for (int i = 0; i < 30 && !l2_probe_receive(in, got, &bytes); i++)
 		usleep(10000);
 	assert_int_equal(bytes, 1500);
 	assert_memory_equal(got, mark, sizeof(mark));
 	/* A tag takes nothing from what a frame may carry, and is not counted. */
 	bytes = 0;
-	assert_int_equal(segment_mark_send(out, 42, mark, link_mtu("seg0"), &err), 0);
-	for (int i = 0; i < 30 && !segment_mark_next(in, got, &bytes); i++)
+	assert_int_equal(l2_probe_send(out, 42, mark, link_mtu("seg0"), &err), 0);
+	for (int i = 0; i < 30 && !l2_probe_receive(in, got, &bytes); i++)
 		usleep(10000);
 	assert_int_equal(bytes, 1500);
 	assert_int_equal(system("ip addr add 192.0.2.7/24 dev seg1"), 0);
-	assert_int_equal(address_mtu("192.0.2.7"), 1500);
-	assert_int_equal(address_mtu("192.0.2.8"), 0);
-	assert_int_equal(owner_probe_ask(ask, 0xc0000208, &err), 0);
-	assert_int_equal(owner_probe_ask(ask, 0xc0000207, &err), 0);
-	for (int i = 0; i < 30 && !owner_probe_next(ask, &address, mac); i++)
+	assert_int_equal(link_mtu_by_address("192.0.2.7"), 1500);
+	assert_int_equal(link_mtu_by_address("192.0.2.8"), 0);
+	assert_int_equal(arp_probe_send(probe, 0xc0000208, &err), 0);
+	assert_int_equal(arp_probe_send(probe, 0xc0000207, &err), 0);
+	for (int i = 0; i < 30 && !arp_probe_read_reply(probe, &address, mac); i++)
 		usleep(10000);
 	assert_int_equal(address, 0xc0000207);
 	address_of("seg1", seg1);
 	snprintf(wanted, sizeof(wanted), "%02x:%02x:%02x:%02x:%02x:%02x", seg1[0], seg1[1], seg1[2], seg1[3], seg1[4],
 		 seg1[5]);
 	assert_string_equal(mac, wanted);
-	assert_false(owner_probe_next(ask, &address, mac));
+	assert_false(arp_probe_read_reply(probe, &address, mac));
 	close(out);
 	close(in);
-	close(ask);
+	close(probe);
 }
 
 /* What stands for the administrator's VLAN is a bridge: not every kernel has VLANs. */

@@ -37,8 +37,8 @@ static void test_only_allowed_connections_and_their_replies_pass(void **state)
 		assert_false(ARRIVES(DB, APP, v6, TCP, 5432, 40001, ACK));
 		assert_false(ARRIVES(APP, DB, v6, TCP, 40000, 22, SYN));
 		assert_false(ARRIVES(APP, DB, v6, TCP, 40000, 22, ACK));
-		assert_false(ARRIVES(THIEF, DB, v6, TCP, 40000, 5432, SYN));
-		assert_true(ARRIVES(THIEF, APP, v6, TCP, 40000, 22, SYN));
+		assert_false(ARRIVES(ATTACKER, DB, v6, TCP, 40000, 5432, SYN));
+		assert_true(ARRIVES(ATTACKER, APP, v6, TCP, 40000, 22, SYN));
 	}
 }
 
@@ -60,10 +60,10 @@ static void test_removing_rule_drops_its_connections(void **state)
 
 static void test_firewall_blocks_unknown_domain(void **state)
 {
-	PB_REMOVE(goals, domains, THIEF);
+	PB_REMOVE(goals, domains, ATTACKER);
 	apply();
-	assert_false(ARRIVES(THIEF, APP, false, UDP, 1, 1));
-	assert_false(ARRIVES(APP, THIEF, false, UDP, 1, 1));
+	assert_false(ARRIVES(ATTACKER, APP, false, UDP, 1, 1));
+	assert_false(ARRIVES(APP, ATTACKER, false, UDP, 1, 1));
 	assert_true(ARRIVES(APP, DB, false, UDP, 1, 1));
 }
 
@@ -107,7 +107,7 @@ static void test_firewall_passes_only_essential_control_traffic(void **state)
 	assert_false(ARRIVES(OUTSIDE, DB, false, UDP, 67, 161));
 	put_ethernet(&frame, OUTSIDE, DB, 0, 0x88b5);
 	buf_append(&frame, (uint8_t[46]){0}, 46);
-	assert_int_equal(send_frame(OUTSIDE, &frame), 1 << APP | 1 << THIEF);
+	assert_int_equal(send_frame(OUTSIDE, &frame), 1 << APP | 1 << ATTACKER);
 }
 
 static void test_guest_cannot_spoof_firewall_group_member(void **state)
@@ -117,18 +117,18 @@ static void test_guest_cannot_spoof_firewall_group_member(void **state)
 		const char *app = addresses[v6][APP];
 
 		for (unsigned tags = 0; tags < 5; tags++)
-			assert_false(ARRIVES(THIEF, OUTSIDE, v6, UDP, 1, 53, .source = app, .tags = tags));
-		assert_int_equal(
-			send_packet(THIEF, &(struct packet){APP, DB, v6, UDP, 1, 53, .source = addresses[v6][THIEF]}),
-			0);
+			assert_false(ARRIVES(ATTACKER, OUTSIDE, v6, UDP, 1, 53, .source = app, .tags = tags));
+		assert_int_equal(send_packet(ATTACKER, &(struct packet){APP, DB, v6, UDP, 1, 53,
+									.source = addresses[v6][ATTACKER]}),
+				 0);
 		assert_true(ARRIVES(OUTSIDE, DB, v6, UDP, 1, 53, .source = app)); /* by a router */
 		assert_true(ARRIVES(APP, DB, v6, UDP, 1, 53, .source = v6 ? "fe80::9" : "10.9.9.9", .tags = 1));
 	}
 	assert_false(ARRIVES(OUTSIDE, DB, true, UDP, 1, 53, .source = "::ffff:10.0.0.1"));
-	assert_int_equal(send_arp(THIEF, "10.0.0.1"), 0);
+	assert_int_equal(send_arp(ATTACKER, "10.0.0.1"), 0);
 	assert_int_not_equal(send_arp(APP, "10.0.0.1"), 0);
 	for (unsigned options = 0; options < 10; options++)
-		assert_false(advertises(THIEF, OUTSIDE, "fd00::1", options));
+		assert_false(advertises(ATTACKER, OUTSIDE, "fd00::1", options));
 	assert_true(advertises(APP, OUTSIDE, "fd00::1", 2));
 }
 
@@ -137,7 +137,7 @@ static void test_connection_cannot_be_hijacked_by_ip_address(void **state)
 	add_set(1 << APP, "in tcp/80 from @g2, out none"); /* the cluster does not know the IP address of DB */
 	apply();
 	assert_true(ARRIVES(DB, APP, false, TCP, 40000, 80, SYN));
-	assert_false(ARRIVES(THIEF, APP, false, TCP, 40000, 80, ACK, .source = "10.0.0.2"));
+	assert_false(ARRIVES(ATTACKER, APP, false, TCP, 40000, 80, ACK, .source = "10.0.0.2"));
 	assert_true(ARRIVES(DB, APP, false, TCP, 40000, 80, ACK));
 }
 
@@ -176,7 +176,7 @@ static void test_firewall_state_survives_agent_restart(void **state)
 	protect_db();
 	connect_db(false, 40000);
 	port_filter_free(TAKE_PTR(filter));
-	assert_false(ARRIVES(THIEF, DB, false, TCP, 40000, 5432, SYN));
+	assert_false(ARRIVES(ATTACKER, DB, false, TCP, 40000, 5432, SYN));
 	connect_db(false, 40001);
 	protect_db();
 	assert_true(db_can_send(40000) && db_can_send(40001));
@@ -195,20 +195,20 @@ static void test_connection_tracking_state_moves_to_another_host(void **state)
 	protect_db();
 	connect_db(false, 40000);
 	connect_db(false, 40001);
-	list = port_filter_export(filter, names, 2, 1);
+	list = port_filter_export_conntrack(filter, names, 2, 1);
 	assert_int_equal(list->n_connections, 1);
 	gantry__migration_connections__free_unpacked(list, NULL);
-	list = port_filter_export(filter, names, 2, 9);
+	list = port_filter_export_conntrack(filter, names, 2, 9);
 	assert_int_equal(list->n_connections, 2);
 	remove_filter(state);
 	protect_db();
-	port_filter_import(filter, names, 1, list); /* it has no such card */
+	port_filter_import_conntrack(filter, names, 1, list); /* it has no such NIC */
 	assert_false(db_can_send(40000));
-	port_filter_import(filter, names, 2, list);
+	port_filter_import_conntrack(filter, names, 2, list);
 	assert_true(db_can_send(40000) && db_can_send(40001));
 	list->connections[0]->guest_port = 22; /* the rules here decide */
 	list->connections[1]->peer_ip.len = 3;
-	port_filter_import(filter, names, 2, list);
+	port_filter_import_conntrack(filter, names, 2, list);
 	assert_false(ARRIVES(DB, APP, false, TCP, 22, list->connections[0]->peer_port, ACK));
 	gantry__migration_connections__free_unpacked(list, NULL);
 }
@@ -218,29 +218,29 @@ static void test_removed_bpf_program_is_reattached(void **state)
 	bool mended;
 
 	protect_db();
-	assert_int_equal(port_filter_keep(filter, &mended, NULL), 0);
+	assert_int_equal(port_filter_reattach(filter, &mended, NULL), 0);
 	assert_false(mended);
 	assert_int_equal(system("tc qdisc del dev vif1 clsact"), 0);
-	assert_true(ARRIVES(THIEF, DB, false, UDP, 1, 1));
-	assert_int_equal(port_filter_keep(filter, &mended, NULL), 0);
+	assert_true(ARRIVES(ATTACKER, DB, false, UDP, 1, 1));
+	assert_int_equal(port_filter_reattach(filter, &mended, NULL), 0);
 	assert_true(mended);
-	assert_false(ARRIVES(THIEF, DB, false, UDP, 1, 1));
+	assert_false(ARRIVES(ATTACKER, DB, false, UDP, 1, 1));
 	assert_int_equal(system("tc qdisc del dev vif1 clsact && tc qdisc add dev vif1 ingress"), 0);
-	assert_true(port_filter_keep(filter, &mended, NULL) < 0);
+	assert_true(port_filter_reattach(filter, &mended, NULL) < 0);
 	assert_int_equal(system("tc qdisc del dev vif1 ingress"), 0);
-	assert_int_equal(port_filter_keep(filter, &mended, NULL), 0);
+	assert_int_equal(port_filter_reattach(filter, &mended, NULL), 0);
 }
 
 static void test_invalid_firewall_update_keeps_old_rules(void **state)
 {
 	protect_db();
 	goals->domains[DB]->sets[0] = 1;
-	assert_int_equal(port_filter_set(filter, goals, ports, GUESTS, NULL), -EINVAL);
+	assert_int_equal(port_filter_set_rules(filter, goals, ports, GUESTS, NULL), -EINVAL);
 	goals->domains[DB]->sets[0] = 0;
 	PB_REMOVE(goals, groups, 0);
-	assert_int_equal(port_filter_set(filter, goals, ports, GUESTS, NULL), -EINVAL);
+	assert_int_equal(port_filter_set_rules(filter, goals, ports, GUESTS, NULL), -EINVAL);
 	connect_db(false, 40000);
-	assert_false(ARRIVES(THIEF, DB, false, UDP, 1, 53));
+	assert_false(ARRIVES(ATTACKER, DB, false, UDP, 1, 53));
 }
 
 /* Each version has the sets and groups at other positions: a mixture of two would let the thief in. */
@@ -255,14 +255,14 @@ static void test_firewall_update_is_atomic(void **state)
 		clear_goals();
 		for (int k = i; k < i + 2; k++)
 			add_set(k % 2 ? 1 << DB : 1 << APP, k % 2 ? "in udp from @g1" : "in udp from @g4");
-		if (port_filter_set(filter, goals, ports, GUESTS, NULL) < 0)
+		if (port_filter_set_rules(filter, goals, ports, GUESTS, NULL) < 0)
 			_exit(1);
 	}
 	if (changer == 0)
 		_exit(0);
 	while (waitpid(changer, &status, WNOHANG) == 0) {
-		assert_false(ARRIVES(THIEF, DB, false, UDP, 1, 53));
-		assert_false(ARRIVES(THIEF, DB, false, UDP, 1, 53, .source = "10.0.0.1"));
+		assert_false(ARRIVES(ATTACKER, DB, false, UDP, 1, 53));
+		assert_false(ARRIVES(ATTACKER, DB, false, UDP, 1, 53, .source = "10.0.0.1"));
 	}
 	assert_int_equal(status, 0);
 }
@@ -278,7 +278,7 @@ static const Gantry__FirewallFlow *flow_of(const Gantry__FirewallSeen *seen, con
 
 static void test_firewall_counts_flows_and_drops(void **state)
 {
-	Gantry__FirewallAsk ask = GANTRY__FIREWALL_ASK__INIT;
+	Gantry__FirewallRequest request = GANTRY__FIREWALL_REQUEST__INIT;
 	const Gantry__FirewallFlow *flow;
 	const Gantry__FirewallSeen *db;
 	Gantry__FirewallFacts *facts;
@@ -286,16 +286,16 @@ static void test_firewall_counts_flows_and_drops(void **state)
 
 	protect_db();
 	connect_db(true, 40000);
-	port_filter_collect(filter, &log, 1000);
+	port_filter_collect_flows(filter, &log, 1000);
 	connect_db(true, 40001);
 	for (int i = 0; i < 3; i++)
-		assert_false(ARRIVES(THIEF, DB, false, TCP, 40000 + i, 22, SYN));
-	assert_int_equal(send_arp(THIEF, "10.0.0.1"), 0);
+		assert_false(ARRIVES(ATTACKER, DB, false, TCP, 40000 + i, 22, SYN));
+	assert_int_equal(send_arp(ATTACKER, "10.0.0.1"), 0);
 	for (int port = 1; port <= 2 * LIMIT_FIREWALL_FLOWS; port++)
 		assert_false(ARRIVES(DB, OUTSIDE, false, UDP, 1, port));
-	port_filter_collect(filter, &log, 2000);
-	ask.flows = true;
-	facts = flow_log_answer(&log, &ask, 2000);
+	port_filter_collect_flows(filter, &log, 2000);
+	request.flows = true;
+	facts = flow_log_query(&log, &request, 2000);
 	db = facts->domains[DB];
 	assert_true(db->n_counters == 1 && db->counters[0]->rule_id == 1 && db->counters[0]->connections == 2);
 	assert_true(db->refused_in >= 3 && db->refused_out == 2 * LIMIT_FIREWALL_FLOWS && db->incomplete);
@@ -304,8 +304,8 @@ static void test_firewall_counts_flows_and_drops(void **state)
 	assert_true(!flow->refused && flow->count == 2 && flow->last_ms == 2000 && flow->ip_protocol == TCP);
 	flow = flow_of(db, "10.0.0.3", 22);
 	assert_true(flow->refused && flow->count == 3 && (int)flow->direction == FILTER_IN);
-	assert_string_equal(flow->peer_mac, ports[THIEF].mac);
-	assert_true(flow_of(facts->domains[THIEF], "10.0.0.1", 0)->spoofed);
+	assert_string_equal(flow->peer_mac, ports[ATTACKER].mac);
+	assert_true(flow_of(facts->domains[ATTACKER], "10.0.0.1", 0)->spoofed);
 	assert_int_equal(flow_of(facts->domains[APP], "fd00::2", 5432)->direction, FILTER_OUT); /* it has no rules */
 	gantry__firewall_facts__free_unpacked(facts, NULL);
 	flow_log_free(&log);

@@ -6,7 +6,7 @@
 #define FRAMES 200 /* for each version of the rules */
 #define PICK_OF(type, ...) ((type[]){__VA_ARGS__})[random() % (sizeof((type[]){__VA_ARGS__}) / sizeof(type))]
 #define PICK(...) PICK_OF(int, __VA_ARGS__)
-#define PICK_WORD(...) PICK_OF(const char *, __VA_ARGS__)
+#define PICK_STRING(...) PICK_OF(const char *, __VA_ARGS__)
 
 struct connection {
 	uint8_t protocol;
@@ -30,11 +30,11 @@ static void draw_rules(void)
 			const bool out = random() % 4 == 0;
 
 			buf_printf(&rules, "%s %s %s %s,", out ? "out" : "in",
-				   PICK_WORD("any", "tcp", "udp", "icmp", "sctp/80", "tcp/80", "tcp/81-443", "udp/1-80",
-					     "udp/443"),
+				   PICK_STRING("any", "tcp", "udp", "icmp", "sctp/80", "tcp/80", "tcp/81-443",
+					       "udp/1-80", "udp/443"),
 				   out ? "to" : "from",
-				   PICK_WORD("any", "10.0.0.0/24", "10.0.0.2/31", "0.0.0.0/0", "192.0.2.4", "fd00::/8",
-					     "::/0", "fd00::2/127", "@g1", "@g2", "@g5", "@g0"));
+				   PICK_STRING("any", "10.0.0.0/24", "10.0.0.2/31", "0.0.0.0/0", "192.0.2.4",
+					       "fd00::/8", "::/0", "fd00::2/127", "@g1", "@g2", "@g5", "@g0"));
 		}
 		buf_printf(&rules, "%s", random() % 8 == 0 ? "out none" : "");
 		add_set(random() % (1 << GUESTS), buf_str(&rules));
@@ -106,7 +106,7 @@ static struct connection *find(int guest, const struct connection *wanted)
 	return NULL;
 }
 
-static bool card_passes(int guest, const struct packet *p, bool out)
+static bool nic_passes(int guest, const struct packet *p, bool out)
 {
 	const char *destination = addresses[p->v6][p->to];
 	const bool tcp = p->protocol == IPPROTO_TCP, icmp = p->protocol == (p->v6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP);
@@ -128,7 +128,7 @@ static bool card_passes(int guest, const struct packet *p, bool out)
 	if (icmp && !opens)
 		return true;
 	if (!old) {
-		known[guest].list = mem_realloc(known[guest].list, mem_room(known[guest].n + 1) * sizeof(c));
+		known[guest].list = mem_realloc(known[guest].list, mem_grow_array(known[guest].n + 1) * sizeof(c));
 		old = &known[guest].list[known[guest].n++];
 	}
 	*old = c;
@@ -139,10 +139,10 @@ static unsigned who_hears(int sender, const struct packet *p)
 {
 	unsigned heard = 0;
 
-	if (sender != OUTSIDE && (is_spoofed(sender, p) || !card_passes(sender, p, true)))
+	if (sender != OUTSIDE && (is_spoofed(sender, p) || !nic_passes(sender, p, true)))
 		return 0;
 	for (int i = 0; i < MACHINES; i++)
-		heard |= (i != sender && (i == OUTSIDE || card_passes(i, p, false))) << i;
+		heard |= (i != sender && (i == OUTSIDE || nic_passes(i, p, false))) << i;
 	return heard;
 }
 

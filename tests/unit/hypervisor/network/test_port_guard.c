@@ -160,7 +160,7 @@ static void guard(const struct port_guard *p)
 	/* Another guest's port beside it: what that one may send is nothing for this one. */
 	const struct port_guard both[] = {
 		{.ifname = "vif8.0", .mac = "02:16:3e:00:00:06", .ip = "10.0.0.6 2001:db8::6"}, *p};
-	_cleanup_free_ char *text = port_guard_text(both, 2, family);
+	_cleanup_free_ char *text = port_guard_build_ruleset(both, 2, family);
 	struct err err = {0};
 
 	if (nft_table_set(&tables[family], text, &err) < 0)
@@ -179,13 +179,13 @@ static int take_the_other_family(void **state)
 /* The old rules do not see it. */
 static void test_recreated_tap_needs_new_anti_spoofing_rules(void **state)
 {
-	_cleanup_free_ char *before = port_guard_text(&port, 1, GUARD_NETDEV), *after = NULL;
+	_cleanup_free_ char *before = port_guard_build_ruleset(&port, 1, GUARD_NETDEV), *after = NULL;
 	struct err err = {0};
 
 	close(tap);
 	assert_int_equal(tap_delete("vif7.0", &err), 0);
 	assert_int_equal(tap_create("vif7.0", "gbr0", 0, 1, &err), 0);
-	after = port_guard_text(&port, 1, GUARD_NETDEV);
+	after = port_guard_build_ruleset(&port, 1, GUARD_NETDEV);
 	assert_string_not_equal(before, after);
 }
 
@@ -193,7 +193,7 @@ static void test_port_without_assigned_ip_allows_any_source(void **state)
 {
 	const struct port_guard free_port = {.ifname = port.ifname, .mac = port.mac, .ip = ""};
 
-	assert_null(port_guard_text(&free_port, 1, family));
+	assert_null(port_guard_build_ruleset(&free_port, 1, family));
 	assert_true(arp_passes(OTHERS, OTHERS, "10.0.0.6"));
 	assert_true(udp_passes("10.0.0.6", 9, 9));
 }
@@ -263,7 +263,7 @@ static void test_guest_does_not_pose_as_a_router(void **state)
 		assert_false(icmp6_passes("fe80::5", 136, "fe80::1"));
 		assert_true(icmp6_passes("fe80::5", 136, "fe80::5"));
 		/* What was learnt is no change of the rules, and outlives one. */
-		assert_int_equal(nft_table_keep(&tables[family], &mended, &err), 0);
+		assert_int_equal(nft_table_repair(&tables[family], &mended, &err), 0);
 		assert_false(mended);
 		guard(&more);
 	}
@@ -326,21 +326,21 @@ static void test_flushed_nftables_rules_are_restored(void **state)
 	bool mended;
 
 	guard(&port);
-	assert_int_equal(nft_table_keep(&tables[family], &mended, &err), 0);
+	assert_int_equal(nft_table_repair(&tables[family], &mended, &err), 0);
 	assert_false(mended);
 	assert_int_equal(system("nft flush ruleset"), 0);
 	assert_true(arp_passes(OTHERS, OTHERS, "10.0.0.6"));
-	assert_int_equal(nft_table_keep(&tables[family], &mended, &err), 0);
+	assert_int_equal(nft_table_repair(&tables[family], &mended, &err), 0);
 	assert_true(mended);
 	assert_false(arp_passes(OTHERS, OTHERS, "10.0.0.6"));
 	assert_int_equal(system(family == GUARD_BRIDGE ? "nft flush chain bridge gantry from_guests"
 						       : "nft flush chain netdev gantry from_guests"),
 			 0);
-	assert_int_equal(nft_table_keep(&tables[family], &mended, &err), 0);
+	assert_int_equal(nft_table_repair(&tables[family], &mended, &err), 0);
 	assert_true(mended);
 	assert_int_equal(nft_table_set(&tables[family], NULL, &err), 0);
 	assert_true(arp_passes(OTHERS, OTHERS, "10.0.0.6"));
-	assert_int_equal(nft_table_keep(&tables[family], &mended, &err), 0);
+	assert_int_equal(nft_table_repair(&tables[family], &mended, &err), 0);
 	assert_false(mended);
 }
 
@@ -355,13 +355,13 @@ static void test_host_firewall_that_drops_forwarding_is_detected(void **state)
 		system("nft 'table ip filter { chain FORWARD { type filter hook forward priority 0; policy drop; "
 		       "}; chain INPUT { type filter hook input priority 0; policy drop; }; }'"),
 		0);
-	assert_int_equal(nft_forward_drops("gnet1", &chains, &n, &err), 0);
+	assert_int_equal(nft_list_forward_drop_chains("gnet1", &chains, &n, &err), 0);
 	assert_int_equal(n, 1);
 	assert_string_equal(chains[0], "ip filter FORWARD");
 	free(chains[0]);
 	free(chains);
 	assert_int_equal(system("nft insert rule ip filter FORWARD iifname gnet1 accept"), 0);
-	assert_int_equal(nft_forward_drops("gnet1", &chains, &n, &err), 0);
+	assert_int_equal(nft_list_forward_drop_chains("gnet1", &chains, &n, &err), 0);
 	assert_int_equal(n, 0);
 	assert_int_equal(system("nft delete table ip filter"), 0);
 }

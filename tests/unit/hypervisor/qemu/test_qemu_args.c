@@ -16,8 +16,8 @@
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/guest_end.h"
 #include "hypervisor/qemu/qemu_args.h"
-#include "hypervisor/qemu/qemu_fill.h"
-#include "tests/unit/temp_folder.h"
+#include "hypervisor/qemu/qemu_live_restore.h"
+#include "tests/unit/temp_dir.h"
 
 #define GIB (1ull << 30)
 
@@ -250,7 +250,7 @@ static void test_lifecycle_actions_map_to_qemu_or_agent(void **state)
 		char *text;
 
 		*fields[rows[i].end] = rows[i].action;
-		assert_int_equal(guest_end_act(s, (enum guest_end)rows[i].end), rows[i].act);
+		assert_int_equal(guest_end_lifecycle_action(s, (enum guest_end)rows[i].end), rows[i].act);
 		text = joined(s, &host);
 		HAS(text, rows[i].args);
 		free(text);
@@ -473,7 +473,7 @@ static void test_live_restore_disk_gets_reconnecting_nbd_backing(void **state)
 		  "fill-xvda.sock\"},\"read-only\":true,\"reconnect-delay\":");
 	HAS(text, "\"no-flush\":false},\"backing\":\"fill-xvda\"}");
 	/* The same options, except that nothing is missing any more. */
-	flush = qemu_fill_flush(s->disks[0]);
+	flush = qemu_live_restore_flush_args(s->disks[0]);
 	again = json_dumps(json_array_get(json_object_get(flush, "options"), 0), JSON_COMPACT);
 	*strstr(again, "null}") = '\0';
 	HAS(text, again);
@@ -615,7 +615,7 @@ static void test_user_input_cannot_inject_qemu_options(void **state)
 /* ---- QEMU itself ---- */
 
 /* QEMU with these arguments and a QMP script on its stdin: exit status, and what it said. */
-static int run_qemu(char **v, char *said, size_t size)
+static int run_qemu(char **v, char *output, size_t size)
 {
 	static const char script[] =
 		"{\"execute\":\"qmp_capabilities\"}\n{\"execute\":\"query-block\"}\n{\"execute\":\"quit\"}\n";
@@ -638,9 +638,9 @@ static int run_qemu(char **v, char *said, size_t size)
 	close(in[0]);
 	close(out[1]);
 	assert_int_equal(write(in[1], script, strlen(script)), (ssize_t)strlen(script));
-	while (n + 1 < size && (got = read(out[0], said + n, size - n - 1)) > 0)
+	while (n + 1 < size && (got = read(out[0], output + n, size - n - 1)) > 0)
 		n += (size_t)got;
-	said[n] = '\0';
+	output[n] = '\0';
 	close(in[1]);
 	close(out[0]);
 	waitpid(pid, &status, 0);
@@ -664,9 +664,9 @@ static void test_installed_qemu_accepts_generated_args(void **state)
 						   GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV,
 						   GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PVH};
 	static const char *const machines[] = {"pc-q35-7.2", "pc-i440fx-7.2", ""};
-	char dir[64], path[80], shared[80], said[65536];
+	char dir[64], path[80], shared[80], output[65536];
 
-	temp_folder_make(dir, sizeof(dir));
+	temp_dir_make(dir, sizeof(dir));
 	make_image(path, sizeof(path), dir, "a,b.raw");
 	make_image(shared, sizeof(shared), dir, "read-only.raw");
 	for (int i = 0; i < 3; i++) {
@@ -704,15 +704,15 @@ static void test_installed_qemu_accepts_generated_args(void **state)
 		v[n] = str_dup("-qmp");
 		v[n + 1] = str_dup("stdio");
 		v[n + 2] = NULL;
-		status = run_qemu(v, said, sizeof(said));
+		status = run_qemu(v, output, sizeof(output));
 		if (!WIFEXITED(status) || WEXITSTATUS(status) != 0)
-			fail_msg("QEMU: status %x: %s", (unsigned int)status, said);
-		HAS(said, "a,b.raw");
-		HAS(said, "vdev-hdc");
+			fail_msg("QEMU: status %x: %s", (unsigned int)status, output);
+		HAS(output, "a,b.raw");
+		HAS(output, "vdev-hdc");
 		strv_free(v);
 		gantry__domain_spec__free_unpacked(s, NULL);
 	}
-	temp_folder_remove(dir);
+	temp_dir_remove(dir);
 }
 
 int main(void)

@@ -49,7 +49,7 @@ static void add_node(json_t *nodes, const char *name, uint64_t size, const char 
 }
 
 /* "COMMAND COMMAND(ACTION ACTION) ..." */
-static char *words_of(json_t *list)
+static char *commands_to_string(json_t *list)
 {
 	struct buf text = {0};
 	json_t *one, *action;
@@ -63,10 +63,10 @@ static char *words_of(json_t *list)
 		if (actions)
 			buf_printf(&text, ")");
 	}
-	char *words = str_dup(buf_str(&text));
+	char *actual = str_dup(buf_str(&text));
 	buf_free(&text);
 	json_decref(list);
-	return words;
+	return actual;
 }
 
 static void test_backup_starts_atomically_on_all_disks(void **state)
@@ -78,8 +78,8 @@ static void test_backup_starts_atomically_on_all_disks(void **state)
 	spec->disks[1]->cdrom = true;
 	add_node(nodes, "disk-xvda", 64, "backup-" NAS "-1000-64", "backup-" OTHER "-1500-64");
 	add_node(nodes, "disk-xvdc", 64, NULL, NULL);
-	_cleanup_free_ char *runs = words_of(qemu_backup_switch(spec, &now, true, nodes)),
-			    *paused = words_of(qemu_backup_switch(spec, &now, false, nodes));
+	_cleanup_free_ char *runs = commands_to_string(qemu_backup_start_point_in_time(spec, &now, true, nodes)),
+			    *paused = commands_to_string(qemu_backup_start_point_in_time(spec, &now, false, nodes));
 	assert_string_equal(runs, "stop qom-set qom-set transaction(block-dirty-bitmap-add "
 				  "block-dirty-bitmap-disable block-dirty-bitmap-add) cont");
 	/* A guest that a user has paused stays so. */
@@ -96,14 +96,14 @@ static void test_backup_finds_dirty_bitmaps_since_last_backup(void **state)
 	add_node(nodes, "disk-xvda", 64, "backup-" NAS "-1000-64", "backup-" OTHER "-1500-64");
 	add_node(nodes, "disk-xvdb", 128, "backup-" NAS "-1000-64", "backup-x"); /* resized since */
 	add_node(nodes, "disk-xvdc", 64, "mine", NULL);				 /* attached since */
-	assert_int_equal(qemu_backup_size(spec, 1, nodes), 128);
-	assert_int_equal(qemu_backup_base(spec, NAS, nodes), 1000);
-	assert_int_equal(qemu_backup_base(spec, OTHER, nodes), 1500);
-	assert_int_equal(qemu_backup_base(spec, "7e90ba36", nodes), 0);
-	_cleanup_free_ char *first = qemu_backup_bitmap(spec, 0, NAS, 1000, nodes);
+	assert_int_equal(qemu_backup_disk_size(spec, 1, nodes), 128);
+	assert_int_equal(qemu_backup_base_time(spec, NAS, nodes), 1000);
+	assert_int_equal(qemu_backup_base_time(spec, OTHER, nodes), 1500);
+	assert_int_equal(qemu_backup_base_time(spec, "7e90ba36", nodes), 0);
+	_cleanup_free_ char *first = qemu_backup_bitmap_name(spec, 0, NAS, 1000, nodes);
 	assert_string_equal(first, "backup-" NAS "-1000-64");
-	assert_null(qemu_backup_bitmap(spec, 1, NAS, 1000, nodes));
-	assert_null(qemu_backup_bitmap(spec, 2, NAS, 1000, nodes));
+	assert_null(qemu_backup_bitmap_name(spec, 1, NAS, 1000, nodes));
+	assert_null(qemu_backup_bitmap_name(spec, 2, NAS, 1000, nodes));
 	json_decref(nodes);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
@@ -113,7 +113,7 @@ static void test_backup_finds_dirty_bitmaps_since_last_backup(void **state)
 static const struct {
 	const char *first, *second;
 	bool known, good;
-	const char *words;
+	const char *expected;
 } ends[] = {
 	{"backup-" NAS "-1000-64", "backup-" NAS "-2000-64", true, true, "block-dirty-bitmap-remove"},
 	{"backup-" NAS "-1000-64", "backup-" NAS "-2000-64", true, false, JOIN},
@@ -137,10 +137,10 @@ static void test_backup_cleanup_keeps_one_dirty_bitmap(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(ends); i++) {
 		json_t *nodes = json_array(), *devices = json_array();
 		add_node(nodes, "disk-xvda", 64, ends[i].first, ends[i].second);
-		_cleanup_free_ char *words = words_of(
-			qemu_backup_tidy(spec, nodes, devices, ends[i].known ? &run : NULL, ends[i].good, false));
-		if (strcmp(words, ends[i].words) != 0)
-			fail_msg("%zu: %s", i, words);
+		_cleanup_free_ char *actual = commands_to_string(
+			qemu_backup_cleanup(spec, nodes, devices, ends[i].known ? &run : NULL, ends[i].good, false));
+		if (strcmp(actual, ends[i].expected) != 0)
+			fail_msg("%zu: %s", i, actual);
 		json_decref(nodes);
 		json_decref(devices);
 	}
@@ -154,8 +154,8 @@ static void test_backup_reset_removes_all_dirty_bitmaps(void **state)
 
 	add_node(nodes, "disk-xvda", 64, "backup-" NAS "-1000-64", "backup-" OTHER "-1500-64");
 	add_node(nodes, "disk-xvdb", 64, "backup-" NAS "-1000-64", NULL); /* no disk of the domain */
-	_cleanup_free_ char *words = words_of(qemu_backup_forget(spec, nodes));
-	assert_string_equal(words, "block-dirty-bitmap-remove block-dirty-bitmap-remove");
+	_cleanup_free_ char *actual = commands_to_string(qemu_backup_remove_bitmaps(spec, nodes));
+	assert_string_equal(actual, "block-dirty-bitmap-remove block-dirty-bitmap-remove");
 	json_decref(nodes);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
@@ -166,7 +166,7 @@ static void test_bits_of_named_bitmaps_are_counted(void **state)
 				  "disk-xvda", "image", "virtual-size", 1000, "dirty-bitmaps", "granularity", 1, "name",
 				  "a", "granularity", 100, "name", "b", "granularity", 300, "node-name", "scratch");
 
-	assert_int_equal(qemu_backup_bits(nodes), 11 + 4);
+	assert_int_equal(qemu_backup_total_bitmap_bits(nodes), 11 + 4);
 	json_decref(nodes);
 }
 
@@ -177,19 +177,20 @@ static void test_backup_cleanup_removes_filter_nodes(void **state)
 
 	add_node(nodes, "disk-xvda", 64, NULL, NULL);
 	add_node(nodes, "scratch-xvda", 64, NULL, NULL);
-	_cleanup_free_ char *begun = words_of(qemu_backup_tidy(spec, nodes, devices, NULL, false, false));
+	_cleanup_free_ char *begun = commands_to_string(qemu_backup_cleanup(spec, nodes, devices, NULL, false, false));
 	assert_string_equal(begun, "blockdev-del");
 	/* The device does not have it yet, or no longer. */
 	add_node(nodes, "disk-xvda-backup", 64, NULL, NULL);
 	add_node(devices, "disk-xvda", 64, NULL, NULL);
-	_cleanup_free_ char *unused = words_of(qemu_backup_tidy(spec, nodes, devices, NULL, false, false));
+	_cleanup_free_ char *unused = commands_to_string(qemu_backup_cleanup(spec, nodes, devices, NULL, false, false));
 	assert_string_equal(unused, "nbd-server-stop blockdev-del blockdev-del blockdev-del");
 	json_array_clear(devices);
 	add_node(devices, "disk-xvda-backup", 64, NULL, NULL);
 	add_node(nodes, "backup-xvda", 64, NULL, NULL);
-	_cleanup_free_ char *used = words_of(qemu_backup_tidy(spec, nodes, devices, NULL, false, false));
+	_cleanup_free_ char *used = commands_to_string(qemu_backup_cleanup(spec, nodes, devices, NULL, false, false));
 	assert_string_equal(used, "block-export-del nbd-server-stop blockdev-del qom-set blockdev-del blockdev-del");
-	_cleanup_free_ char *connected = words_of(qemu_backup_tidy(spec, nodes, devices, NULL, false, true));
+	_cleanup_free_ char *connected =
+		commands_to_string(qemu_backup_cleanup(spec, nodes, devices, NULL, false, true));
 	assert_string_equal(connected, "block-export-del");
 	json_decref(nodes);
 	json_decref(devices);

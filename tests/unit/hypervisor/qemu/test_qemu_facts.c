@@ -14,7 +14,7 @@
 #include "hypervisor/qemu/qemu_facts.h"
 
 #define CPU(name, more) "{\"name\":\"" name "\",\"migration-safe\":true,\"static\":false," more "}"
-static const char answers[] =
+static const char replies[] =
 	"{\"QMP\":{\"capabilities\":[]}}\n"
 	"{\"return\":{}}\n"
 	"{\"id\":\"definitions\",\"return\":[{\"name\":\"max\",\"migration-safe\":false,\"static\":false,\"unavailable-"
@@ -99,7 +99,7 @@ static void test_qemu_cpu_models_and_machine_types_are_parsed(void **state)
 	Gantry__HostFacts *f = PB_NEW(Gantry__HostFacts, gantry__host_facts__init);
 	struct err err = {0};
 
-	assert_int_equal(qemu_facts_read_first(answers, f, &err), 0);
+	assert_int_equal(qemu_facts_parse_models(replies, f, &err), 0);
 	assert_string_equal(f->cpu_features, "aes sse");
 	assert_string_equal(f->machines, "none pc-q35-7.1 pc-q35-7.2 q35");
 	assert_int_equal(f->n_cpu_models, 2);
@@ -108,9 +108,9 @@ static void test_qemu_cpu_models_and_machine_types_are_parsed(void **state)
 	assert_string_equal(f->cpu_models[0]->missing, "a1 a2 a3 a4 a5 a6 +2");
 	assert_string_equal(f->cpu_models[1]->alias, "");
 	assert_string_equal(f->cpu_models[1]->missing, "");
-	assert_int_equal(qemu_facts_read_second("{\"id\":\"Big-v2\",\"return\":{}}", f, &err), -EPROTO);
+	assert_int_equal(qemu_facts_parse_features("{\"id\":\"Big-v2\",\"return\":{}}", f, &err), -EPROTO);
 	assert_non_null(strstr(err.text, "Small-v1"));
-	assert_int_equal(qemu_facts_read_second(
+	assert_int_equal(qemu_facts_parse_features(
 				 "{\"id\":\"Small-v1\",\"return\":{\"model\":{\"props\":{\"sse\":true}}}}", f, &err),
 			 0);
 	assert_int_equal(f->cpu_models[1]->features, 1);
@@ -125,7 +125,7 @@ static void test_incomplete_qemu_capability_replies_are_rejected(void **state)
 	struct err err = {0};
 
 	for (size_t i = 0; i < sizeof(broken) / sizeof(*broken); i++)
-		assert_int_equal(qemu_facts_read_first(broken[i], f, &err), -EPROTO);
+		assert_int_equal(qemu_facts_parse_models(broken[i], f, &err), -EPROTO);
 	gantry__host_facts__free_unpacked(f, NULL);
 }
 

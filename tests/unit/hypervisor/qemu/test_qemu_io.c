@@ -1,4 +1,4 @@
-/* From a domain's file to QEMU: queues, vhost-net, I/O threads, limits of disks, and shared folders. */
+/* From a domain's file to QEMU: queues, vhost-net, I/O threads, limits of disks, and shared directories. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -25,7 +25,7 @@ static Gantry__DomainSpec *parse(const char *text, struct err *err)
 
 	if (xlcfg_parse("a.cfg", text, strlen(text), NULL, 0, &spec, NULL, err) < 0)
 		return NULL;
-	spec_complete(spec, random);
+	spec_fill_defaults(spec, random);
 	if (spec_check(spec, err) == 0)
 		return spec;
 	gantry__domain_spec__free_unpacked(spec, NULL);
@@ -40,13 +40,13 @@ static Gantry__DomainSpec *domain(const char *lines, struct err *err)
 }
 
 /* words: texts that it has, and after '!' those that it lacks; with ' for ". Frees text. */
-static void expect(struct buf *text, const char *const *words)
+static void expect(struct buf *text, const char *const *expected)
 {
 	for (size_t i = 0; i < text->len; i++)
 		text->data[i] = text->data[i] == '"' ? '\'' : text->data[i];
-	for (; *words; words++)
-		if (!strstr(buf_str(text), *words + (**words == '!')) != (**words == '!'))
-			fail_msg("%s: %s", *words, buf_str(text));
+	for (; *expected; expected++)
+		if (!strstr(buf_str(text), *expected + (**expected == '!')) != (**expected == '!'))
+			fail_msg("%s: %s", *expected, buf_str(text));
 	buf_free(text);
 }
 
@@ -63,15 +63,15 @@ static const struct qemu_args_host fast_host = {
 };
 
 /* Frees spec. */
-static void expect_arguments(Gantry__DomainSpec *spec, const struct qemu_args_host *host, const char *const *words)
+static void expect_arguments(Gantry__DomainSpec *spec, const struct qemu_args_host *host, const char *const *expected)
 {
 	struct buf text = {0};
 	char **argv;
 
 	assert_int_equal(qemu_args_build(spec, host, &argv, NULL), 0);
-	for (char **word = argv; *word; word++)
-		buf_printf(&text, "%s ", *word);
-	expect(&text, words);
+	for (char **arg = argv; *arg; arg++)
+		buf_printf(&text, "%s ", *arg);
+	expect(&text, expected);
 	strv_free(argv);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
@@ -81,7 +81,7 @@ static void test_io_tuning_options_map_to_qemu_args(void **state)
 	static const struct {
 		const char *lines;
 		uint32_t queues;
-		const char *words[5];
+		const char *expected[5];
 	} cases[] = {
 		{"vif = ['']", 3, {"'mq':true,'vectors':8", "'vhost':true,'queues':3", "'queue_reset':false"}},
 		{"vif = ['']", 1, {"'vhost':true", "'queue_reset':false", "!'mq'", "!'queues'"}},
@@ -103,7 +103,7 @@ static void test_io_tuning_options_map_to_qemu_args(void **state)
 		Gantry__DomainSpec *spec = domain(cases[i].lines, NULL);
 
 		spec->nic_queues = cases[i].queues;
-		expect_arguments(spec, &fast_host, cases[i].words);
+		expect_arguments(spec, &fast_host, cases[i].expected);
 	}
 }
 
@@ -112,7 +112,7 @@ static void test_tcg_uses_the_same_virtio_notifications_as_kvm(void **state)
 	static const struct {
 		const char *accel;
 		bool thread_and_vhost;
-		const char *words[4];
+		const char *expected[4];
 	} cases[] = {
 		{"kvm", false, {"'id':'serial','ioeventfd':false", "!'num-queues':1,'ioeventfd'", "!'tx'"}},
 		{"tcg", false, {"'id':'serial','ioeventfd':false", "!'num-queues':1,'ioeventfd'", "!'tx'"}},
@@ -130,11 +130,11 @@ static void test_tcg_uses_the_same_virtio_notifications_as_kvm(void **state)
 		host.disks = &disk;
 		host.nics = &nic;
 		spec->nic_queues = 1;
-		expect_arguments(spec, &host, cases[i].words);
+		expect_arguments(spec, &host, cases[i].expected);
 	}
 }
 
-static void expect_steps(struct qemu_steps *steps, const char *const *words)
+static void expect_steps(struct qemu_steps *steps, const char *const *expected)
 {
 	struct buf text = {0};
 
@@ -143,7 +143,7 @@ static void expect_steps(struct qemu_steps *steps, const char *const *words)
 
 		buf_printf(&text, "%s%s %s %s; ", s->tap ? "tap " : "", s->opens ? s->opens : "", s->command, args);
 	}
-	expect(&text, words);
+	expect(&text, expected);
 	qemu_steps_clear(steps);
 }
 
@@ -197,7 +197,7 @@ static void test_invalid_io_tuning_options_are_rejected(void **state)
 		{"share = ['tag=t,path=/a/../b']", "absolute"},
 		{"share = ['tag=t,path=/a/']", "absolute"},
 		{"share = ['tag=t,path=/a,readonly']", "unknown parameter"},
-		{"share = ['tag=t,path=/a', 'tag=t,path=/b']", "two folders"},
+		{"share = ['tag=t,path=/a', 'tag=t,path=/b']", "two directories"},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
@@ -206,9 +206,9 @@ static void test_invalid_io_tuning_options_are_rejected(void **state)
 		if (domain(cases[i][0], &err) || !strstr(err.text, cases[i][1]))
 			fail_msg("%s: %s", cases[i][0], err.text);
 	}
-	assert_string_equal(shares_below("/srv/a/", "/srv/a/b/c"), "b/c");
-	assert_null(shares_below("/srv/a", "/srv/ab/c"));
-	assert_null(shares_below("/srv/a", "/srv/a"));
+	assert_string_equal(shares_relative_path("/srv/a/", "/srv/a/b/c"), "b/c");
+	assert_null(shares_relative_path("/srv/a", "/srv/ab/c"));
+	assert_null(shares_relative_path("/srv/a", "/srv/a"));
 }
 
 int main(void)

@@ -12,7 +12,7 @@
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_mirror.h"
 #include "hypervisor/qemu/qemu_plug.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 static Gantry__DomainSpec *spec_new(const char *machine)
 {
@@ -214,7 +214,7 @@ static void test_hotplug_passes_ceph_key_as_qemu_secret(void **state)
 	static const char keyring[] = "[client.x]\n\tkey = AQ==\n";
 	const struct qemu_args_disk targets[] = {{uri}};
 	struct qemu_args_host lowly = {.accel = "kvm", .qemu_version = 0x070216, .disks = targets, .uid = 700000};
-	char folder[64], path[96];
+	char directory[64], path[96];
 	Gantry__DomainSpec *s = spec_new("pc-q35-7.2");
 	struct qemu_steps steps = {0};
 	struct err err;
@@ -229,16 +229,16 @@ static void test_hotplug_passes_ceph_key_as_qemu_secret(void **state)
 	assert_string_equal(json_string_value(json_object_get(steps.v[2].args, "image")), "web1.raw");
 	assert_string_equal(steps.v[3].command, "object-del");
 
-	temp_folder_make(folder, sizeof(folder));
-	snprintf(path, sizeof(path), "%s/a.keyring", folder);
+	temp_dir_make(directory, sizeof(directory));
+	snprintf(path, sizeof(path), "%s/a.keyring", directory);
 	assert_int_equal(atomic_file_write(path, keyring, strlen(keyring), 0600, &err), 0);
-	snprintf(path, sizeof(path), "%s/a.conf", folder);
+	snprintf(path, sizeof(path), "%s/a.conf", directory);
 	steps.v[1].key_of = path;
 	args = qemu_step_args(&steps.v[1]);
 	assert_string_equal(json_string_value(json_object_get(args, "data")), "AQ==");
 	assert_null(json_object_get(steps.v[1].args, "data"));
 	json_decref(args);
-	temp_folder_remove(folder);
+	temp_dir_remove(directory);
 	qemu_steps_clear(&steps);
 	/* As root it reads the key itself. */
 	lowly.uid = 0;
@@ -294,7 +294,7 @@ static void test_qmp_hotplug_replies_are_classified(void **state)
 	};
 
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++)
-		if (qemu_plug_result(table[i].kind, table[i].rc) != table[i].result)
+		if (qemu_plug_step_result(table[i].kind, table[i].rc) != table[i].result)
 			fail_msg("row %zu", i);
 }
 
@@ -316,7 +316,7 @@ static void test_disk_mirror_keeps_node_names(void **state)
 	       "blockdev-mirror {\"job-id\":\"move\",\"sync\":\"full\",\"copy-mode\":\"write-blocking\","
 	       "\"on-source-error\":\"stop\",\"on-target-error\":\"stop\",\"auto-dismiss\":false,\"speed\":5,"
 	       "\"device\":\"disk-xvdb\",\"target\":\"copy-xvdb\",\"filter-node-name\":\"disk-xvdb-copied\"}\n");
-	assert_int_equal(qemu_mirror_switch(s, 1, &host, false, &steps, &err), 0);
+	assert_int_equal(qemu_mirror_pivot(s, 1, &host, false, &steps, &err), 0);
 	expect(&steps,
 	       "blockdev-add {\"node-name\":\"none-xvdb\",\"driver\":\"null-co\"}\n"
 	       "qom-set {\"path\":\"/machine/peripheral/vdev-xvdb\",\"property\":\"drive\",\"value\":\"none-xvdb\"}\n"
@@ -328,11 +328,11 @@ static void test_disk_mirror_keeps_node_names(void **state)
 	       "\"read-only\":false,\"discard\":\"ignore\",\"cache\":{\"direct\":true,\"no-flush\":false}}\n"
 	       "qom-set {\"path\":\"/machine/peripheral/vdev-xvdb\",\"property\":\"drive\",\"value\":\"disk-xvdb\"}\n"
 	       "blockdev-del {\"node-name\":\"none-xvdb\"}\n");
-	assert_int_equal(qemu_mirror_switch(s, 1, &host, true, &steps, &err), 0);
+	assert_int_equal(qemu_mirror_pivot(s, 1, &host, true, &steps, &err), 0);
 	assert_string_equal(steps.v[0].command, "blockdev-del");
 	qemu_steps_clear(&steps);
-	assert_true(qemu_mirror_is_disk(s->disks[1], "disk-xvdb"));
-	assert_false(qemu_mirror_is_disk(s->disks[1], "none-xvdb"));
+	assert_true(qemu_mirror_is_disk_node(s->disks[1], "disk-xvdb"));
+	assert_false(qemu_mirror_is_disk_node(s->disks[1], "none-xvdb"));
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 

@@ -18,8 +18,8 @@
 #include "hypervisor/qemu/accel.h"
 #include "hypervisor/qemu/pidfile.h"
 #include "hypervisor/qemu/qemu_process.h"
-#include "hypervisor/qemu/thread_hold.h"
-#include "tests/unit/temp_folder.h"
+#include "hypervisor/qemu/thread_suspend.h"
+#include "tests/unit/temp_dir.h"
 
 #define DEADLINE_MS 20000
 
@@ -78,7 +78,7 @@ static const struct qemu_process_callbacks callbacks = {on_ready, on_event, on_e
 static void host_open(struct host *h)
 {
 	*h = (struct host){0};
-	temp_folder_make(h->dir, sizeof(h->dir));
+	temp_dir_make(h->dir, sizeof(h->dir));
 	snprintf(h->log, sizeof(h->log), "%s/qemu.log", h->dir);
 	snprintf(h->qmp, sizeof(h->qmp), "socket,id=qmp,path=%s/qmp.sock,server=on,wait=off", h->dir);
 	snprintf(h->oob, sizeof(h->oob), "socket,id=oob,path=%s/oob.sock,server=on,wait=off", h->dir);
@@ -128,7 +128,7 @@ static void host_close(struct host *h)
 	assert_int_equal(rmdir(h->dir), 0); /* nothing is left behind by a QEMU that has ended */
 }
 
-static void on_answer(void *data, int rc, json_t *ret, const struct err *err)
+static void on_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	*(int *)data += rc == 0;
 }
@@ -217,7 +217,7 @@ static void test_restarted_agent_adopts_running_qemu(void **state)
 	struct err err;
 	pid_t agent, pid;
 	char script[80];
-	int status, answers = 0;
+	int status, replies = 0;
 	FILE *f;
 
 	host_open(&h);
@@ -252,8 +252,8 @@ static void test_restarted_agent_adopts_running_qemu(void **state)
 	assert_int_equal(qemu_process_adopt(&h.loop, h.dir, h.log, &callbacks, &h, &h.qp, &err), 0);
 	RUN_UNTIL(&h, h.readies == 1);
 	/* QEMU 7.2 may not get to its end if it is told to while it has a command to do. */
-	qmp_execute(qemu_process_qmp(h.qp), "query-status", NULL, on_answer, &answers);
-	RUN_UNTIL(&h, answers == 1);
+	qmp_execute(qemu_process_qmp(h.qp), "query-status", NULL, on_reply, &replies);
+	RUN_UNTIL(&h, replies == 1);
 	qemu_process_kill(h.qp, SIGTERM);
 	RUN_UNTIL(&h, h.exits == 1);
 	assert_int_equal(h.exit_status, -1);
@@ -275,7 +275,7 @@ static void test_unrelated_process_is_not_adopted_as_qemu(void **state)
 	assert_int_equal(pidfile_write(path, getpid(), &err), 0);
 	pid_t pid;
 	int pidfd;
-	assert_int_equal(pidfile_find(path, &pid, &pidfd, &err), 0);
+	assert_int_equal(pidfile_find_process(path, &pid, &pidfd, &err), 0);
 	assert_int_equal(pid, getpid());
 	close(pidfd);
 	/* The same pid with another start time is somebody else. */
@@ -317,7 +317,7 @@ static void test_frozen_qemu_is_reported_and_reconnected(void **state)
 
 static void test_qemu_thread_is_suspended_and_released(void **state)
 {
-	int answers = 0;
+	int replies = 0;
 	struct host h;
 	struct err err;
 	pid_t thread;
@@ -325,17 +325,17 @@ static void test_qemu_thread_is_suspended_and_released(void **state)
 	host_open(&h);
 	assert_int_equal(host_start(&h, NULL, &err), 0);
 	RUN_UNTIL(&h, h.readies == 1);
-	assert_int_equal(thread_hold(qemu_process_pid(h.qp), "nobody"), -ESRCH);
-	thread = thread_hold(qemu_process_pid(h.qp), "qemu-system-x86");
+	assert_int_equal(thread_suspend(qemu_process_pid(h.qp), "nobody"), -ESRCH);
+	thread = thread_suspend(qemu_process_pid(h.qp), "qemu-system-x86");
 	assert_true(thread > 0);
-	assert_int_equal(qmp_execute(qemu_process_qmp(h.qp), "query-status", NULL, on_answer, &answers), 0);
+	assert_int_equal(qmp_execute(qemu_process_qmp(h.qp), "query-status", NULL, on_reply, &replies), 0);
 	for (int i = 0; i < 20; i++) {
 		uv_run(&h.loop, UV_RUN_NOWAIT);
 		usleep(10000);
 	}
-	assert_int_equal(answers, 0);
-	thread_release(thread);
-	RUN_UNTIL(&h, answers == 1);
+	assert_int_equal(replies, 0);
+	thread_resume(thread);
+	RUN_UNTIL(&h, replies == 1);
 	qemu_process_kill(h.qp, SIGKILL);
 	RUN_UNTIL(&h, h.exits == 1);
 	host_close(&h);
@@ -402,7 +402,7 @@ static void execute(struct host *h, const char *command, json_t *args)
 {
 	int replies = 0;
 
-	assert_int_equal(qmp_execute(qemu_process_qmp(h->qp), command, args, on_answer, &replies), 0);
+	assert_int_equal(qmp_execute(qemu_process_qmp(h->qp), command, args, on_reply, &replies), 0);
 	RUN_UNTIL(h, replies);
 }
 

@@ -11,17 +11,17 @@
 #include "lib/base/buf.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "hypervisor/qemu/qemu_profile.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 static int check(const char *loaded, struct err *err)
 {
-	char folder[100];
+	char directory[100];
 
-	temp_folder_make(folder, sizeof(folder));
-	char *path = str_printf("%s/profiles", folder);
+	temp_dir_make(directory, sizeof(directory));
+	char *path = str_printf("%s/profiles", directory);
 	if (loaded)
 		assert_int_equal(atomic_file_write(path, loaded, strlen(loaded), 0600, err), 0);
-	int rc = qemu_profile_check(path, err);
+	int rc = qemu_apparmor_profile_check(path, err);
 	free(path);
 	return rc;
 }

@@ -14,7 +14,7 @@
 
 static const struct {
 	const char *text;
-	bool answers;
+	bool is_reply;
 } cases[] = {
 	{"\xff{\"return\": 41}\n", true},
 	{"\xff{\"return\": 42}\r\n", true},
@@ -41,8 +41,8 @@ static void test_guest_agent_replies_are_parsed(void **state)
 		qga_parser_init(&bytes);
 		for (const char *c = cases[i].text; *c; c++)
 			by_bytes |= qga_parser_feed(&bytes, c, 1, 41, 42);
-		if (qga_parser_feed(&whole, cases[i].text, strlen(cases[i].text), 41, 42) != cases[i].answers ||
-		    by_bytes != cases[i].answers)
+		if (qga_parser_feed(&whole, cases[i].text, strlen(cases[i].text), 41, 42) != cases[i].is_reply ||
+		    by_bytes != cases[i].is_reply)
 			fail_msg("%zu: %s", i, cases[i].text);
 	}
 }
@@ -52,7 +52,7 @@ static void test_fsfreeze_replies_are_parsed(void **state)
 	static const struct {
 		const char *text;
 		enum qga_freeze freeze;
-	} said[] = {
+	} cases[] = {
 		{"{\"return\": \"frozen\"}\n", QGA_FREEZE_FROZEN},
 		{"{\"return\": 3}\n{\"return\": \"frozen\"}\n", QGA_FREEZE_FROZEN},
 		{"{\"return\": \"thawed\"}\n{\"return\": 3}\n", QGA_FREEZE_THAWED},
@@ -61,16 +61,16 @@ static void test_fsfreeze_replies_are_parsed(void **state)
 		{"{\"return\": \"frozen\"}", QGA_FREEZE_UNSAID},
 	};
 
-	for (size_t i = 0; i < sizeof(said) / sizeof(said[0]); i++) {
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		struct qga_parser p = {0};
-		assert_false(qga_parser_feed(&p, said[i].text, strlen(said[i].text), 41, 42));
-		assert_int_equal(p.freeze, said[i].freeze);
+		assert_false(qga_parser_feed(&p, cases[i].text, strlen(cases[i].text), 41, 42));
+		assert_int_equal(p.freeze, cases[i].freeze);
 	}
 }
 
 static void test_oversized_guest_agent_reply_is_dropped(void **state)
 {
-	static const char answer[] = "{\"return\": 1}\n";
+	static const char reply[] = "{\"return\": 1}\n";
 	struct qga_parser p;
 
 	qga_parser_init(&p);
@@ -78,14 +78,14 @@ static void test_oversized_guest_agent_reply_is_dropped(void **state)
 		assert_false(qga_parser_feed(&p, "[", 1, 1, 1));
 		assert_true(p.len <= LIMIT_QGA_LINE_BYTES);
 	}
-	assert_false(qga_parser_feed(&p, answer, strlen(answer), 1, 1)); /* the end of the flood's own line */
-	assert_true(qga_parser_feed(&p, answer, strlen(answer), 1, 1));
+	assert_false(qga_parser_feed(&p, reply, strlen(reply), 1, 1)); /* the end of the flood's own line */
+	assert_true(qga_parser_feed(&p, reply, strlen(reply), 1, 1));
 }
 
 static void test_guest_agent_request_is_formatted(void **state)
 {
-	char text[QGA_QUESTION_MAX];
-	size_t len = qga_question(text, sizeof(text), UINT32_MAX);
+	char text[QGA_QUERY_MAX];
+	size_t len = qga_format_ping(text, sizeof(text), UINT32_MAX);
 
 	assert_int_equal(len, strlen(text));
 	assert_string_equal(text, "\xff{\"execute\":\"guest-sync-delimited\",\"arguments\":{\"id\":4294967295}}\n");
@@ -96,7 +96,7 @@ static void test_guest_fsinfo_reveals_mounted_disks(void **state)
 {
 	static const struct {
 		const char *line;
-		enum qga_disk said;
+		enum qga_disk expected;
 		const char *where;
 	} rows[] = {
 		{"{\"return\": [{\"name\": \"vdb1\", \"total-bytes\": 1020702720, \"mountpoint\": \"/srv\", \"disk\": "
@@ -114,15 +114,15 @@ static void test_guest_fsinfo_reveals_mounted_disks(void **state)
 		{"{\"return\": []}", QGA_DISK_FREE, NULL},
 		{"half \xff{\"return\": []}", QGA_DISK_FREE, NULL},
 		{"{\"error\": {\"class\": \"CommandNotFound\", \"desc\": \"disabled\"}}", QGA_DISK_UNKNOWN, NULL},
-		{"{\"return\": 42}", QGA_DISK_UNSAID, NULL},
-		{"{\"return\": {\"mountpoint\": \"/\"}}", QGA_DISK_UNSAID, NULL},
-		{"[[[", QGA_DISK_UNSAID, NULL},
-		{"", QGA_DISK_UNSAID, NULL},
+		{"{\"return\": 42}", QGA_DISK_PENDING, NULL},
+		{"{\"return\": {\"mountpoint\": \"/\"}}", QGA_DISK_PENDING, NULL},
+		{"[[[", QGA_DISK_PENDING, NULL},
+		{"", QGA_DISK_PENDING, NULL},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_free_ char *where = NULL;
-		if (qga_disk_read(rows[i].line, strlen(rows[i].line), "xvdb", &where) != rows[i].said ||
+		if (qga_disk_parse_mounts(rows[i].line, strlen(rows[i].line), "xvdb", &where) != rows[i].expected ||
 		    (!!where) != (!!rows[i].where) || (where && strcmp(where, rows[i].where) != 0))
 			fail_msg("%s: %s", rows[i].line, where ? where : "-");
 	}
@@ -138,7 +138,7 @@ static char *addresses_of(const char *interfaces)
 
 	for (char *quote; (quote = strchr(line, '\''));)
 		*quote = '"';
-	if (!qga_addresses_read(line, strlen(line), &(Gantry__DomainSpec){.nics = &nics, .n_nics = 1}, &found))
+	if (!qga_addresses_parse(line, strlen(line), &(Gantry__DomainSpec){.nics = &nics, .n_nics = 1}, &found))
 		return str_dup("no list");
 	for (size_t i = 0; i < found.n; i++)
 		buf_printf(&text, "%s ", found.text[i]);
@@ -148,16 +148,16 @@ static char *addresses_of(const char *interfaces)
 static void test_guest_ip_addresses_are_parsed(void **state)
 {
 #define IP(text) "{'ip-address': '" text "'}, "
-#define CARD(mac, addresses) "{'hardware-address': '" mac "', 'ip-addresses': [" addresses "{}]}"
+#define NIC(mac, addresses) "{'hardware-address': '" mac "', 'ip-addresses': [" addresses "{}]}"
 	/* clang-format off */
 	static const char *const rows[][2] = {
-		{"[" CARD("02:42:00:00:00:01", IP("172.17.0.1")) ","
-		 CARD("00:16:3E:00:00:0A", IP("2001:DB8:0::5") IP("10.0.0.5") IP("10.0.0.5")) "]",
+		{"[" NIC("02:42:00:00:00:01", IP("172.17.0.1")) ","
+		 NIC("00:16:3E:00:00:0A", IP("2001:DB8:0::5") IP("10.0.0.5") IP("10.0.0.5")) "]",
 		 "10.0.0.5 2001:db8::5 172.17.0.1 "},
-		{"[" CARD("", IP("127.0.0.1") IP("::1") IP("fe80::1") IP("fe80::1%4") IP("169.254.0.9") IP("0.0.0.0")
+		{"[" NIC("", IP("127.0.0.1") IP("::1") IP("fe80::1") IP("fe80::1%4") IP("169.254.0.9") IP("0.0.0.0")
 			  IP("224.0.0.1") IP("ff02::1")) "]", ""},
-		{"[" CARD("", IP("<b>10.0.0.5</b>") IP("10.0.0.5\\u001b[2J") IP("10.0.0.256") IP("")) "]", ""},
-		{"[" CARD("", IP("1.0.0.1") IP("1.0.0.2") IP("1.0.0.3") IP("1.0.0.4") IP("1.0.0.5") IP("1.0.0.6")
+		{"[" NIC("", IP("<b>10.0.0.5</b>") IP("10.0.0.5\\u001b[2J") IP("10.0.0.256") IP("")) "]", ""},
+		{"[" NIC("", IP("1.0.0.1") IP("1.0.0.2") IP("1.0.0.3") IP("1.0.0.4") IP("1.0.0.5") IP("1.0.0.6")
 			  IP("1.0.0.7") IP("1.0.0.8") IP("1.0.0.9")) "]",
 		 "1.0.0.1 1.0.0.2 1.0.0.3 1.0.0.4 1.0.0.5 1.0.0.6 1.0.0.7 1.0.0.8 "},
 		{"[1, null, {'ip-addresses': 2}, {'hardware-address': 3, 'ip-addresses': [{'ip-address': 4}]}]", ""},

@@ -25,15 +25,15 @@ struct session {
 	bool ready, closed;
 	int close_rc;
 	struct err close_err;
-	int events, answers;
+	int events, replies;
 	char trace[512];
 	int rc[16];
 	struct err err[16];
 };
 
-static void note(struct session *s, const char *word)
+static void note(struct session *s, const char *name)
 {
-	strcat(s->trace, word);
+	strcat(s->trace, name);
 	strcat(s->trace, " ");
 }
 
@@ -64,13 +64,13 @@ static void on_close(void *data, int rc, const struct err *err)
 	note(s, "close");
 }
 
-static void on_answer(void *data, int rc, json_t *ret, const struct err *err)
+static void on_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct session *s = data;
 
 	assert_true(rc < 0 || json_is_object(ret));
-	s->rc[s->answers] = rc;
-	s->err[s->answers++] = *err;
+	s->rc[s->replies] = rc;
+	s->err[s->replies++] = *err;
 	note(s, rc == 0 ? "ok" : rc == -EREMOTEIO ? "refused" : rc == -ECONNRESET ? "reset" : "other");
 }
 
@@ -126,11 +126,11 @@ static void test_qmp_replies_arrive_in_order(void **state)
 
 	session_open(&s, FAKE_NONE, is_real(state), false, 5000);
 	RUN_UNTIL(&s, s.ready);
-	assert_int_equal(qmp_execute(s.qmp, "query-version", NULL, on_answer, &s), 0);
-	assert_int_equal(qmp_execute(s.qmp, "no-such-command", json_pack("{s:i}", "x", 1), on_answer, &s), 0);
-	assert_int_equal(qmp_execute(s.qmp, "query-version", NULL, on_answer, &s), 0);
-	assert_int_equal(s.answers, 0);
-	RUN_UNTIL(&s, s.answers == 3);
+	assert_int_equal(qmp_execute(s.qmp, "query-version", NULL, on_reply, &s), 0);
+	assert_int_equal(qmp_execute(s.qmp, "no-such-command", json_pack("{s:i}", "x", 1), on_reply, &s), 0);
+	assert_int_equal(qmp_execute(s.qmp, "query-version", NULL, on_reply, &s), 0);
+	assert_int_equal(s.replies, 0);
+	RUN_UNTIL(&s, s.replies == 3);
 	assert_string_equal(s.trace, "ready ok refused ok ");
 	assert_int_equal(s.rc[1], -EREMOTEIO);
 	assert_non_null(strstr(s.err[1].text, "'no-such-command'"));
@@ -146,8 +146,8 @@ static void test_qmp_events_are_delivered_before_reply(void **state)
 
 	session_open(&s, FAKE_NONE, is_real(state), false, 5000);
 	RUN_UNTIL(&s, s.ready);
-	qmp_execute(s.qmp, "cont", NULL, on_answer, &s);
-	RUN_UNTIL(&s, s.answers == 1);
+	qmp_execute(s.qmp, "cont", NULL, on_reply, &s);
+	RUN_UNTIL(&s, s.replies == 1);
 	assert_string_equal(s.trace, "ready RESUME ok ");
 	session_end(&s);
 }
@@ -160,9 +160,9 @@ static void test_qmp_passes_file_descriptor(void **state)
 	assert_int_equal(pipe2(fds, O_CLOEXEC), 0);
 	session_open(&s, FAKE_NONE, is_real(state), false, 5000);
 	RUN_UNTIL(&s, s.ready);
-	assert_int_equal(qmp_send_fd(s.qmp, "gantry-test", fds[1], on_answer, &s), 0);
-	assert_int_equal(qmp_execute(s.qmp, "getfd", json_pack("{s:s}", "fdname", "none"), on_answer, &s), 0);
-	RUN_UNTIL(&s, s.answers == 2);
+	assert_int_equal(qmp_send_fd(s.qmp, "gantry-test", fds[1], on_reply, &s), 0);
+	assert_int_equal(qmp_execute(s.qmp, "getfd", json_pack("{s:s}", "fdname", "none"), on_reply, &s), 0);
+	RUN_UNTIL(&s, s.replies == 2);
 	assert_int_equal(s.rc[0], 0);
 	assert_int_equal(s.rc[1], -EREMOTEIO);
 	assert_true(fcntl(fds[1], F_GETFD) >= 0);
@@ -178,8 +178,8 @@ static void test_qmp_runs_out_of_band_command(void **state)
 	session_open(&s, FAKE_NONE, is_real(state), true, 5000);
 	RUN_UNTIL(&s, s.ready);
 	/* migrate-pause may run out of band; without a migration a real QEMU refuses it, but understands it. */
-	assert_int_equal(qmp_execute_oob(s.qmp, "migrate-pause", NULL, on_answer, &s), 0);
-	RUN_UNTIL(&s, s.answers == 1);
+	assert_int_equal(qmp_execute_oob(s.qmp, "migrate-pause", NULL, on_reply, &s), 0);
+	RUN_UNTIL(&s, s.replies == 1);
 	if (is_real(state))
 		assert_non_null(strstr(s.err[0].text, "(GenericError)"));
 	else
@@ -193,10 +193,10 @@ static void test_qmp_close_fails_pending_commands(void **state)
 
 	session_open(&s, FAKE_NONE, is_real(state), false, 5000);
 	RUN_UNTIL(&s, s.ready);
-	qmp_execute(s.qmp, "query-version", NULL, on_answer, &s);
+	qmp_execute(s.qmp, "query-version", NULL, on_reply, &s);
 	qmp_close(s.qmp);
 	qmp_close(s.qmp);
-	assert_int_equal(qmp_execute(s.qmp, "query-version", json_pack("{s:i}", "x", 1), on_answer, &s), -ENOTCONN);
+	assert_int_equal(qmp_execute(s.qmp, "query-version", json_pack("{s:i}", "x", 1), on_reply, &s), -ENOTCONN);
 	session_end(&s);
 	assert_string_equal(s.trace, "ready reset close ");
 	assert_non_null(strstr(s.err[0].text, "'query-version'"));
@@ -209,7 +209,7 @@ static void test_qemu_death_fails_pending_qmp_commands(void **state)
 	session_open(&s, FAKE_NONE, is_real(state), false, 5000);
 	RUN_UNTIL(&s, s.ready);
 	kill(s.peer, SIGKILL);
-	qmp_execute(s.qmp, "query-version", NULL, on_answer, &s);
+	qmp_execute(s.qmp, "query-version", NULL, on_reply, &s);
 	RUN_UNTIL(&s, s.closed);
 	assert_string_equal(s.trace, "ready reset close ");
 	assert_true(s.close_rc < 0);
@@ -254,8 +254,8 @@ static void test_qemu_error_messages_are_classified(void **state)
 		snprintf(args, sizeof(args), steps[i].args, image);
 		for (char *at = args; (at = strchr(at, '\''));)
 			*at = '"';
-		qmp_execute(s.qmp, steps[i].command, json_loads(args, 0, NULL), on_answer, &s);
-		RUN_UNTIL(&s, s.answers == i + 1);
+		qmp_execute(s.qmp, steps[i].command, json_loads(args, 0, NULL), on_reply, &s);
+		RUN_UNTIL(&s, s.replies == i + 1);
 		if (s.rc[i] != steps[i].rc)
 			fail_msg("%s %s: %d: %s", steps[i].command, args, s.rc[i], s.err[i].text);
 	}
@@ -280,7 +280,7 @@ static void expect_failure(int fault, int rc, const char *text)
 	session_open(&s, fault, false, false, fault == FAKE_ENDLESS ? 5000 : 300);
 	RUN_UNTIL(&s, s.ready || s.closed);
 	if (s.ready)
-		qmp_execute(s.qmp, "query-version", NULL, on_answer, &s);
+		qmp_execute(s.qmp, "query-version", NULL, on_reply, &s);
 	RUN_UNTIL(&s, s.closed);
 	assert_int_equal(s.close_rc, rc);
 	assert_non_null(strstr(s.close_err.text, text));
@@ -320,8 +320,8 @@ static void test_qmp_handles_late_socket_and_fragmented_input(void **state)
 	for (int i = 0; i < 2; i++) {
 		session_open(&s, faults[i], false, true, 5000);
 		RUN_UNTIL(&s, s.ready);
-		qmp_execute(s.qmp, "query-version", NULL, on_answer, &s);
-		RUN_UNTIL(&s, s.answers == 1);
+		qmp_execute(s.qmp, "query-version", NULL, on_reply, &s);
+		RUN_UNTIL(&s, s.replies == 1);
 		assert_string_equal(s.trace, "ready ok ");
 		session_end(&s);
 	}
@@ -332,7 +332,7 @@ static void test_pending_qmp_commands_are_limited(void **state)
 	struct session s;
 	int rc = 0, n = 0;
 
-	session_open(&s, FAKE_NO_ANSWER, false, false, 5000);
+	session_open(&s, FAKE_NO_REPLY, false, false, 5000);
 	RUN_UNTIL(&s, s.ready);
 	while ((rc = qmp_execute(s.qmp, "query-version", NULL, NULL, NULL)) == 0 && n < 10000)
 		n++;

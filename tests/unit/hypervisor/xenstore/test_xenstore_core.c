@@ -16,7 +16,7 @@
 #include <cmocka.h>
 
 static struct store *store;
-static char answer[XS_PAYLOAD_MAX + 1]; /* of the last request, with commas for its NULs */
+static char reply[XS_PAYLOAD_MAX + 1]; /* of the last request, with commas for its NULs */
 
 static void step(struct store_client *client, enum store_event_kind kind, const void *data, size_t size)
 {
@@ -24,7 +24,7 @@ static void step(struct store_client *client, enum store_event_kind kind, const 
 }
 
 /* Returns 0 or the answer's error. */
-static int ask(struct store_client *client, uint32_t type, uint32_t tx_id, const char *text, const char *rest)
+static int send_request(struct store_client *client, uint32_t type, uint32_t tx_id, const char *text, const char *rest)
 {
 	struct store_action action;
 	struct xs_message message;
@@ -38,17 +38,17 @@ static int ask(struct store_client *client, uint32_t type, uint32_t tx_id, const
 	assert_true(xenstore_next_action(store, &action));
 	assert_int_equal(xs_parse(action.output->data, action.output->len, &message), action.output->len);
 	for (size_t i = 0; i < message.header.len; i++)
-		answer[i] = message.payload[i] ?: ',';
-	answer[message.header.len] = '\0';
-	rc = xs_error(&message);
+		reply[i] = message.payload[i] ?: ',';
+	reply[message.header.len] = '\0';
+	rc = xs_message_errno(&message);
 	step(client, STORE_SENT, NULL, action.output->len);
 	return rc;
 }
 
 static uint32_t start(struct store_client *client)
 {
-	assert_int_equal(ask(client, XS_TRANSACTION_START, 0, "", ""), 0);
-	return (uint32_t)atoi(answer);
+	assert_int_equal(send_request(client, XS_TRANSACTION_START, 0, "", ""), 0);
+	return (uint32_t)atoi(reply);
 }
 
 /* The model is a full tree in an array: node i has the children i * WIDTH + 1 and so on. */
@@ -129,9 +129,9 @@ static void both_do(struct store_client *client, uint32_t tx_id, struct model *m
 	path_of(operation->node, path);
 	if (operation->type == XS_WRITE)
 		sprintf(value, "%u", operation->value);
-	ask(client, operation->type, tx_id, path, value);
+	send_request(client, operation->type, tx_id, path, value);
 	model_do(model, operation, operation->result);
-	assert_string_equal(answer, operation->result);
+	assert_string_equal(reply, operation->result);
 }
 
 static struct operation draw_operation(unsigned *seed)
@@ -168,7 +168,7 @@ static bool was_disturbed(const struct open_transaction *open)
 /* A transaction that commits must be as if all of it happened at that moment. Returns whether it did commit. */
 static bool commit(struct store_client *client, struct model *model, struct open_transaction *all, size_t i)
 {
-	int rc = ask(client, XS_TRANSACTION_END, all[i].id, "T", "");
+	int rc = send_request(client, XS_TRANSACTION_END, all[i].id, "T", "");
 
 	all[i].id = 0;
 	if (rc < 0) {
@@ -188,11 +188,11 @@ static bool commit(struct store_client *client, struct model *model, struct open
 
 static void run_at_random(unsigned seed, size_t results[2])
 {
-	struct store_client *client = xenstore_open(store = xenstore_new(seed), 0, NULL);
+	struct store_client *client = xenstore_open_client(store = xenstore_new(seed), 0, NULL);
 	struct open_transaction all[OPEN_MAX] = {0};
 	struct model model = {.exists[0] = true};
 
-	ask(client, XS_MKDIR, 0, "/m", "");
+	send_request(client, XS_MKDIR, 0, "/m", "");
 	for (int round = 0; round < 5000; round++) {
 		struct operation operation = draw_operation(&seed);
 		size_t i = (size_t)rand_r(&seed) % (OPEN_MAX + 1);
@@ -208,7 +208,7 @@ static void run_at_random(unsigned seed, size_t results[2])
 		} else if (rand_r(&seed) % 8) {
 			results[commit(client, &model, all, i)]++;
 		} else {
-			assert_int_equal(ask(client, XS_TRANSACTION_END, all[i].id, "F", ""), 0);
+			assert_int_equal(send_request(client, XS_TRANSACTION_END, all[i].id, "F", ""), 0);
 			all[i].id = 0;
 		}
 	}
@@ -234,9 +234,10 @@ static struct store_client *add_guest(struct store_client *host, unsigned domid)
 	sprintf(id, "%u", domid);
 	sprintf(home, "/local/domain/%u", domid);
 	sprintf(owner, "n%u", domid);
-	assert_int_equal(ask(host, XS_INTRODUCE, 0, id, "0\0000"), 0);
-	assert_int_equal(ask(host, XS_MKDIR, 0, home, "") | ask(host, XS_SET_PERMS, 0, home, owner), 0);
-	return xenstore_open(store, domid, NULL);
+	assert_int_equal(send_request(host, XS_INTRODUCE, 0, id, "0\0000"), 0);
+	assert_int_equal(send_request(host, XS_MKDIR, 0, home, "") | send_request(host, XS_SET_PERMS, 0, home, owner),
+			 0);
+	return xenstore_open_client(store, domid, NULL);
 }
 
 static void close_all(struct store_client **clients, size_t n)
@@ -248,7 +249,7 @@ static void close_all(struct store_client **clients, size_t n)
 
 static void test_xenstore_limits_guest_time_slice_and_backlog(void **state)
 {
-	struct store_client *host = xenstore_open(store = xenstore_new(1), 0, NULL), *guest = add_guest(host, 3);
+	struct store_client *host = xenstore_open_client(store = xenstore_new(1), 0, NULL), *guest = add_guest(host, 3);
 	struct store_action action;
 	struct buf flood = {0};
 
@@ -269,7 +270,7 @@ static void test_xenstore_limits_guest_time_slice_and_backlog(void **state)
 
 static void test_xenstore_aborts_transactions_that_hoard_memory(void **state)
 {
-	struct store_client *clients[5] = {xenstore_open(store = xenstore_new(1), 0, NULL)};
+	struct store_client *clients[5] = {xenstore_open_client(store = xenstore_new(1), 0, NULL)};
 	char value[LIMIT_XS_GUEST_VALUE_BYTES + 1] = "", path[16];
 	uint32_t innocent, of_host = start(clients[0]);
 
@@ -281,14 +282,14 @@ static void test_xenstore_aborts_transactions_that_hoard_memory(void **state)
 		start(clients[1 + round % 3]);
 		for (int node = 0; node < LIMIT_XS_GUEST_NODES - 1; node++) {
 			sprintf(path, "%d", node);
-			assert_int_equal(ask(clients[1 + round % 3], XS_WRITE, 0, path, value), 0);
+			assert_int_equal(send_request(clients[1 + round % 3], XS_WRITE, 0, path, value), 0);
 			assert_true(xenstore_node_bytes(store) < LIMIT_XS_SNAPSHOT_BYTES + (7u << 20));
 		}
 	}
-	assert_int_equal(ask(clients[1], XS_READ, 1, "7", ""), 0);
-	assert_int_equal(ask(clients[1], XS_TRANSACTION_END, 1, "T", ""), -EAGAIN);
-	assert_int_equal(ask(clients[4], XS_TRANSACTION_END, innocent, "T", ""), 0);
-	assert_int_equal(ask(clients[0], XS_TRANSACTION_END, of_host, "T", ""), 0);
+	assert_int_equal(send_request(clients[1], XS_READ, 1, "7", ""), 0);
+	assert_int_equal(send_request(clients[1], XS_TRANSACTION_END, 1, "T", ""), -EAGAIN);
+	assert_int_equal(send_request(clients[4], XS_TRANSACTION_END, innocent, "T", ""), 0);
+	assert_int_equal(send_request(clients[0], XS_TRANSACTION_END, of_host, "T", ""), 0);
 	close_all(clients, ARRAY_SIZE(clients));
 }
 
@@ -300,15 +301,16 @@ static void test_xenstore_value_resizing_leaks_no_memory(void **state)
 
 	for (size_t size = 32; size <= 4096; size += size / 4) {
 		for (size_t i = 0; i < AT_ONCE; i++)
-			memset(cells_at(&cells, handles[i] = cells_take(&cells, size)), (int)(i % 256), size);
+			memset(cells_handle_to_pointer(&cells, handles[i] = cells_alloc(&cells, size)), (int)(i % 256),
+			       size);
 		for (size_t i = 0; i < AT_ONCE; i++) {
-			assert_int_equal(((uint8_t *)cells_at(&cells, handles[i]))[size - 1], i % 256);
-			cells_give(&cells, handles[i], size);
+			assert_int_equal(((uint8_t *)cells_handle_to_pointer(&cells, handles[i]))[size - 1], i % 256);
+			cells_release(&cells, handles[i], size);
 		}
 	}
 	assert_true((cells.n_chunks * sizeof(uint32_t) << CELLS_CHUNK_BITS) < 1u << 20);
 	assert_int_equal(cells.n_large, AT_ONCE);
-	cells_free(&cells);
+	cells_destroy(&cells);
 }
 
 int main(void)

@@ -14,14 +14,14 @@
 static void run(struct cpu_load *l, double load, unsigned seconds)
 {
 	for (unsigned i = 0; i < seconds; i += 2)
-		cpu_load_add(l, l->cpu_ns + (uint64_t)(load * 2e9), l->at_ms + 2000);
+		cpu_load_add_sample(l, l->cpu_ns + (uint64_t)(load * 2e9), l->at_ms + 2000);
 }
 
 static void test_steady_cpu_load_averages_to_itself(void **state)
 {
 	struct cpu_load l = {0};
 
-	cpu_load_add(&l, 5000000000, 1000);
+	cpu_load_add_sample(&l, 5000000000, 1000);
 	assert_true(l.load_1m == 0);
 	run(&l, 1.5, 10);
 	assert_float_equal(l.load_1m, 1.5, 0.001);
@@ -34,7 +34,7 @@ static void test_cpu_load_spike_decays_quickly(void **state)
 {
 	struct cpu_load l = {0};
 
-	cpu_load_add(&l, 0, 1000);
+	cpu_load_add_sample(&l, 0, 1000);
 	run(&l, 0.1, 1800);
 	run(&l, 2, 60);
 	assert_true(l.load_1m > 1.2);
@@ -47,9 +47,9 @@ static void test_cpu_load_average_resets_for_new_process(void **state)
 {
 	struct cpu_load l = {0};
 
-	cpu_load_add(&l, 0, 1000);
+	cpu_load_add_sample(&l, 0, 1000);
 	run(&l, 3, 600);
-	cpu_load_add(&l, 5, l.at_ms + 2000);
+	cpu_load_add_sample(&l, 5, l.at_ms + 2000);
 	assert_true(l.load_10m == 0 && l.age_ms == 0);
 }
 

@@ -54,7 +54,7 @@ static void test_cpu_list_is_resolved_against_host_topology(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		struct cpu_mask mask = {0};
 		char got[128] = "";
-		const char *mistake = cpu_mask_read(rows[i].text, &host, &mask);
+		const char *mistake = cpu_mask_parse(rows[i].text, &host, &mask);
 
 		if (mistake)
 			snprintf(got, sizeof(got), "!%s", mistake);
@@ -70,11 +70,11 @@ static void test_cpu_list_is_parsed_without_host_topology(void **state)
 {
 	struct cpu_mask mask;
 
-	assert_null(cpu_mask_read("node:7", NULL, NULL));
-	assert_null(cpu_mask_read("8-9", NULL, &mask));
+	assert_null(cpu_mask_parse("node:7", NULL, NULL));
+	assert_null(cpu_mask_parse("8-9", NULL, &mask));
 	assert_true(cpu_mask_has(&mask, 9) && !cpu_mask_has(&mask, 10));
-	assert_null(cpu_mask_read("60000", NULL, NULL));
-	assert_non_null(cpu_mask_read("2,^2", NULL, &mask));
+	assert_null(cpu_mask_parse("60000", NULL, NULL));
+	assert_non_null(cpu_mask_parse("2,^2", NULL, &mask));
 	assert_true(cpu_mask_has(&mask, 9)); /* untouched */
 }
 

@@ -15,7 +15,7 @@ static void test_an_empty_table_has_no_entries(void **state)
 {
 	struct hash_table t = {0};
 
-	assert_null(hash_table_match(&t, 0, NULL));
+	assert_null(hash_table_next_match(&t, 0, NULL));
 	assert_null(hash_table_next(&t, NULL));
 	hash_table_remove(&t, 0, NULL);
 	hash_table_free(&t);
@@ -70,7 +70,7 @@ static void test_a_reserved_table_does_not_grow(void **state)
 	for (uint32_t i = 0; i < 1000; i++)
 		hash_table_add(&t, i)->position = i;
 	assert_int_equal(t.n_slots, n_slots);
-	assert_int_equal(hash_table_match(&t, 999, NULL)->position, 999);
+	assert_int_equal(hash_table_next_match(&t, 999, NULL)->position, 999);
 	hash_table_free(&t);
 }
 

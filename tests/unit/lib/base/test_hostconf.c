@@ -15,13 +15,13 @@
 #include "lib/base/hostconf.h"
 #include "lib/base/ip_prefix.h"
 #include "lib/base/limits.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_directory.h"
 
 static char dir[64], path[96];
 
 static int dir_set_up(void **state)
 {
-	temp_folder_make(dir, sizeof(dir));
+	temp_dir_make(dir, sizeof(dir));
 	snprintf(path, sizeof(path), "%s/host.yaml", dir);
 	return 0;
 }
@@ -117,7 +117,7 @@ static void test_host_config_errors_name_line(void **state)
 		{"name: a\naddress: 10.0.0.1\nmigration_address: eth1\n",
 		 "line 3: migration_address: 'eth1' is not an IP address"},
 		{"name: a\naddress: 10.0.0.1\nvhost_net: yes\n", "line 3: vhost_net: 'yes' is not"},
-		{"name: a\naddress: 10.0.0.1\nshare_folders: [/srv, /]\n", "line 3: share_folders: '/' is not"},
+		{"name: a\naddress: 10.0.0.1\nshare_directories: [/srv, /]\n", "line 3: share_directories: '/' is not"},
 		{"name: a\naddress: 10.0.0.1\nmigration_hosts_allow:\n- 10.0.0.2\n- 10.1.0.0/33\n",
 		 "line 3: migration_hosts_allow: '10.1.0.0/33' is not"},
 		{"name: \"a\naddress: 10.0.0.1\n", ""},
@@ -208,8 +208,8 @@ static void test_addresses_are_matched_against_cidr_prefixes(void **state)
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
-		if (ip_prefix_ok(rows[i].prefix) != rows[i].ok ||
-		    ip_prefix_has(rows[i].prefix, rows[i].address) != rows[i].has)
+		if (ip_prefix_is_valid(rows[i].prefix) != rows[i].ok ||
+		    ip_prefix_contains(rows[i].prefix, rows[i].address) != rows[i].has)
 			fail_msg("%s, %s", rows[i].prefix, rows[i].address);
 }
 
@@ -256,14 +256,14 @@ static void test_failed_atomic_write_keeps_old_file(void **state)
 	char sub[80];
 
 	assert_int_equal(atomic_file_write(path, "old", 3, 0600, &err), 0);
-	/* A folder in the file's place: the rename fails, after everything else worked. */
+	/* A directory in the file's place: the rename fails, after everything else worked. */
 	snprintf(sub, sizeof(sub), "%s/sub", dir);
 	assert_int_equal(mkdir(sub, 0700), 0);
 	assert_int_equal(atomic_file_write(sub, "new", 3, 0600, &err), -EISDIR);
 	assert_non_null(strstr(err.text, sub));
 	assert_int_equal(files_in_dir(), 2); /* nothing temporary is left */
 	rmdir(sub);
-	assert_int_equal(atomic_file_write("no-such-folder/x", "new", 3, 0600, &err), -ENOENT);
+	assert_int_equal(atomic_file_write("no-such-directory/x", "new", 3, 0600, &err), -ENOENT);
 	assert_int_equal(atomic_file_read(path, 10, &got, &err), 0);
 	assert_string_equal(buf_str(&got), "old");
 	buf_free(&got);

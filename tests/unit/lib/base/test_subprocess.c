@@ -128,7 +128,7 @@ static void test_subprocess_stdin_stays_open_until_cancel(void **state)
 		uv_sleep(10);
 	}
 	assert_int_equal(r.calls, 0);
-	subprocess_end(sp);
+	subprocess_stop_gracefully(sp);
 	run_end(&r);
 	assert_int_equal(r.rc, -ECANCELED);
 	assert_string_equal(buf_str(&r.out), "go\nover\n");
@@ -263,7 +263,7 @@ static void test_subprocess_can_be_cancelled(void **state)
 
 static void on_checked(void *data, const struct subprocess_result *result)
 {
-	subprocess_check(result, "it", data);
+	subprocess_check_exit(result, "it", data);
 }
 
 /* Whatever a program does, there are words for it: a reason is never empty. */
@@ -275,7 +275,7 @@ static void test_subprocess_failure_message_is_never_empty(void **state)
 		{"exit 0", ""},
 		{"exit 3", "it failed with status 3 and does not say why"},
 		{"echo >&2; exit 1", "it failed with status 1 and does not say why"},
-		{"printf '\\n  no room\\nmore\\n' >&2; exit 1", "no room"},
+		{"printf '\\n  no capacity\\nmore\\n' >&2; exit 1", "no capacity"},
 		{"kill -9 $$", "it was killed by signal 9 (Killed) and does not say why"},
 		{"echo half >&2; kill -15 $$", "it was killed by signal 15 (Terminated): half"},
 		{"exec sleep 60", "it did not end within 1 s"},
@@ -303,12 +303,12 @@ struct slow {
 	size_t heard;
 };
 
-static void on_said(void *data, const char *text, size_t len)
+static void on_output(void *data, const char *text, size_t len)
 {
 	struct slow *s = data;
 
 	if (!s->heard)
-		subprocess_pause(s->sp, true);
+		subprocess_pause_output(s->sp, true);
 	s->heard += len;
 }
 
@@ -317,7 +317,7 @@ static void go_on(uv_timer_t *timer)
 	struct slow *s = timer->data;
 
 	assert_int_equal(s->run.calls, 0);
-	subprocess_pause(s->sp, false);
+	subprocess_pause_output(s->sp, false);
 	uv_close((uv_handle_t *)timer, NULL);
 }
 
@@ -332,7 +332,7 @@ static void test_subprocess_output_waits_for_slow_reader(void **state)
 	uv_timer_init(&s.run.loop, &s.timer);
 	s.timer.data = &s;
 	uv_timer_start(&s.timer, go_on, 1500, 0);
-	assert_int_equal(subprocess_run(&s.run.loop, &(struct subprocess_options){.argv = argv, .said = on_said},
+	assert_int_equal(subprocess_run(&s.run.loop, &(struct subprocess_options){.argv = argv, .on_output = on_output},
 					on_done, &s, &s.sp, &err),
 			 0);
 	run_end(&s.run);

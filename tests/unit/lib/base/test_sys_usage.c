@@ -15,9 +15,9 @@
 
 static char sys[] = "/tmp/test_sys_usage.XXXXXX";
 
-static void put(const char *folder, const char *name, const char *text)
+static void put(const char *directory, const char *name, const char *text)
 {
-	_cleanup_free_ char *dir = str_printf("%s/%s", sys, folder), *path = str_printf("%s/%s", dir, name);
+	_cleanup_free_ char *dir = str_printf("%s/%s", sys, directory), *path = str_printf("%s/%s", dir, name);
 	FILE *file;
 
 	assert_int_equal(path_make_dirs(dir, 0700, NULL), 0);
@@ -47,11 +47,11 @@ static void test_host_traffic_counts_only_physical_nics(void **state)
 	put("class/net/bond0/statistics", "rx_bytes", "7\n");
 	put("class/net/eno1/statistics", "rx_bytes", "5\n");
 	put("class/net/eno1/statistics", "tx_bytes", "3\n");
-	assert_int_equal(sys_usage_cards(sys, NULL).received_bytes, 0);
-	assert_int_equal(sys_usage_cards(sys, "bond0").received_bytes, 7);
+	assert_int_equal(sys_usage_nics(sys, NULL).received_bytes, 0);
+	assert_int_equal(sys_usage_nics(sys, "bond0").received_bytes, 7);
 	put("class/net/eno1", "device", "");
-	assert_int_equal(sys_usage_cards(sys, "bond0").received_bytes, 5);
-	assert_int_equal(sys_usage_cards(sys, "bond0").sent_bytes, 3);
+	assert_int_equal(sys_usage_nics(sys, "bond0").received_bytes, 5);
+	assert_int_equal(sys_usage_nics(sys, "bond0").sent_bytes, 3);
 }
 
 static void test_host_and_process_memory_usage_are_read(void **state)

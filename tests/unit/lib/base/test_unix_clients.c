@@ -15,11 +15,11 @@
 static void test_unix_client_is_listed_until_server_closes(void **state)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
-	char folder[] = "/tmp/unix-clients-XXXXXX";
+	char directory[] = "/tmp/unix-clients-XXXXXX";
 	int server = socket(AF_UNIX, SOCK_STREAM, 0), client = socket(AF_UNIX, SOCK_STREAM, 0), accepted;
 
-	assert_non_null(mkdtemp(folder));
-	snprintf(address.sun_path, sizeof(address.sun_path), "%s/a socket", folder);
+	assert_non_null(mkdtemp(directory));
+	snprintf(address.sun_path, sizeof(address.sun_path), "%s/a socket", directory);
 	assert_int_equal(bind(server, (struct sockaddr *)&address, sizeof(address)), 0);
 	assert_int_equal(listen(server, 1), 0);
 	assert_false(unix_clients_exist(address.sun_path));
@@ -27,7 +27,7 @@ static void test_unix_client_is_listed_until_server_closes(void **state)
 	assert_int_equal(connect(client, (struct sockaddr *)&address, sizeof(address)), 0);
 	assert_int_equal(unlink(address.sun_path), 0);
 	assert_true(unix_clients_exist(address.sun_path));
-	assert_false(unix_clients_exist(folder));
+	assert_false(unix_clients_exist(directory));
 	accepted = accept(server, NULL, NULL);
 	assert_true(accepted >= 0);
 	assert_true(unix_clients_exist(address.sun_path));
@@ -36,7 +36,7 @@ static void test_unix_client_is_listed_until_server_closes(void **state)
 	close(accepted);
 	assert_false(unix_clients_exist(address.sun_path));
 	close(server);
-	rmdir(folder);
+	rmdir(directory);
 }
 
 int main(void)

@@ -45,7 +45,7 @@ static void test_backup_schedule_computes_run_times(void **state)
 		assert_int_equal(backup_times_parse(rows[i].at, &p.at_minutes, &p.n_at_minutes, &err), 0);
 		if (rows[i].on)
 			assert_int_equal(backup_weekdays_parse(rows[i].on, &p.weekdays, &p.n_weekdays, &err), 0);
-		moment = backup_plan_moment(&p, rows[i].now_ms, rows[i].zone_s);
+		moment = backup_plan_last_due_ms(&p, rows[i].now_ms, rows[i].zone_s);
 		if (moment != rows[i].moment_ms)
 			fail_msg("row %zu: %lld ms off", i, (long long)(moment - rows[i].moment_ms));
 		free(p.at_minutes);
@@ -63,11 +63,11 @@ static char *kept(const char *rules, uint64_t last_ms, uint64_t step_ms, size_t 
 	struct err err;
 	char *text;
 
-	if (rules && backup_keep_parse(rules, &keep, &err) < 0)
+	if (rules && backup_retention_parse(rules, &keep, &err) < 0)
 		fail_msg("%s", err.text);
 	for (size_t i = 0; i < n; i++)
 		times[i] = last_ms - i * step_ms;
-	backup_plan_keeps(keep, times, n, 0, keeps);
+	backup_plan_mark_retained(keep, times, n, 0, keeps);
 	for (size_t i = 0; i < n; i++)
 		if (keeps[i])
 			buf_printf(&out, "%s%zu", out.len ? " " : "", i);
@@ -120,15 +120,15 @@ static void test_schedule_and_retention_syntax_is_parsed(void **state)
 	struct err err;
 
 	for (size_t i = 0; i < ARRAY_SIZE(bad_keeps); i++)
-		assert_int_equal(backup_keep_parse(bad_keeps[i], &p.keep, &err), -EINVAL);
+		assert_int_equal(backup_retention_parse(bad_keeps[i], &p.keep, &err), -EINVAL);
 	for (size_t i = 0; i < ARRAY_SIZE(bad_times); i++)
 		assert_int_equal(backup_times_parse(bad_times[i], &p.at_minutes, &p.n_at_minutes, &err), -EINVAL);
 	for (size_t i = 0; i < ARRAY_SIZE(bad_days); i++)
 		assert_int_equal(backup_weekdays_parse(bad_days[i], &p.weekdays, &p.n_weekdays, &err), -EINVAL);
-	assert_int_equal(backup_keep_parse("weekly=8,daily=14", &p.keep, &err), 0);
+	assert_int_equal(backup_retention_parse("weekly=8,daily=14", &p.keep, &err), 0);
 	assert_int_equal(backup_times_parse("14:30,02:00", &p.at_minutes, &p.n_at_minutes, &err), 0);
 	assert_int_equal(backup_weekdays_parse("sun,sat", &p.weekdays, &p.n_weekdays, &err), 0);
-	_cleanup_free_ char *keep = backup_keep_text(p.keep), *when = backup_plan_when(&p);
+	_cleanup_free_ char *keep = backup_retention_to_string(p.keep), *when = backup_schedule_to_string(&p);
 	assert_string_equal(keep, "daily=14,weekly=8");
 	assert_string_equal(when, "02:00,14:30 on sun,sat");
 	gantry__backup_keep__free_unpacked(p.keep, NULL);
@@ -156,7 +156,7 @@ static void test_backup_plan_selects_domains_by_name_and_label(void **state)
 	p.n_who = 1;
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		who[0] = (char *)rows[i].who;
-		if (backup_plan_has(&p, &d) != rows[i].named)
+		if (backup_plan_covers_domain(&p, &d) != rows[i].named)
 			fail_msg("%s", rows[i].who);
 	}
 }
@@ -196,8 +196,9 @@ static void test_longest_gap_between_scheduled_backups_is_computed(void **state)
 				assert_int_equal(
 					backup_weekdays_parse(rows[i].on[n], &p->weekdays, &p->n_weekdays, &err), 0);
 		}
-		if (backup_plans_gap_ms(list, n, &d) != rows[i].hours * HOUR)
-			fail_msg("row %zu: %llu h", i, (unsigned long long)(backup_plans_gap_ms(list, n, &d) / HOUR));
+		if (backup_plans_max_interval_ms(list, n, &d) != rows[i].hours * HOUR)
+			fail_msg("row %zu: %llu h", i,
+				 (unsigned long long)(backup_plans_max_interval_ms(list, n, &d) / HOUR));
 		for (size_t k = 0; k < n; k++) {
 			free(plans[k].at_minutes);
 			free(plans[k].weekdays);
@@ -226,7 +227,7 @@ static void test_retention_is_checked_against_object_lock_period(void **state)
 		p.n_at_minutes = rows[i].times;
 		p.weekdays = &sunday;
 		p.n_weekdays = rows[i].weekly;
-		assert_int_equal(backup_keep_parse(rows[i].keep, &p.keep, NULL), 0);
+		assert_int_equal(backup_retention_parse(rows[i].keep, &p.keep, NULL), 0);
 		if (backup_plan_deletes_within(&p, 30) != rows[i].deletes || backup_plan_deletes_within(&p, 0))
 			fail_msg("%s", rows[i].keep);
 		gantry__backup_keep__free_unpacked(p.keep, NULL);

@@ -18,12 +18,12 @@
 static int parse(const char *text, Gantry__FirewallRule **ret, struct err *err)
 {
 	_cleanup_free_ char *copy = str_dup(text);
-	const char *words[8];
+	const char *tokens[8];
 	size_t n = 0;
 
 	for (char *rest = copy; rest;)
-		words[n++] = strsep(&rest, " ");
-	return firewall_rule_parse(words, n, ret, err);
+		tokens[n++] = strsep(&rest, " ");
+	return firewall_rule_parse(tokens, n, ret, err);
 }
 
 static void test_firewall_rule_text_round_trips(void **state)
@@ -39,7 +39,7 @@ static void test_firewall_rule_text_round_trips(void **state)
 
 		if (parse(texts[i], &rule, &err) < 0)
 			fail_msg("%s: %s", texts[i], err.text);
-		_cleanup_free_ char *text = firewall_rule_text(rule);
+		_cleanup_free_ char *text = firewall_rule_to_string(rule);
 		assert_string_equal(text, texts[i]);
 		gantry__firewall_rule__free_unpacked(rule, NULL);
 	}
@@ -142,7 +142,7 @@ static void test_firewall_service_is_one_protocol_and_port(void **state)
 {
 	static const char *const wrong[] = {"", "tcp", "any", "none", "80-90", "icmp/8", "0", "ssh"};
 	struct firewall_packet packet = {0};
-	_cleanup_free_ char *v6 = firewall_service_text(58, 0), *gre = firewall_service_text(47, 0);
+	_cleanup_free_ char *v6 = firewall_service_to_string(58, 0), *gre = firewall_service_to_string(47, 0);
 
 	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++)
 		assert_int_equal(firewall_service_parse(wrong[i], &packet, NULL), -EINVAL);

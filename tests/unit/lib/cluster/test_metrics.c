@@ -44,7 +44,7 @@ static char *text_of(const char *json_text)
 	if (pbjson_to_message(json, &gantry__ctl_model__descriptor, &m, &err) < 0)
 		fail_msg("%s", err.text);
 	pb_set_string(&((Gantry__CtlModel *)m)->model->cluster_name, "a \"b\\\nc");
-	metrics_text((Gantry__CtlModel *)m, &out);
+	metrics_render_prometheus((Gantry__CtlModel *)m, &out);
 	text = strdup(buf_str(&out));
 	buf_free(&out);
 	protobuf_c_message_free_unpacked(m, NULL);

@@ -32,12 +32,12 @@ struct server {
 	int listener;
 	pthread_t thread;
 	bool old; /* knows no pages */
-	size_t bytes, answers;
+	size_t bytes, replies;
 };
 
 /* ---- clusterd */
 
-static void answer(struct server *s, int fd, Gantry__CtlMessage *m)
+static void serve_request(struct server *s, int fd, Gantry__CtlMessage *m)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	struct buf payload = {0}, out = {0};
@@ -55,7 +55,7 @@ static void answer(struct server *s, int fd, Gantry__CtlMessage *m)
 	assert_true(payload.len <= LIMIT_FRAME_BYTES);
 	frame_append(&out, FRAME_CTL, payload.data, payload.len);
 	s->bytes += out.len;
-	s->answers++;
+	s->replies++;
 	for (size_t sent = 0; sent < out.len;) {
 		ssize_t n = write(fd, out.data + sent, out.len - sent);
 		assert_true(n > 0);
@@ -82,7 +82,7 @@ static void *server_main(void *data)
 			Gantry__CtlMessage *m = gantry__ctl_message__unpack(NULL, frame.len, frame.payload);
 
 			assert_int_equal(m->body_case, GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST);
-			answer(s, fd, m);
+			serve_request(s, fd, m);
 			gantry__ctl_message__free_unpacked(m, NULL);
 		}
 	}
@@ -102,7 +102,7 @@ static void server_start(struct server *s, unsigned n_domains)
 	s->soft.hosts = mem_alloc(HOSTS * sizeof(*s->soft.hosts));
 	for (uint32_t id = 1; id <= HOSTS; id++) {
 		Gantry__Host *host = id <= 3 ? s->f.m.state->hosts[id - 1] : PB_NEW(Gantry__Host, gantry__host__init);
-		Gantry__HostSoft *said = PB_NEW(Gantry__HostSoft, gantry__host_soft__init);
+		Gantry__HostSoft *reported = PB_NEW(Gantry__HostSoft, gantry__host_soft__init);
 		char name[16];
 
 		snprintf(name, sizeof(name), "host%u", id);
@@ -111,8 +111,8 @@ static void server_start(struct server *s, unsigned n_domains)
 			pb_set_string(&host->name, name);
 			PB_APPEND(s->f.m.state, hosts, host);
 		}
-		said->node_id = id;
-		s->soft.hosts[s->soft.n++].soft = said;
+		reported->node_id = id;
+		s->soft.hosts[s->soft.n++].soft = reported;
 	}
 	for (unsigned i = 1; i <= n_domains; i++) {
 		Gantry__Domain *d = PB_NEW(Gantry__Domain, gantry__domain__init);
@@ -130,7 +130,7 @@ static void server_start(struct server *s, unsigned n_domains)
 		pb_set_string(&report->uuid, uuid);
 		/* As long as a real one. */
 		pb_set_string(&d->reason, "it was started by root on hostA, and has been moved there from hostB, which "
-					  "was emptied; its console, its disks and its network cards are those of its "
+					  "was emptied; its console, its disks and its NICs are those of its "
 					  "file, /etc/xen/vm.cfg, and so are its memory and its processors");
 		PB_APPEND(s->f.m.state, domains, d);
 		PB_APPEND(s->soft.hosts[i % HOSTS].soft, domains, report);
@@ -163,7 +163,7 @@ static json_t *run(struct server *s, const char *command, const char *argument, 
 	json_t *json;
 	char line[256];
 
-	s->bytes = s->answers = 0;
+	s->bytes = s->replies = 0;
 	assert_int_equal(pthread_create(&s->thread, NULL, server_main, s), 0);
 	inv.socket = s->path;
 	fflush(stdout);
@@ -199,7 +199,7 @@ static void test_ten_thousand_domains_are_listed(void **state)
 	server_start(&s, MANY);
 	json_t *list = run(&s, "list", NULL, "json");
 	assert_int_equal(json_array_size(list), MANY);
-	assert_true(s.answers > 2);
+	assert_true(s.replies > 2);
 	for (unsigned i = 0; i < MANY; i++) {
 		snprintf(name, sizeof(name), "vm%u", i + 1);
 		assert_string_equal(text_of(json_array_get(list, i), "name"), name);
@@ -229,7 +229,7 @@ static void test_single_domain_query_cost_is_independent_of_cluster_size(void **
 		server_start(&s, many ? MANY : 10);
 		for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
 			json_decref(run(&s, commands[i], "vm7", "json"));
-			assert_int_equal(s.answers, 1);
+			assert_int_equal(s.replies, 1);
 			if (many)
 				assert_int_equal(s.bytes, few[i]);
 			few[i] = s.bytes;
@@ -299,8 +299,8 @@ static void test_reports_of_many_hosts_are_paged(void **state)
 	} while ((request.after = all->last));
 	assert_int_equal(all->n_soft, HOSTS);
 	for (uint32_t id = 1; id <= HOSTS; id++) {
-		assert_int_equal(view_host_soft(all, id)->n_networks, 1);
-		assert_int_equal(view_host_soft(all, id)->n_domains, 2);
+		assert_int_equal(view_find_host_report(all, id)->n_networks, 1);
+		assert_int_equal(view_find_host_report(all, id)->n_domains, 2);
 	}
 	gantry__ctl_model__free_unpacked(all, NULL);
 	server_end(&s);
@@ -323,12 +323,12 @@ static void test_large_cluster_predicts_the_failure_of_its_members_and_fullest_w
 		}
 		m.model->domains[7]->ha = true; /* on host9, the last by name */
 		m.model->domains[7]->spec->memory_bytes = 1;
-		_cleanup_free_ bool *predicted = host_sums_predicted(&m);
-		_cleanup_free_ struct host_sum *sums = host_sums(&m);
+		_cleanup_free_ bool *predicted = host_sums_select_for_whatif(&m);
+		_cleanup_free_ struct host_sum *sums = host_sums_compute(&m);
 
 		for (size_t i = 0; i < HOSTS; i++) {
 			n += predicted[i];
-			assert_int_equal(sums[i].domains, view_domains_on(&m, m.model->hosts[i]->name));
+			assert_int_equal(sums[i].domains, view_count_host_domains(&m, m.model->hosts[i]->name));
 		}
 		assert_true(predicted[0] && predicted[1] && predicted[2] && !predicted[5] && predicted[8]);
 		assert_int_equal(n, many ? 3 + HOST_SUMS_PREDICTED_DOMAINS / MANY : HOSTS - 1);

@@ -67,7 +67,7 @@ static void test_network_types_round_trip(void **state)
 
 		n->number = 7;
 		if (rc == 0) {
-			_cleanup_free_ char *again = network_kind_text(n);
+			_cleanup_free_ char *again = network_kind_to_string(n);
 
 			assert_string_equal(again, rows[i].text);
 			network_bridge_name(n, bridge);
@@ -85,9 +85,9 @@ static void test_subnet_yields_gateway_and_address_range(void **state)
 
 	assert_true(subnet_parse("10.5.0.0/24", &all) && subnet_parse("10.5.0.128/25", &half) &&
 		    subnet_parse("10.5.1.0/24", &next));
-	ipv4_text(all.first, text);
+	ipv4_to_string(all.first, text);
 	assert_string_equal(text, "10.5.0.2");
-	ipv4_text(all.last, text);
+	ipv4_to_string(all.last, text);
 	assert_string_equal(text, "10.5.0.254");
 	assert_true(subnet_overlaps(&all, &half) && subnet_overlaps(&half, &all));
 	assert_false(subnet_overlaps(&all, &next));
@@ -112,8 +112,8 @@ static void test_malformed_dhcp_leases_are_not_written(void **state)
 	mac.mac = (char *)"00:16:3e:00:00:02,set:x\ndhcp-script=/x";
 	ip.ip = (char *)"10.5.0.3\n10.5.0.1 bank.example";
 	name.domain = (char *)"a,b";
-	hosts = gateway_hosts(&n, all, 4);
-	names = gateway_names(&n, all, 4);
+	hosts = gateway_dhcp_hosts(&n, all, 4);
+	names = gateway_dns_names(&n, all, 4);
 	assert_string_equal(hosts, "00:16:3e:00:00:01,10.5.0.2,web1\n00:16:3e:00:00:01,10.5.0.2\n");
 	assert_string_equal(names, "10.5.0.2 web1\n");
 }

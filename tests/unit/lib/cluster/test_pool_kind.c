@@ -45,8 +45,8 @@ static void test_pool_targets_round_trip(void **state)
 		assert_string_equal(pool.target, cases[i].target);
 		assert_int_equal(pool.type, cases[i].type);
 		assert_int_equal(pool.shared, cases[i].shared);
-		assert_true(pool_kind_target_ok(pool_kind(pool.type), pool.target));
-		text = pool_kind_text(&pool);
+		assert_true(pool_kind_target_is_valid(pool_kind(pool.type), pool.target));
+		text = pool_kind_to_string(&pool);
 		assert_string_equal(text, cases[i].text);
 		free(pool.target);
 	}
@@ -134,7 +134,7 @@ static void test_ceph_target_rejects_special_characters(void **state)
 		"1.1.1.10"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
-		assert_false(ceph_location_ok(texts[i]));
+		assert_false(ceph_location_is_valid(texts[i]));
 	assert_true(ceph_location_same_pool("vms@10.0.0.9", "vms@10.0.0.8,10.0.0.9"));
 	assert_true(ceph_location_same_pool("vms@10.0.0.7,10.0.0.9:6789", "vms@10.0.0.9"));
 	assert_false(ceph_location_same_pool("vms@10.0.0.9", "vms@10.0.0.99,10.0.0.9:6790"));
@@ -145,34 +145,34 @@ static void test_ceph_user_and_key_are_validated(void **state)
 {
 	static const char key[] = "AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk+Q==";
 
-	assert_true(ceph_account_ok("gantry", key));
-	assert_false(ceph_account_ok("", key));
-	assert_false(ceph_account_ok("gantry", ""));
-	assert_false(ceph_account_ok("a]\n[client.b", key));
-	assert_false(ceph_account_ok("gantry:conf=/x", key));
-	assert_false(ceph_account_ok("gantry", "AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk+Q=\n"));
-	assert_false(ceph_account_ok("gantry", "AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk===="));
-	assert_false(ceph_account_ok("gantry", "AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk+Q="));
+	assert_true(ceph_account_is_valid("gantry", key));
+	assert_false(ceph_account_is_valid("", key));
+	assert_false(ceph_account_is_valid("gantry", ""));
+	assert_false(ceph_account_is_valid("a]\n[client.b", key));
+	assert_false(ceph_account_is_valid("gantry:conf=/x", key));
+	assert_false(ceph_account_is_valid("gantry", "AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk+Q=\n"));
+	assert_false(ceph_account_is_valid("gantry", "AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk===="));
+	assert_false(ceph_account_is_valid("gantry", "AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk+Q="));
 }
 
 static void test_only_ceph_pool_accepts_ceph_credentials(void **state)
 {
 	Gantry__Pool pool = GANTRY__POOL__INIT;
 
-	assert_true(pool_kind_account_ok(&pool));
+	assert_true(pool_kind_account_is_valid(&pool));
 	pool.ceph_user = (char *)"gantry";
 	pool.ceph_key = (char *)"AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk+Q==";
-	assert_false(pool_kind_account_ok(&pool));
+	assert_false(pool_kind_account_is_valid(&pool));
 	pool.type = TYPE(CEPH);
-	assert_true(pool_kind_account_ok(&pool));
+	assert_true(pool_kind_account_is_valid(&pool));
 	assert_false(pool_kind_can_change(&pool));
 	pool.ceph_key = (char *)"";
-	assert_false(pool_kind_account_ok(&pool));
+	assert_false(pool_kind_account_is_valid(&pool));
 }
 
 static void test_rbd_image_address_round_trips(void **state)
 {
-	_cleanup_free_ char *text = ceph_address_text("vms", "web1.raw", "gantry", "/run/gantry/ceph/fast.conf");
+	_cleanup_free_ char *text = ceph_address_to_string("vms", "web1.raw", "gantry", "/run/gantry/ceph/fast.conf");
 	_cleanup_free_ char *keyring = ceph_keyring_path("/run/gantry/ceph/fast.conf");
 	struct ceph_address at;
 
@@ -219,7 +219,7 @@ static void test_iscsi_pool_maps_to_shared_volume_group(void **state)
 		assert_int_equal(pool.type, TYPE(LVM_SHARED));
 		assert_true(pool.shared);
 		assert_string_equal(pool.target, cases[i].group);
-		text = pool_kind_text(&pool);
+		text = pool_kind_to_string(&pool);
 		assert_string_equal(text, cases[i].again);
 		free(pool.target);
 		free(pool.lun);
@@ -256,22 +256,22 @@ static void test_invalid_iscsi_target_is_rejected(void **state)
 
 static void test_same_lun_is_recognized_through_other_portals(void **state)
 {
-	assert_true(iscsi_lun_same("iscsi://10.0.0.1,10.0.1.1/iqn.2020-01.a:b/1",
-				   "iscsi://10.0.1.1:3260/iqn.2020-01.a:b/1"));
-	assert_false(iscsi_lun_same("iscsi://10.0.0.1/iqn.2020-01.a:b/1", "iscsi://10.0.0.1/iqn.2020-01.a:b/2"));
-	assert_false(iscsi_lun_same("iscsi://10.0.0.1/iqn.2020-01.a:b/1", "iscsi://10.0.0.1/iqn.2020-01.a:c/1"));
-	assert_false(iscsi_lun_same("", ""));
+	assert_true(iscsi_lun_equal("iscsi://10.0.0.1,10.0.1.1/iqn.2020-01.a:b/1",
+				    "iscsi://10.0.1.1:3260/iqn.2020-01.a:b/1"));
+	assert_false(iscsi_lun_equal("iscsi://10.0.0.1/iqn.2020-01.a:b/1", "iscsi://10.0.0.1/iqn.2020-01.a:b/2"));
+	assert_false(iscsi_lun_equal("iscsi://10.0.0.1/iqn.2020-01.a:b/1", "iscsi://10.0.0.1/iqn.2020-01.a:c/1"));
+	assert_false(iscsi_lun_equal("", ""));
 }
 
 /* A line end in one would be a setting of its own in open-iscsi's record. */
 static void test_iscsi_chap_credentials_are_validated(void **state)
 {
-	assert_true(iscsi_account_ok("", ""));
-	assert_true(iscsi_account_ok("gantry", "a#b=c\"'"));
-	assert_false(iscsi_account_ok("gantry", ""));
-	assert_false(iscsi_account_ok("", "secret"));
-	assert_false(iscsi_account_ok("gantry", "secret\nnode.startup = manual"));
-	assert_false(iscsi_account_ok("gantry", " secret"));
+	assert_true(iscsi_account_is_valid("", ""));
+	assert_true(iscsi_account_is_valid("gantry", "a#b=c\"'"));
+	assert_false(iscsi_account_is_valid("gantry", ""));
+	assert_false(iscsi_account_is_valid("", "secret"));
+	assert_false(iscsi_account_is_valid("gantry", "secret\nnode.startup = manual"));
+	assert_false(iscsi_account_is_valid("gantry", " secret"));
 }
 
 static void test_secrets_of_a_pool_are_hidden(void **state)
@@ -279,14 +279,14 @@ static void test_secrets_of_a_pool_are_hidden(void **state)
 	Gantry__Pool *pool = PB_NEW(Gantry__Pool, gantry__pool__init);
 
 	pb_set_string(&pool->chap_user, "gantry");
-	assert_false(secrets_any(pool));
+	assert_false(secrets_present(pool));
 	pb_set_string(&pool->chap_secret, "one");
 	pb_set_string(&pool->chap_mutual_secret, "two");
 	pb_set_string(&pool->ceph_user, "gantry");
 	pb_set_string(&pool->ceph_key, "three");
-	assert_true(secrets_any(pool));
-	secrets_hide(pool);
-	assert_false(secrets_any(pool));
+	assert_true(secrets_present(pool));
+	secrets_redact(pool);
+	assert_false(secrets_present(pool));
 	assert_string_equal(pool->chap_user, "gantry");
 	assert_string_equal(pool->chap_secret, "");
 	assert_string_equal(pool->chap_mutual_secret, "");

@@ -24,20 +24,20 @@ static void test_reason_codes_format_their_arguments(void **state)
 	Gantry__Domain *d = PB_NEW(Gantry__Domain, gantry__domain__init);
 
 	pb_set_string(&d->reason, "as it was");
-	reason_show(d);
+	reason_fill_text(d);
 	assert_string_equal(d->reason, "as it was");
 	d->why = PB_NEW(Gantry__Reason, gantry__reason__init);
 	reason_add(d->why, CODE(CRASHED), ARGS("web1", "hostA", "QEMU died"));
 	reason_add(d->why, CODE(RESTARTED_OFTEN), ARGS("3"));
 	reason_add(d->why, CODE(TEXT), ARGS("$1 is no argument"));
-	reason_show(d);
+	reason_fill_text(d);
 	assert_string_equal(d->reason, "web1 crashed on hostA: QEMU died; it was restarted 3 times in a row: find "
 				       "the cause, then start it; $1 is no argument");
 	gantry__domain__free_unpacked(d, NULL);
 }
 
 /* Of one code; the arguments are a, b, c... Owner: caller. */
-static char *words_of(Gantry__ReasonCode code)
+static char *format_reason(Gantry__ReasonCode code)
 {
 	char *args[] = {"a", "b", "c", "d", "e", "f", "g", "h", "i"};
 	Gantry__Reason why = GANTRY__REASON__INIT;
@@ -46,7 +46,7 @@ static char *words_of(Gantry__ReasonCode code)
 	why.codes = &code;
 	why.n_args = ARRAY_SIZE(args);
 	why.args = args;
-	return reason_words(&why);
+	return reason_to_string(&why);
 }
 
 static void test_every_reason_code_has_message(void **state)
@@ -54,10 +54,10 @@ static void test_every_reason_code_has_message(void **state)
 	const ProtobufCEnumDescriptor *codes = &gantry__reason_code__descriptor;
 
 	for (unsigned i = 0; i < codes->n_values; i++) {
-		_cleanup_free_ char *words = words_of(codes->values[i].value);
+		_cleanup_free_ char *text = format_reason(codes->values[i].value);
 
-		if (!*words || strchr(words, '$'))
-			fail_msg("%s says '%s'", codes->values[i].name, words);
+		if (!*text || strchr(text, '$'))
+			fail_msg("%s says '%s'", codes->values[i].name, text);
 	}
 }
 

@@ -57,17 +57,17 @@ static void test_repository_urls_are_parsed(void **state)
 }
 
 /* Checks a repository with one field changed. words NULL: it is valid. */
-static void check(const char *url, char **field, const char *value, Gantry__Repository *r, const char *words)
+static void check(const char *url, char **field, const char *value, Gantry__Repository *r, const char *expected)
 {
 	char *was = *field;
 	struct err err = {0};
 
 	r->url = (char *)url;
 	*field = (char *)value;
-	if (repository_check(r, &err) != (words ? -EINVAL : 0))
+	if (repository_check(r, &err) != (expected ? -EINVAL : 0))
 		fail_msg("%s with '%s': %s", url, value, err.text);
-	if (words && !strstr(err.text, words))
-		fail_msg("'%s' is not in: %s", words, err.text);
+	if (expected && !strstr(err.text, expected))
+		fail_msg("'%s' is not in: %s", expected, err.text);
 	*field = was;
 }
 
@@ -83,7 +83,7 @@ static void test_repository_keys_and_credentials_are_validated(void **state)
 	check(dir, &r.region, "", &r, NULL);
 	check(dir, &r.region, "eu-central-1", &r, "only a repository in S3");
 	check("dir:/homes", &r.region, "", &r, NULL);
-	check("dir:/root", &r.region, "", &r, "no access to /root; use another folder");
+	check("dir:/root", &r.region, "", &r, "no access to /root; use another directory");
 	check("dir:/home/a", &r.region, "", &r, "no access to /home");
 	check(dir, &r.access_key, "a", &r, "only a repository in S3");
 	check(dir, &r.id, "1", &r, "no id of a repository");

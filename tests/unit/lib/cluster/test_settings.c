@@ -56,7 +56,7 @@ static void test_every_setting_round_trips(void **state)
 		    settings_check(s, LEVEL_NEWEST, &err) < 0)
 			fail_msg("%s", err.text);
 		settings_put(m, s);
-		_cleanup_free_ char *shown = settings_text(m, s->key);
+		_cleanup_free_ char *shown = settings_to_string(m, s->key);
 		assert_string_equal(shown, samples[i].shown);
 	}
 	/* No row was left out, and all are in order. */
@@ -73,11 +73,11 @@ static void test_setting_defaults_are_valid(void **state)
 	Gantry__Setting *s;
 
 	for (Gantry__SettingKey key = 1; settings_name(key); key++) {
-		_cleanup_free_ char *unset = settings_text(&none, key);
+		_cleanup_free_ char *unset = settings_to_string(&none, key);
 
 		if (settings_parse(settings_name(key), unset, &s, &err) < 0)
 			fail_msg("%s", err.text);
-		assert_int_equal(s->number, settings_number(&none, key));
+		assert_int_equal(s->number, settings_get_number(&none, key));
 		gantry__setting__free_unpacked(s, NULL);
 	}
 }
@@ -108,13 +108,13 @@ static void test_setting_limits_are_enforced_server_side(void **state)
 		"{}",
 		"{'key': 'fence_share'}",
 		"{'key': 'fence_share', 'number': 101}",
-		"{'key': 'fence_share', 'number': 5, 'words': ['web1']}",
+		"{'key': 'fence_share', 'number': 5, 'names': ['web1']}",
 		"{'key': 'migration_bandwidth', 'number': 1000}",
 		"{'key': 'balance', 'number': 5}",
-		"{'key': 'balance_never', 'words': ['@a,b']}",
-		"{'key': 'balance_hours', 'words': ['@a']}",
-		"{'key': 'balance_hours', 'words': ['@a'], 'hours': [5]}",
-		"{'key': 'balance_hours', 'words': ['@a'], 'hours': [5, 24]}",
+		"{'key': 'balance_never', 'names': ['@a,b']}",
+		"{'key': 'balance_hours', 'names': ['@a']}",
+		"{'key': 'balance_hours', 'names': ['@a'], 'hours': [5]}",
+		"{'key': 'balance_hours', 'names': ['@a'], 'hours': [5, 24]}",
 		"{'key': 'balance_rest', 'number': 60}, {'key': 'reserve_hosts', 'number': 4}",
 	};
 	struct fixture f;

@@ -316,21 +316,21 @@ static void test_errno_maps_to_protocol_status(void **state)
 {
 	struct err err = {0};
 
-	assert_int_equal(err_status(NULL, 0), GANTRY__STATUS__STATUS_OK);
-	assert_int_equal(err_status(NULL, -ENOENT), GANTRY__STATUS__STATUS_NO_SUCH);
-	assert_int_equal(err_status(NULL, -EEXIST), GANTRY__STATUS__STATUS_EXISTS);
-	assert_int_equal(err_status(NULL, -EINVAL), GANTRY__STATUS__STATUS_USAGE);
-	assert_int_equal(err_status(NULL, -EPROTO), GANTRY__STATUS__STATUS_BAD_DATA);
-	assert_int_equal(err_status(NULL, -EACCES), GANTRY__STATUS__STATUS_PERMISSION);
-	assert_int_equal(err_status(NULL, -EAGAIN), GANTRY__STATUS__STATUS_RETRY);
-	assert_int_equal(err_status(NULL, -ETIMEDOUT), GANTRY__STATUS__STATUS_TIMEOUT);
-	assert_int_equal(err_status(NULL, -ECONNREFUSED), GANTRY__STATUS__STATUS_UNAVAILABLE);
-	assert_int_equal(err_status(NULL, -EIO), GANTRY__STATUS__STATUS_FAILED);
+	assert_int_equal(err_exit_status(NULL, 0), GANTRY__STATUS__STATUS_OK);
+	assert_int_equal(err_exit_status(NULL, -ENOENT), GANTRY__STATUS__STATUS_NO_SUCH);
+	assert_int_equal(err_exit_status(NULL, -EEXIST), GANTRY__STATUS__STATUS_EXISTS);
+	assert_int_equal(err_exit_status(NULL, -EINVAL), GANTRY__STATUS__STATUS_USAGE);
+	assert_int_equal(err_exit_status(NULL, -EPROTO), GANTRY__STATUS__STATUS_BAD_DATA);
+	assert_int_equal(err_exit_status(NULL, -EACCES), GANTRY__STATUS__STATUS_PERMISSION);
+	assert_int_equal(err_exit_status(NULL, -EAGAIN), GANTRY__STATUS__STATUS_RETRY);
+	assert_int_equal(err_exit_status(NULL, -ETIMEDOUT), GANTRY__STATUS__STATUS_TIMEOUT);
+	assert_int_equal(err_exit_status(NULL, -ECONNREFUSED), GANTRY__STATUS__STATUS_UNAVAILABLE);
+	assert_int_equal(err_exit_status(NULL, -EIO), GANTRY__STATUS__STATUS_FAILED);
 	err_set_status(&err, EIO, GANTRY__STATUS__STATUS_NO_QUORUM, "no quorum");
-	assert_int_equal(err_status(&err, -EIO), GANTRY__STATUS__STATUS_NO_QUORUM);
+	assert_int_equal(err_exit_status(&err, -EIO), GANTRY__STATUS__STATUS_NO_QUORUM);
 	/* A later error does not inherit the status. */
 	err_set(&err, ENOENT, "gone");
-	assert_int_equal(err_status(&err, -ENOENT), GANTRY__STATUS__STATUS_NO_SUCH);
+	assert_int_equal(err_exit_status(&err, -ENOENT), GANTRY__STATUS__STATUS_NO_SUCH);
 }
 
 static const ProtobufCFieldDescriptor *field(const char *name)
@@ -385,14 +385,14 @@ static void test_policy_fields_can_change_on_saved_domain(void **state)
 	PB_APPEND(now, nics, PB_NEW(Gantry__Nic, gantry__nic__init));
 	pb_set_string(&now->nics[0]->ip, "10.0.0.5");
 	now->nics[0]->rate_interval_us = now->nics[0]->rate_bytes_per_interval = 1;
-	next_spec_take_wishes(saved, now);
+	next_spec_copy_metadata(saved, now);
 	assert_true(pb_equal(saved, now));
 	pb_set_string(&now->nics[0]->bridge, "br1");
-	next_spec_take_wishes(saved, now);
+	next_spec_copy_metadata(saved, now);
 	assert_false(pb_equal(saved, now));
 	pb_set_string(&now->nics[0]->bridge, NULL);
 	now->memory_bytes = 8;
-	next_spec_take_wishes(saved, now);
+	next_spec_copy_metadata(saved, now);
 	assert_false(pb_equal(saved, now));
 	gantry__domain_spec__free_unpacked(saved, NULL);
 	gantry__domain_spec__free_unpacked(now, NULL);
@@ -439,18 +439,18 @@ static void test_redaction_removes_all_secrets_from_state(void **state)
 	struct buf packed = {0};
 
 	fill(&m->base);
-	assert_true(secrets_any(m));
+	assert_true(secrets_present(m));
 	assert_string_equal(m->domains[0]->next_spec->displays[0]->vnc_password, "hunter2");
 	pb_set_string(&m->hosts[0]->fence[0]->params[0]->value, "hunter2");
-	secrets_hide(m);
-	assert_false(secrets_any(m));
+	secrets_redact(m);
+	assert_false(secrets_present(m));
 	pb_pack(m, &packed);
 	assert_null(memmem(packed.data, packed.len, "hunter2", 7));
 	/* All else stays, and what a fence agent does not call secret too. */
 	assert_string_equal(m->domains[0]->next_spec->displays[0]->keymap, "plain");
 	m->hosts[0]->fence[0]->params[0]->secret = false;
 	pb_set_string(&m->hosts[0]->fence[0]->params[0]->value, "10.0.0.9");
-	secrets_hide(m);
+	secrets_redact(m);
 	assert_string_equal(m->hosts[0]->fence[0]->params[0]->value, "10.0.0.9");
 	buf_free(&packed);
 	gantry__cluster_model__free_unpacked(m, NULL);
@@ -467,14 +467,14 @@ static void test_every_field_marked_secret_is_redacted(void **state)
 		struct buf packed = {0};
 
 		protobuf_c_message_init(s->of, m);
-		assert_false(secrets_any(m));
+		assert_false(secrets_present(m));
 		fill(m);
 		if (f->type == PROTOBUF_C_TYPE_BYTES)
 			pb_set_bytes((ProtobufCBinaryData *)(void *)at, "hunter2", 7);
 		else
 			pb_set_string((char **)(void *)at, "hunter2");
-		assert_true(secrets_any(m));
-		secrets_hide(m);
+		assert_true(secrets_present(m));
+		secrets_redact(m);
 		pb_pack(m, &packed);
 		if (memmem(packed.data, packed.len, "hunter2", 7))
 			fail_msg("%s.%s is still there", s->of->name, s->field);
@@ -496,7 +496,7 @@ static bool is_marked(const ProtobufCMessageDescriptor *of, const char *field)
 /* Recursion ends with the message types, which do not contain themselves. */
 static void check_marks(const ProtobufCMessageDescriptor *of)
 {
-	static const char *const words[] = {"password", "passwd", "secret", "private"};
+	static const char *const names[] = {"password", "passwd", "secret", "private"};
 
 	for (unsigned i = 0; i < of->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &of->fields[i];
@@ -505,8 +505,8 @@ static void check_marks(const ProtobufCMessageDescriptor *of)
 			check_marks(f->descriptor);
 		if (f->type != PROTOBUF_C_TYPE_STRING && f->type != PROTOBUF_C_TYPE_BYTES)
 			continue;
-		for (size_t k = 0; k < sizeof(words) / sizeof(words[0]); k++)
-			if (strstr(f->name, words[k]) && !is_marked(of, f->name))
+		for (size_t k = 0; k < sizeof(names) / sizeof(names[0]); k++)
+			if (strstr(f->name, names[k]) && !is_marked(of, f->name))
 				fail_msg("%s.%s sounds secret: put \"// [secret]\" behind it in its .proto file",
 					 of->name, f->name);
 	}

@@ -75,13 +75,13 @@ static void test_json_output_redacts_secrets(void **state)
 
 static void test_enums_convert_to_short_json_names(void **state)
 {
-	assert_string_equal(pbjson_enum_word(&gantry__domain_state__descriptor, 2), "running");
-	assert_string_equal(pbjson_enum_word(&gantry__domain_goal_state__descriptor, 1), "running");
-	assert_string_equal(pbjson_enum_word(&gantry__disk_format__descriptor, 1), "qcow2");
-	assert_string_equal(pbjson_enum_word(&gantry__status__descriptor, 106), "no_quorum");
-	assert_string_equal(pbjson_enum_word(&gantry__domain_state__descriptor, 99), "unknown");
-	assert_ptr_equal(pbjson_enum_word(&gantry__host_state__descriptor, 1),
-			 pbjson_enum_word(&gantry__host_state__descriptor, 1));
+	assert_string_equal(pbjson_enum_to_string(&gantry__domain_state__descriptor, 2), "running");
+	assert_string_equal(pbjson_enum_to_string(&gantry__domain_goal_state__descriptor, 1), "running");
+	assert_string_equal(pbjson_enum_to_string(&gantry__disk_format__descriptor, 1), "qcow2");
+	assert_string_equal(pbjson_enum_to_string(&gantry__status__descriptor, 106), "no_quorum");
+	assert_string_equal(pbjson_enum_to_string(&gantry__domain_state__descriptor, 99), "unknown");
+	assert_ptr_equal(pbjson_enum_to_string(&gantry__host_state__descriptor, 1),
+			 pbjson_enum_to_string(&gantry__host_state__descriptor, 1));
 }
 
 static void test_oneof_round_trips_through_json(void **state)

@@ -14,7 +14,7 @@
 #include "lib/rpc/backup_program.h"
 #include "lib/rpc/frame.h"
 #include "lib/pb/pb.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 struct run {
 	uv_loop_t loop;
@@ -73,13 +73,13 @@ static void write_file(const char *path, const void *data, size_t len)
 /* The script prints `output`, and fails unless its input is the job. */
 static struct run run_program(const struct buf *output, const char *script)
 {
-	char folder[100];
-	temp_folder_make(folder, sizeof(folder));
-	_cleanup_free_ char *program = str_printf("%s/gantry-backup", folder),
+	char directory[100];
+	temp_dir_make(directory, sizeof(directory));
+	_cleanup_free_ char *program = str_printf("%s/gantry-backup", directory),
 			    *text = str_printf("#!/bin/sh\nhead -c 4 | grep -q Gy || exit 9\ncat %s/output\n%s\n",
-					       folder, script),
-			    *file = str_printf("%s/output", folder), *old = str_dup(getenv("PATH")),
-			    *path = str_printf("%s:%s", folder, old);
+					       directory, script),
+			    *file = str_printf("%s/output", directory), *old = str_dup(getenv("PATH")),
+			    *path = str_printf("%s:%s", directory, old);
 	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;
 	struct backup_program *p;
 	struct run r = {0};
@@ -95,7 +95,7 @@ static struct run run_program(const struct buf *output, const char *script)
 	assert_int_equal(uv_loop_close(&r.loop), 0);
 	setenv("PATH", old, 1);
 	assert_int_equal(r.ends, 1);
-	temp_folder_remove(folder);
+	temp_dir_remove(directory);
 	return r;
 }
 

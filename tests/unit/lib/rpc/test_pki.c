@@ -37,7 +37,7 @@ static void test_ca_uses_only_public_key_from_csr(void **state)
 	char *host = NULL, *uuid = NULL;
 	X509 *x;
 
-	assert_int_equal(pki_make_request("evil", &csr, &key, NULL), 0);
+	assert_int_equal(pki_make_csr("evil", &csr, &key, NULL), 0);
 	assert_int_equal(pki_sign(&pki.ca1, &pki.ca1_key, &csr, "hostD", UUID_ONE, &cert, NULL), 0);
 	x = read_cert(&cert);
 	assert_int_equal(pki_certificate_names(x, &host, &uuid, NULL), 0);
@@ -59,12 +59,12 @@ static void test_ca_rejects_invalid_csr_or_host_name(void **state)
 	struct err err = {0};
 
 	buf_append(&junk, "junk", 4);
-	assert_int_equal(pki_make_request("hostD", &csr, &key, NULL), 0);
+	assert_int_equal(pki_make_csr("hostD", &csr, &key, NULL), 0);
 	assert_int_equal(pki_sign(&pki.ca1, &pki.ca1_key, &junk, "hostD", UUID_ONE, &cert, &err), -EINVAL);
 	assert_int_equal(pki_sign(&pki.ca1, &pki.ca2_key, &csr, "hostD", UUID_ONE, &cert, &err), -EIO);
 	assert_int_equal(pki_sign(&junk, &pki.ca1_key, &csr, "hostD", UUID_ONE, &cert, &err), -EIO);
 	assert_int_equal(pki_sign(&pki.ca1, &pki.ca1_key, &csr, "host D,DNS:other", UUID_ONE, &cert, &err), -EINVAL);
-	assert_int_equal(pki_make_request("", &cert, &cert, &err), -EINVAL);
+	assert_int_equal(pki_make_csr("", &cert, &cert, &err), -EINVAL);
 	assert_int_equal(cert.len, 0);
 	buf_free(&csr);
 	buf_free(&key);

@@ -125,7 +125,7 @@ static void test_disallowed_address_is_dropped_before_tls_handshake(void **state
 	assert_int_equal(rpc_listen_tls(&f->loop, "127.0.0.1", 0, pki.a, true, FIXTURE_KINDS, fixture_on_accept, f,
 					&f->listener, &err),
 			 0);
-	rpc_listener_set_admit(f->listener, admit_odd_ones);
+	rpc_listener_set_ip_filter(f->listener, admit_odd_ones);
 	client_open(f, &good, pki.b, NULL);
 	RUN_UNTIL(f, good.opens);
 	int fd = raw_client_from(f, "127.0.0.2");
@@ -143,7 +143,7 @@ static void test_tls_client_of_other_cluster_is_rejected(void **state)
 	struct fixture *f = listening(true);
 	struct end c = {0};
 
-	client_open(f, &c, pki.stranger, NULL);
+	client_open(f, &c, pki.foreign, NULL);
 	RUN_UNTIL(f, c.closes);
 	/* The client sees at once that the server is not of its CA. */
 	assert_int_equal(c.opens, 0);
@@ -162,13 +162,13 @@ static void test_tls_server_verifies_client_certificate(void **state)
 	struct fixture *f = listening(true);
 	struct end c = {0};
 
-	SSL_CTX_set_verify(pki.stranger->ctx, SSL_VERIFY_NONE, NULL);
-	char *uuid = pki.stranger->cluster_uuid;
-	pki.stranger->cluster_uuid = NULL;
-	client_open(f, &c, pki.stranger, NULL);
+	SSL_CTX_set_verify(pki.foreign->ctx, SSL_VERIFY_NONE, NULL);
+	char *uuid = pki.foreign->cluster_uuid;
+	pki.foreign->cluster_uuid = NULL;
+	client_open(f, &c, pki.foreign, NULL);
 	RUN_UNTIL(f, c.closes && f->accepted[0].closes);
-	pki.stranger->cluster_uuid = uuid;
-	SSL_CTX_set_verify(pki.stranger->ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+	pki.foreign->cluster_uuid = uuid;
+	SSL_CTX_set_verify(pki.foreign->ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
 	assert_int_equal(f->accepted[0].opens, 0);
 	assert_int_equal(f->accepted[0].rc, -EACCES);
 	assert_non_null(strstr(f->accepted[0].err.text, "not signed by our cluster's CA"));
@@ -544,7 +544,7 @@ static void test_peer_that_stops_reading_is_dropped(void **state)
 	fixture_free(f);
 }
 
-/* As a migration uses it: frames of 1 MiB, held below a bound by rpc_conn_queued() and on_drain. */
+/* As a migration uses it: frames of 1 MiB, held below a bound by rpc_conn_queued_bytes() and on_drain. */
 static void test_bulk_tls_transfer_honors_backpressure(void **state)
 {
 	struct fixture *f = listening(true);
@@ -558,7 +558,7 @@ static void test_bulk_tls_transfer_honors_backpressure(void **state)
 	RUN_UNTIL(f, c.opens && f->n_accepted && f->accepted[0].opens);
 	begun = uv_hrtime();
 	while (sent < total) {
-		while (sent < total && rpc_conn_queued(c.conn) < 4 << 20) {
+		while (sent < total && rpc_conn_queued_bytes(c.conn) < 4 << 20) {
 			assert_int_equal(rpc_send_parts(c.conn, FRAME_DATA, "hd", 2, mib, sizeof(mib)), 0);
 			sent++;
 		}

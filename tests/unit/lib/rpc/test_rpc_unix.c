@@ -200,7 +200,7 @@ static void test_peer_that_stops_reading_is_dropped(void **state)
 	while (sent < 100 && (rc = rpc_send(c.conn, FRAME_DATA, mib, sizeof(mib))) == 0) {
 		sent++;
 		uv_run(&f->loop, UV_RUN_NOWAIT);
-		assert_true(rpc_conn_queued(c.conn) <= LIMIT_RPC_QUEUE_BYTES + sizeof(mib));
+		assert_true(rpc_conn_queued_bytes(c.conn) <= LIMIT_RPC_QUEUE_BYTES + sizeof(mib));
 	}
 	assert_int_equal(rc, -ENOBUFS);
 	assert_in_range(sent, 15, 17);
@@ -227,12 +227,12 @@ static void test_send_queue_drains_when_reader_resumes(void **state)
 	fixture_run_ms(f, 50);
 	assert_int_equal(c.drains, 0);
 	assert_int_equal(f->accepted[0].frames, 0);
-	assert_true(rpc_conn_queued(c.conn) > 6u << 20);
+	assert_true(rpc_conn_queued_bytes(c.conn) > 6u << 20);
 	rpc_conn_pause_reading(f->accepted[0].conn, false);
 	assert_int_equal(f->accepted[0].frames, 0); /* not from inside the call */
 	RUN_UNTIL(f, f->accepted[0].frames == 8);
 	assert_int_equal(c.drains, 1);
-	assert_int_equal(rpc_conn_queued(c.conn), 0);
+	assert_int_equal(rpc_conn_queued_bytes(c.conn), 0);
 	rpc_conn_close(c.conn, NULL);
 	RUN_UNTIL(f, c.closes);
 	fixture_free(f);

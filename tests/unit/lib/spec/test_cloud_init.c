@@ -19,12 +19,12 @@
 #include "lib/spec/cloud_init.h"
 #include "lib/spec/domain_finish.h"
 #include "lib/spec/spec.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 #define KEY "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIE me@desk"
 #define UUID "00000000-0000-4000-8000-000000000000"
 
-static Gantry__DomainSpec *spec_with(const char *const *words)
+static Gantry__DomainSpec *spec_with(const char *const *settings)
 {
 	static const uint8_t zeros[64];
 	Gantry__DomainSpec *spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
@@ -34,17 +34,17 @@ static Gantry__DomainSpec *spec_with(const char *const *words)
 	spec->memory_bytes = 64 << 20;
 	PB_APPEND(spec, nics, PB_NEW(Gantry__Nic, gantry__nic__init));
 	spec->cloud_init = PB_NEW(Gantry__CloudInit, gantry__cloud_init__init);
-	for (size_t i = 0; words[i]; i++)
-		if (cloud_init_add(spec->cloud_init, words[i], &err) < 0)
+	for (size_t i = 0; settings[i]; i++)
+		if (cloud_init_add_item(spec->cloud_init, settings[i], &err) < 0)
 			fail_msg("%s", err.text);
-	spec_complete(spec, zeros);
+	spec_fill_defaults(spec, zeros);
 	return spec;
 }
 
 static void test_cloud_init_fields_are_validated(void **state)
 {
 	static const struct {
-		const char *word, *want; /* NULL: it is right */
+		const char *setting, *want; /* NULL: it is right */
 	} rows[] = {
 		{"hostname=web1.example.org", NULL},
 		{"hostname=web 1", "hostname 'web 1' may have letters"},
@@ -65,11 +65,11 @@ static void test_cloud_init_fields_are_validated(void **state)
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		Gantry__DomainSpec *spec = spec_with((const char *const[]){rows[i].word, NULL});
+		Gantry__DomainSpec *spec = spec_with((const char *const[]){rows[i].setting, NULL});
 		struct err err = {0};
 		int rc = spec_check(spec, &err);
 		if (rc != (rows[i].want ? -EINVAL : 0) || (rc < 0 && !strstr(err.text, rows[i].want)))
-			fail_msg("%s: %d %s", rows[i].word, rc, err.text);
+			fail_msg("%s: %d %s", rows[i].setting, rc, err.text);
 		gantry__domain_spec__free_unpacked(spec, NULL);
 	}
 }
@@ -103,28 +103,28 @@ static void test_instance_id_changes_with_cloud_init_data(void **state)
 
 	assert_string_equal(was->cloud_init->instance_id, UUID);
 	assert_string_equal(was->cloud_init->hostname, "web-1");
-	cloud_init_renew(now, was);
+	cloud_init_renew_instance_id(now, was);
 	assert_string_equal(now->cloud_init->instance_id, UUID);
 	pb_set_string(&now->cloud_init->user, "admin");
-	cloud_init_renew(now, was);
+	cloud_init_renew_instance_id(now, was);
 	assert_string_equal(now->cloud_init->instance_id, UUID "-2");
 
 	/* The same file again says no id, as before, and is no change. */
 	Gantry__DomainSpec *file = pb_clone(now);
 	pb_set_string(&file->cloud_init->instance_id, UUID);
-	cloud_init_renew(file, now);
+	cloud_init_renew_instance_id(file, now);
 	assert_string_equal(file->cloud_init->instance_id, UUID "-2");
 	pb_set_string(&file->cloud_init->user, "root");
-	cloud_init_renew(file, now);
+	cloud_init_renew_instance_id(file, now);
 	assert_string_equal(file->cloud_init->instance_id, UUID "-3");
 	pb_set_string(&file->cloud_init->instance_id, "mine");
-	cloud_init_renew(file, now);
+	cloud_init_renew_instance_id(file, now);
 	assert_string_equal(file->cloud_init->instance_id, "mine");
 
 	/* One without a word about it leaves all as it is. */
 	gantry__cloud_init__free_unpacked(file->cloud_init, NULL);
 	file->cloud_init = NULL;
-	cloud_init_keep(file, now);
+	cloud_init_inherit(file, now);
 	assert_true(pb_equal(file->cloud_init, now->cloud_init));
 	gantry__domain_spec__free_unpacked(file, NULL);
 	gantry__domain_spec__free_unpacked(now, NULL);
@@ -139,7 +139,7 @@ static void test_clone_drops_cloud_init_identity(void **state)
 
 	pb_set_string(&spec->name, "web2");
 	cloud_init_forget_identity(spec);
-	spec_complete(spec, zeros);
+	spec_fill_defaults(spec, zeros);
 	assert_string_equal(spec->cloud_init->instance_id, spec->uuid);
 	assert_string_equal(spec->cloud_init->hostname, "web2");
 	assert_string_equal(spec->cloud_init->address, "");
@@ -151,8 +151,8 @@ static void test_clone_drops_cloud_init_identity(void **state)
 /* The i-th file's text behind `begin`, as JSON. */
 static json_t *seed_json(const Gantry__DomainSpec *spec, const char *name, const char *begin)
 {
-	for (size_t i = 0; cloud_init_seed_name(i); i++) {
-		if (strcmp(cloud_init_seed_name(i), name) != 0)
+	for (size_t i = 0; cloud_init_seed_file_name(i); i++) {
+		if (strcmp(cloud_init_seed_file_name(i), name) != 0)
 			continue;
 		_cleanup_free_ char *text = cloud_init_seed_text(spec, i);
 		if (!text)
@@ -221,14 +221,14 @@ static void test_cloud_init_user_data_syntax_is_checked(void **state)
 }
 
 /* `clusterctl cloud-init web1 WORDS...` on a specification that has an address. */
-static int apply(const char *const *words, Gantry__DomainSpec **ret, struct err *err)
+static int apply(const char *const *settings, Gantry__DomainSpec **ret, struct err *err)
 {
 	char *argv[8] = {(char *)"cloud-init", (char *)"web1"};
 	struct invocation inv = {0};
 	int argc = 2;
 
-	while (words[argc - 2]) {
-		argv[argc] = (char *)words[argc - 2];
+	while (settings[argc - 2]) {
+		argv[argc] = (char *)settings[argc - 2];
 		argc++;
 	}
 	assert_int_equal(command_parse(argc, argv, &inv, err), 0);
@@ -241,12 +241,12 @@ static int apply(const char *const *words, Gantry__DomainSpec **ret, struct err 
 
 static void test_cloud_init_options_are_parsed(void **state)
 {
-	char folder[100];
+	char directory[100];
 	Gantry__DomainSpec *spec;
 	struct err err = {0};
 
-	temp_folder_make(folder, sizeof(folder));
-	_cleanup_free_ char *keys = str_printf("%s/keys", folder);
+	temp_dir_make(directory, sizeof(directory));
+	_cleanup_free_ char *keys = str_printf("%s/keys", directory);
 	FILE *f = fopen(keys, "w");
 	fprintf(f, "# mine\n\n" KEY "\r\nssh-rsa BBBB other");
 	fclose(f);
@@ -286,7 +286,7 @@ static void test_cloud_init_secrets_are_redacted(void **state)
 	Gantry__DomainSpec *spec = spec_with((const char *const[]){"password=$6$a$b", "ssh_key=" KEY, NULL});
 
 	pb_set_string(&spec->cloud_init->user_data, "#!/bin/sh\n");
-	secrets_hide(spec);
+	secrets_redact(spec);
 	assert_string_equal(spec->cloud_init->password_hash, "");
 	assert_string_equal(spec->cloud_init->user_data, "");
 	assert_int_equal(spec->cloud_init->n_ssh_keys, 1);

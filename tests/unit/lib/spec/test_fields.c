@@ -15,8 +15,8 @@
 /* A value of the field other than its default. Owner: caller; NULL: a text of a form that has none here. */
 static char *value_of(const struct spec_field *f)
 {
-	if (f->words)
-		return str_dup(f->words[1]);
+	if (f->choices)
+		return str_dup(f->choices[1]);
 	if (f->form)
 		return f->form->is("a") ? str_dup("a") : f->form->is("/a") ? str_dup("/a") : NULL;
 	return str_printf("%lld", f->flags & FIELD_ON ? 0 : f->max ? (long long)f->max : 1);

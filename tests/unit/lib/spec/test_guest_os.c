@@ -26,7 +26,7 @@ static void assert_gets(Gantry__DomainSpec *s, const char *expected)
 	struct cpu_topology t;
 	struct err err = {0};
 
-	if (domain_finish(s, NULL, &err) < 0 || cpu_topology_of(s, &t, &err) < 0)
+	if (domain_finish_spec(s, NULL, &err) < 0 || cpu_topology_of(s, &t, &err) < 0)
 		fail_msg("%s", err.text);
 	_cleanup_free_ char *gets = str_printf(
 		"%s%s%s%s%s%s%ux%ux%u", strcmp(s->firmware, "uefi") ? "" : "uefi ", s->secure_boot ? "secure " : "",
@@ -72,7 +72,7 @@ static void test_xl_config_sets_windows_defaults_and_cpu_topology(void **state)
 			continue;
 		/* `edit` writes the file and reads it again. */
 		_cleanup_free_ char *written = xlcfg_write(spec);
-		assert_int_equal(xlcfg_read_back("f", written, &again, &err), 0);
+		assert_int_equal(xlcfg_parse_existing("f", written, &again, &err), 0);
 		assert_true(pb_equal(spec, again));
 		gantry__domain_spec__free_unpacked(again, NULL);
 		assert_gets(spec, cases[i][1]);
@@ -136,7 +136,7 @@ static void test_guest_os_and_topology_are_read_from_libvirt_xml(void **state)
 	assert_int_equal(libvirt_xml_read("f", text, strlen(text), &spec, &w, NULL), 0);
 	assert_warned(&w, true);
 	assert_true(spec->enroll_keys);
-	assert_int_equal(domain_finish(spec, NULL, NULL), 0);
+	assert_int_equal(domain_finish_spec(spec, NULL, NULL), 0);
 
 	/* An export has all of it, but not the TPM's key. */
 	pb_set_bytes(&spec->tpm_key, "0123456789abcdef0123456789abcdef", 32);

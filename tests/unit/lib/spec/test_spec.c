@@ -54,7 +54,7 @@ static void test_spec_defaults_fill_uuid_macs_and_machine_type(void **state)
 	add_nic(spec, "");
 	add_nic(spec, "00:16:3e:aa:bb:cc");
 	add_nic(spec, "");
-	spec_complete(spec, random);
+	spec_fill_defaults(spec, random);
 	assert_string_equal(spec->uuid, "f0f1f2f3-f4f5-46f7-b8f9-fafbfcfdfeff");
 	assert_string_equal(spec->nics[0]->mac, "00:16:3e:00:01:02");
 	assert_string_equal(spec->nics[1]->mac, "00:16:3e:aa:bb:cc");
@@ -74,9 +74,9 @@ static void test_spec_defaults_keep_explicit_values(void **state)
 	Gantry__DomainSpec *spec = spec_new();
 
 	add_nic(spec, "00:16:3e:aa:bb:cc");
-	spec_complete(spec, zeros);
+	spec_fill_defaults(spec, zeros);
 	Gantry__DomainSpec *before = pb_clone(spec);
-	spec_complete(spec, (const uint8_t[64]){1, 2, 3});
+	spec_fill_defaults(spec, (const uint8_t[64]){1, 2, 3});
 	assert_true(pb_equal(spec, before));
 	gantry__domain_spec__free_unpacked(before, NULL);
 	gantry__domain_spec__free_unpacked(spec, NULL);
@@ -88,7 +88,7 @@ static void test_generated_macs_are_unique(void **state)
 
 	for (int i = 0; i < LIMIT_DOMAIN_NICS; i++)
 		add_nic(spec, "");
-	spec_complete(spec, zeros);
+	spec_fill_defaults(spec, zeros);
 	assert_string_equal(spec->nics[15]->mac, "00:16:3e:00:00:0f");
 	assert_int_equal(spec_check(spec, NULL), 0);
 	gantry__domain_spec__free_unpacked(spec, NULL);
@@ -240,7 +240,7 @@ static void test_invalid_domain_spec_is_rejected(void **state)
 		{change_same_store, "disk: xvda and xvdb have the same target, and one of them is writable"},
 		{change_volume, "disk xvda: 'p/../x' is not a volume name"},
 		{change_mac, "vif: mac '01:16:3e:00:00:01' must have the form"},
-		{change_same_mac, "vif: two network cards have the mac 00:16:3e:00:00:01"},
+		{change_same_mac, "vif: two NICs have the mac 00:16:3e:00:00:01"},
 		{change_bridge, "is not an interface name: Linux allows 15 characters"},
 		{change_bridge_space, "is not an interface name"},
 	};
@@ -248,7 +248,7 @@ static void test_invalid_domain_spec_is_rejected(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		Gantry__DomainSpec *spec = spec_new();
 		struct err err = {0};
-		spec_complete(spec, zeros);
+		spec_fill_defaults(spec, zeros);
 		rows[i].change(spec);
 		assert_int_equal(spec_check(spec, &err), -EINVAL);
 		assert_int_equal(err.status, GANTRY__STATUS__STATUS_BAD_DATA);
@@ -324,14 +324,14 @@ static void test_spec_strings_reject_injection(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		Gantry__DomainSpec *spec = spec_new();
 
-		spec_complete(spec, zeros);
+		spec_fill_defaults(spec, zeros);
 		set_text(&spec->base, rows[i].field, rows[i].value);
 		assert_refused(spec);
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(display_rows); i++) {
 		Gantry__DomainSpec *spec = spec_new();
 
-		spec_complete(spec, zeros);
+		spec_fill_defaults(spec, zeros);
 		PB_APPEND(spec, displays, PB_NEW(Gantry__Display, gantry__display__init));
 		set_text(&spec->displays[0]->base, display_rows[i].field, display_rows[i].value);
 		assert_refused(spec);
@@ -340,7 +340,7 @@ static void test_spec_strings_reject_injection(void **state)
 		Gantry__DomainSpec *spec = spec_new();
 
 		add_nic(spec, "00:16:3e:00:00:01");
-		spec_complete(spec, zeros);
+		spec_fill_defaults(spec, zeros);
 		set_text(&spec->nics[0]->base, nic_rows[i].field, nic_rows[i].value);
 		assert_refused(spec);
 	}
@@ -356,7 +356,7 @@ static void test_every_spec_string_has_length_limit(void **state)
 		const ProtobufCFieldDescriptor *f = &kind->fields[k];
 		Gantry__DomainSpec *spec = spec_new();
 
-		spec_complete(spec, zeros);
+		spec_fill_defaults(spec, zeros);
 		if (f->type == PROTOBUF_C_TYPE_STRING && f->label != PROTOBUF_C_LABEL_REPEATED) {
 			*long_text = f->offset == offsetof(Gantry__DomainSpec, kernel) ? '/' : 'a';
 			set_text(&spec->base, f->name, long_text);
@@ -375,7 +375,7 @@ static void test_total_spec_size_is_limited(void **state)
 	for (size_t i = 0; i < sizeof(mask) - 1; i++)
 		mask[i] = i % 2 ? ',' : '0';
 	mask[sizeof(mask) - 2] = '\0';
-	spec_complete(spec, zeros);
+	spec_fill_defaults(spec, zeros);
 	for (size_t i = 0; i < LIMIT_DOMAIN_VCPUS; i++)
 		pb_string_append(&spec->cpus, &spec->n_cpus, mask);
 	assert_refused(spec);

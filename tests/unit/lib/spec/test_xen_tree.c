@@ -63,9 +63,9 @@ static const struct xen_node *find(const struct xen_tree *tree, const char *path
 	return NULL;
 }
 
-static bool is_within(const char *path, const char *folder)
+static bool is_within(const char *path, const char *directory)
 {
-	return !strncmp(path, folder, strlen(folder)) && strchr("/", path[strlen(folder)]);
+	return !strncmp(path, directory, strlen(directory)) && strchr("/", path[strlen(directory)]);
 }
 
 /* Those of the nearest node above that has some. */
@@ -118,7 +118,7 @@ static void test_xenstore_layout_matches_xl(void **state)
 
 		if (!node)
 			fail_msg("%s is missing", rows[i][0]);
-		assert_string_equal(node->value ?: "(folder)", rows[i][1] ?: "(folder)");
+		assert_string_equal(node->value ?: "(directory)", rows[i][1] ?: "(directory)");
 		assert_string_equal(permissions_of(&tree, rows[i][0]), rows[i][2]);
 	}
 	xen_tree_free(&tree);

@@ -1,4 +1,4 @@
-/* xl.cfg by tables: the grammar, disks, network cards, rates and numbers. Whole files: test_xlcfg_corpus.c. */
+/* xl.cfg by tables: the grammar, disks, NICs, rates and numbers. Whole files: test_xlcfg_corpus.c. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -43,7 +43,7 @@ static char *parse(const char *text, const char *extra, Gantry__DomainSpec **ret
 	int rc = xlcfg_parse("f", text, strlen(text), args, extra ? 1 : 0, ret_spec, &w, &err);
 	if (rc < 0) {
 		assert_int_equal(rc, -EINVAL);
-		assert_int_equal(err_status(&err, rc), GANTRY__STATUS__STATUS_BAD_DATA);
+		assert_int_equal(err_exit_status(&err, rc), GANTRY__STATUS__STATUS_BAD_DATA);
 		assert_null(*ret_spec);
 		result = str_dup(err.text);
 	} else {
@@ -180,7 +180,7 @@ static const struct key_row size_rows[] = {
 	 "coredump-restart or soft-reset"},
 	{HVM "localtime='yes'", NULL, "f:2:11: 'localtime' is 'yes', but must be 1 for yes or 0 for no"},
 	{HVM "vnc=1;usb=0", NULL,
-	 "f:2:7: 'usb' has no effect: domains with a screen have USB for the tablet, others have none", true},
+	 "f:2:7: 'usb' has no effect: domains with a display have USB for the tablet, others have none", true},
 	{HVM "cpus='^all'", NULL, "f:2:6: 'cpus': '^all': '^all' selects no CPU"},
 	{HVM "cpus='^0'", NULL, "f:2:6: 'cpus': '^0': the list selects no CPU; begin it with 'all'"},
 	{HVM "cpus='0-3,^1-3,^0'", NULL, "f:2:6: 'cpus': '0-3,^1-3,^0': the list selects no CPU; begin it with 'all'"},

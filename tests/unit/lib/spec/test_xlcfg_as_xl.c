@@ -49,13 +49,13 @@ static const char *below_dev(const char *path)
 	return strncmp(path, "/dev/", 5) == 0 ? path + 5 : path;
 }
 
-static void add_screen(struct buf *out, const json_t *vnc)
+static void add_display(struct buf *out, const json_t *vnc)
 {
 	const char *listen = text_of(vnc, "listen"), *colon = strrchr(listen, ':');
 	long long display = colon ? atoi(colon + 1) : number_of(vnc, "display", 0);
 
 	if (is_on(vnc, "enable", true))
-		buf_printf(out, "screen %.*s:%lld %d '%s'\n", (int)(colon ? colon - listen : (long)strlen(listen)),
+		buf_printf(out, "display %.*s:%lld %d '%s'\n", (int)(colon ? colon - listen : (long)strlen(listen)),
 			   listen, display, is_on(vnc, "findunused", true), text_of(vnc, "passwd"));
 }
 
@@ -89,9 +89,9 @@ static char *facts_of_xl(const json_t *xl)
 			   text_of(one, "ifname"), number_of(one, "rate_bytes_per_interval", 0),
 			   number_of(one, "rate_interval_usecs", 0));
 	if (strcmp(text_of(c, "type"), "hvm") == 0)
-		add_screen(&out, json_object_get(hvm, "vnc"));
+		add_display(&out, json_object_get(hvm, "vnc"));
 	json_array_foreach (json_object_get(xl, "vfbs"), i, one)
-		add_screen(&out, json_object_get(one, "vnc"));
+		add_display(&out, json_object_get(one, "vnc"));
 	/* "destroy" is what libxl leaves out. */
 	for (i = 0; i < ARRAY_SIZE(ends); i++)
 		buf_printf(&out, "%s %s\n", ends[i], text_of(xl, ends[i])[0] ? text_of(xl, ends[i]) : "destroy");
@@ -126,7 +126,7 @@ static char *facts_of_spec(const Gantry__DomainSpec *s)
 			   n->rate_bytes_per_interval, n->rate_interval_us);
 	}
 	for (size_t i = 0; i < s->n_displays; i++)
-		buf_printf(&out, "screen %s:%u %d '%s'\n", s->displays[i]->vnc_listen, s->displays[i]->vnc_display,
+		buf_printf(&out, "display %s:%u %d '%s'\n", s->displays[i]->vnc_listen, s->displays[i]->vnc_display,
 			   s->displays[i]->vnc_unused, s->displays[i]->vnc_password);
 	buf_printf(&out, "on_poweroff %s\non_reboot %s\non_crash %s\n", ends[s->on_poweroff], ends[s->on_reboot],
 		   s->on_crash == GANTRY__LIFECYCLE_ACTION__LIFECYCLE_DESTROY ? "" : ends[s->on_crash]);
@@ -150,9 +150,9 @@ static void check_file(const char *name)
 		fail_msg("%s: it or its .cfg cannot be read", name);
 	text[fread(text, 1, 65535, f)] = '\0';
 	fclose(f);
-	if (xlcfg_read_back(name, text, &spec, &err) < 0)
+	if (xlcfg_parse_existing(name, text, &spec, &err) < 0)
 		fail_msg("%s", err.text);
-	spec_complete(spec, zeros);
+	spec_fill_defaults(spec, zeros);
 	_cleanup_free_ char *want = facts_of_xl(xl), *got = facts_of_spec(spec);
 	if (strcmp(want, got) != 0)
 		fail_msg("%s: to xl it is\n%s\nand here\n%s", name, want, got);

@@ -45,7 +45,7 @@ static void check_written(const char *name, const Gantry__DomainSpec *spec)
 
 	if (xlcfg_parse("export", text, strlen(text), NULL, 0, &again, NULL, &err) < 0)
 		fail_msg("%s: its export is not read: %s\n%s", name, err.text, text);
-	spec_complete(again, zeros);
+	spec_fill_defaults(again, zeros);
 	if (!pb_equal(spec, again)) {
 		_cleanup_free_ char *second = xlcfg_write(again);
 		fail_msg("%s: its export comes to something else:\n%s\nand then:\n%s", name, text, second);
@@ -62,7 +62,7 @@ static void check_xml(const char *name, const Gantry__DomainSpec *spec)
 
 	if (libvirt_xml_read("export", text, strlen(text), &again, NULL, &err) < 0)
 		fail_msg("%s: its export is not read: %s\n%s", name, err.text, text);
-	spec_complete(again, zeros);
+	spec_fill_defaults(again, zeros);
 	if (!pb_equal(spec, again)) {
 		_cleanup_free_ char *second = libvirt_xml_write(again);
 		fail_msg("%s: its export comes to something else:\n%s\nand then:\n%s", name, text, second);
@@ -76,7 +76,7 @@ static int read_xm(const char *name, const char *text, Gantry__DomainSpec **ret,
 {
 	const struct buf program = {.data = (uint8_t *)(uintptr_t)text, .len = strlen(text)};
 	struct buf settings = {0};
-	int rc = xm_run(name, &program, NULL, 0, &settings, err);
+	int rc = xm_run_config(name, &program, NULL, 0, &settings, err);
 
 	if (rc == 0)
 		rc = xlcfg_parse_xm(name, buf_str(&settings), settings.len, NULL, 0, ret, warnings, err);
@@ -98,8 +98,8 @@ static json_t *outcome(const char *name, const char *text)
 			 ? read_xm(name, text, &spec, &warnings, &err)
 			 : xlcfg_parse(name, text, strlen(text), NULL, 0, &spec, &warnings, &err);
 	if (rc == 0) {
-		spec_choose_cards(spec, strcmp(name + strlen(name) - 4, ".xml") == 0 ? "e1000e" : "virtio");
-		spec_complete(spec, zeros);
+		spec_choose_nic_models(spec, strcmp(name + strlen(name) - 4, ".xml") == 0 ? "e1000e" : "virtio");
+		spec_fill_defaults(spec, zeros);
 		rc = spec_check(spec, &err);
 		if (rc == 0)
 			check_written(name, spec);

@@ -120,9 +120,9 @@ static void test_xm_config_keys_are_translated(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		Gantry__DomainSpec *spec;
 		_cleanup_free_ char *text = str_printf("kernel='/k'\nbuilder='linux'\n%s\n", rows[i].text);
-		_cleanup_free_ char *said = read_text(text, NULL, 0, &spec);
+		_cleanup_free_ char *output = read_text(text, NULL, 0, &spec);
 		if (!spec)
-			fail_msg("%s: %s", rows[i].text, said);
+			fail_msg("%s: %s", rows[i].text, output);
 		_cleanup_free_ char *got = summary(spec);
 		assert_string_equal(got, rows[i].want);
 		gantry__domain_spec__free_unpacked(spec, NULL);
@@ -134,13 +134,13 @@ static void test_xm_arguments_become_config_variables(void **state)
 {
 	static const char *const args[] = {"vmid=3", "memory=256", "frob=1"};
 	Gantry__DomainSpec *spec;
-	_cleanup_free_ char *said =
+	_cleanup_free_ char *output =
 		read_text("kernel='/k'\nmemory=64; base='/srv'\nname='vm3'; colour='red'\nxm_read=['vmid','base']\n",
 			  args, ARRAY_SIZE(args), &spec);
 
 	assert_non_null(spec);
 	assert_string_equal(
-		said, "f:3: unknown key 'colour' is ignored\nargument 'frob=1':1:1: unknown key 'frob' is ignored");
+		output, "f:3: unknown key 'colour' is ignored\nargument 'frob=1':1:1: unknown key 'frob' is ignored");
 	assert_string_equal(spec->name, "vm3");
 	assert_int_equal(spec->memory_bytes >> 20, 256);
 	gantry__domain_spec__free_unpacked(spec, NULL);
@@ -162,8 +162,8 @@ static void test_xm_value_errors_name_line(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		Gantry__DomainSpec *spec;
 		_cleanup_free_ char *text = str_printf("kernel='/k'\n%s\n", rows[i].text);
-		_cleanup_free_ char *said = read_text(text, NULL, 0, &spec);
-		assert_string_equal(said, rows[i].want);
+		_cleanup_free_ char *output = read_text(text, NULL, 0, &spec);
+		assert_string_equal(output, rows[i].want);
 	}
 }
 

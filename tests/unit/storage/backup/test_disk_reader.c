@@ -14,7 +14,7 @@
 #include "storage/backup/disk_index.h"
 #include "storage/backup/name_set.h"
 #include "storage/backup/program/disk_reader.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 #define CHUNKS 41 /* more than the cache holds */
 #define SIZE (CHUNKS * chunk_bytes - 1000)
@@ -22,7 +22,7 @@
 #define READS 25
 
 static uint8_t key[32] = "a key of thirty-two bytes, or so";
-static char folder[64], url[80];
+static char directory[64], url[80];
 static struct repo *repo;
 static Gantry__BackupDisk disk = GANTRY__BACKUP_DISK__INIT;
 static size_t chunk_bytes;
@@ -30,7 +30,7 @@ static struct disk_reader *reader;
 static struct err err;
 
 /* Each third chunk is a hole. The others have their number in each 8 bytes, and the place in it. */
-static uint64_t word_at(uint64_t offset)
+static uint64_t pattern_at(uint64_t offset)
 {
 	return offset / chunk_bytes % 3 == 0 ? 0 : offset * 2654435761u + 1;
 }
@@ -41,13 +41,13 @@ static int store_disk(void **state)
 	struct disk_index *index;
 	uint64_t stored = 0, *data;
 
-	temp_folder_make(folder, sizeof(folder));
-	snprintf(url, sizeof(url), "dir:%s", folder);
+	temp_dir_make(directory, sizeof(directory));
+	snprintf(url, sizeof(url), "dir:%s", directory);
 	r.url = url;
 	r.key = (ProtobufCBinaryData){.data = key, .len = sizeof(key)};
-	if (repo_open(&r, true, &repo, &err) || repo_run_begin(repo, "test", &err))
+	if (repo_open(&r, true, &repo, &err) || repo_session_begin(repo, "test", &err))
 		fail_msg("%s", err.text);
-	chunk_bytes = repo_mark(repo)->chunk_bytes;
+	chunk_bytes = repo_get_header(repo)->chunk_bytes;
 	disk.size_bytes = SIZE;
 	index = disk_index_new(repo, SIZE);
 	data = mem_alloc(chunk_bytes);
@@ -56,8 +56,8 @@ static int store_disk(void **state)
 		struct chunk_name name;
 
 		for (size_t i = 0; i < len / 8; i++)
-			data[i] = word_at(c * chunk_bytes + i * 8);
-		assert_int_equal(repo_put(repo, data, len, &name, &stored, &err), 0);
+			data[i] = pattern_at(c * chunk_bytes + i * 8);
+		assert_int_equal(repo_put_chunk(repo, data, len, &name, &stored, &err), 0);
 		disk_index_set(index, c, &name);
 	}
 	assert_int_equal(disk_index_store(index, repo, &disk, &stored, &err), 0);
@@ -69,10 +69,10 @@ static int store_disk(void **state)
 static int remove_disk(void **state)
 {
 	disk_reader_close(reader);
-	repo_run_end(repo, &err);
+	repo_session_end(repo, &err);
 	repo_close(repo);
 	free(disk.index.data);
-	temp_folder_remove(folder);
+	temp_dir_remove(directory);
 	return 0;
 }
 
@@ -87,7 +87,7 @@ static uint64_t *read_at(uint64_t offset, size_t len)
 static bool is_right(const uint64_t *got, uint64_t offset, size_t len)
 {
 	for (size_t i = 0; i < len / 8; i++)
-		if (got[i] != word_at(offset + i * 8))
+		if (got[i] != pattern_at(offset + i * 8))
 			return false;
 	return true;
 }
@@ -138,27 +138,27 @@ static void test_backup_holes_are_detected_without_reading(void **state)
 {
 	bool zeros = false;
 
-	assert_int_equal(disk_reader_zeros(reader, 100, &zeros, &err), chunk_bytes - 100);
+	assert_int_equal(disk_reader_zero_extent(reader, 100, &zeros, &err), chunk_bytes - 100);
 	assert_true(zeros);
-	assert_int_equal(disk_reader_zeros(reader, (CHUNKS - 1) * chunk_bytes, &zeros, &err), chunk_bytes - 1000);
+	assert_int_equal(disk_reader_zero_extent(reader, (CHUNKS - 1) * chunk_bytes, &zeros, &err), chunk_bytes - 1000);
 	assert_false(zeros);
 }
 
 /* The chunk is found again when its file is back: nobody has to start anew after an NFS server has. */
 static void test_failed_chunk_read_can_be_retried(void **state)
 {
-	char *chunks = str_printf("%s/chunks", folder), *gone = str_printf("%s/gone", folder);
+	char *chunks = str_printf("%s/chunks", directory), *gone = str_printf("%s/gone", directory);
 	struct disk_reader *fresh;
 	uint64_t got;
 	bool zeros;
 
 	assert_int_equal(disk_reader_open(repo, &disk, &fresh, &err), 0);
-	assert_true(disk_reader_zeros(fresh, 0, &zeros, &err) > 0); /* the list of chunks is read */
+	assert_true(disk_reader_zero_extent(fresh, 0, &zeros, &err) > 0); /* the list of chunks is read */
 	assert_int_equal(rename(chunks, gone), 0);
 	assert_true(disk_reader_read(fresh, &got, 8, chunk_bytes, &err) < 0);
 	assert_int_equal(rename(gone, chunks), 0);
 	assert_int_equal(disk_reader_read(fresh, &got, 8, chunk_bytes, &err), 0);
-	assert_int_equal(got, word_at(chunk_bytes));
+	assert_int_equal(got, pattern_at(chunk_bytes));
 	disk_reader_close(fresh);
 	free(chunks);
 	free(gone);

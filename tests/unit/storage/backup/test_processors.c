@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "storage/backup/processors.h"
+#include "storage/backup/cpu_throttle.h"
 
 #define THREADS 64
 
@@ -18,13 +18,13 @@ static void *compute(void *unused)
 {
 	unsigned now;
 
-	processors_enter();
+	cpu_throttle_acquire();
 	now = ++inside;
 	if (now > most)
 		most = now;
 	usleep(2000);
 	inside--;
-	processors_leave();
+	cpu_throttle_release();
 	return NULL;
 }
 
@@ -32,10 +32,10 @@ static void test_compute_threads_are_limited_to_cpu_count(void **state)
 {
 	pthread_t threads[THREADS];
 
-	processors_share();
+	cpu_throttle_adjust();
 	for (int i = 0; i < THREADS; i++)
 		assert_int_equal(pthread_create(&threads[i], NULL, compute, NULL), 0);
-	processors_share();
+	cpu_throttle_adjust();
 	for (int i = 0; i < THREADS; i++)
 		pthread_join(threads[i], NULL);
 	assert_int_equal(inside, 0);

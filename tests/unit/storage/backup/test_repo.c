@@ -1,4 +1,4 @@
-/* A repository in a folder: what is stored comes back, and nothing else is taken for it. */
+/* A repository in a directory: what is stored comes back, and nothing else is taken for it. */
 #include <errno.h>
 #include <pthread.h>
 #include <setjmp.h>
@@ -16,25 +16,25 @@
 #include "storage/backup/disk_index.h"
 #include "storage/backup/repo_internal.h"
 #include "lib/pb/pb.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 #define DOMAIN "11111111-2222-4333-8444-555555555555"
 #define CHUNK (1u << 20)
 
-static char folder[64], url[80];
+static char directory[64], url[80];
 static uint8_t key[REPO_KEY_BYTES] = "a key of thirty-two bytes, or so";
 static struct err err;
 
-static int make_folder(void **state)
+static int make_directory(void **state)
 {
-	temp_folder_make(folder, sizeof(folder));
-	snprintf(url, sizeof(url), "dir:%s", folder);
+	temp_dir_make(directory, sizeof(directory));
+	snprintf(url, sizeof(url), "dir:%s", directory);
 	return 0;
 }
 
-static int remove_folder(void **state)
+static int remove_directory(void **state)
 {
-	temp_folder_remove(folder);
+	temp_dir_remove(directory);
 	return 0;
 }
 
@@ -62,19 +62,19 @@ static struct repo *begin_run(void)
 {
 	struct repo *repo = open_repo();
 
-	assert_int_equal(repo_run_begin(repo, "test", &err), 0);
+	assert_int_equal(repo_session_begin(repo, "test", &err), 0);
 	return repo;
 }
 
 static void end_run(struct repo *repo)
 {
-	assert_int_equal(repo_run_end(repo, &err), 0);
+	assert_int_equal(repo_session_end(repo, &err), 0);
 	repo_close(repo);
 }
 
 static char *file_path(const char *name)
 {
-	return str_printf("%s/%s", folder, name);
+	return str_printf("%s/%s", directory, name);
 }
 
 static char *chunk_file(const struct chunk_name *name)
@@ -103,8 +103,8 @@ static void check_chunk(struct repo *repo, const void *data, size_t len)
 	struct chunk_name name;
 	uint64_t stored = 0;
 
-	assert_int_equal(repo_put(repo, data, len, &name, &stored, &err), 0);
-	assert_int_equal(repo_get(repo, &name, got, len, &err), 0);
+	assert_int_equal(repo_put_chunk(repo, data, len, &name, &stored, &err), 0);
+	assert_int_equal(repo_get_chunk(repo, &name, got, len, &err), 0);
 	assert_memory_equal(got, data, len);
 	free(got);
 }
@@ -136,9 +136,9 @@ static void test_identical_chunks_are_deduplicated(void **state)
 	for (int i = 0; i < 2; i++) {
 		struct repo *repo = begin_run();
 
-		assert_int_equal(repo_put(repo, data, CHUNK, i == 0 ? &first : &again, &stored, &err), 0);
+		assert_int_equal(repo_put_chunk(repo, data, CHUNK, i == 0 ? &first : &again, &stored, &err), 0);
 		assert_in_range(stored, CHUNK, CHUNK + 1024);
-		assert_int_equal(repo_put(repo, data, CHUNK, &again, &stored, &err), 0);
+		assert_int_equal(repo_put_chunk(repo, data, CHUNK, &again, &stored, &err), 0);
 		assert_in_range(stored, CHUNK, CHUNK + 1024);
 		end_run(repo);
 	}
@@ -154,7 +154,7 @@ static void test_zero_chunks_are_not_stored(void **state)
 	uint64_t stored = 0;
 	char *chunks = file_path("chunks");
 
-	assert_int_equal(repo_put(repo, data, CHUNK, &name, &stored, &err), 0);
+	assert_int_equal(repo_put_chunk(repo, data, CHUNK, &name, &stored, &err), 0);
 	assert_true(chunk_name_is_zero(&name));
 	assert_int_equal(stored, 0);
 	assert_int_equal(access(chunks, F_OK), -1);
@@ -178,7 +178,7 @@ static void test_missing_or_foreign_repository_is_rejected(void **state)
 	assert_non_null(strstr(err.text, "repository 'nas': there is no repository at"));
 	assert_int_equal(access(mark, F_OK), -1);
 	repo = open_repo();
-	r.id = strdup(repo_mark(repo)->id);
+	r.id = strdup(repo_get_header(repo)->id);
 	repo_close(repo);
 	assert_int_equal(repo_open(&r, false, &repo, &err), 0);
 	repo_close(repo);
@@ -223,22 +223,22 @@ static void test_corrupt_and_swapped_chunks_are_rejected(void **state)
 	struct chunk_name a, b;
 	uint64_t stored = 0;
 
-	assert_int_equal(repo_put(repo, data, 4096, &a, &stored, &err), 0);
-	assert_int_equal(repo_put(repo, data + 4096, 4096, &b, &stored, &err), 0);
+	assert_int_equal(repo_put_chunk(repo, data, 4096, &a, &stored, &err), 0);
+	assert_int_equal(repo_put_chunk(repo, data + 4096, 4096, &b, &stored, &err), 0);
 	char *file_a = chunk_file(&a), *file_b = chunk_file(&b);
 	for (long at = 0; at < 4096; at += 64) {
 		damage(file_a, at);
-		assert_int_equal(repo_get(repo, &a, got, 4096, &err), -EBADMSG);
+		assert_int_equal(repo_get_chunk(repo, &a, got, 4096, &err), -EBADMSG);
 		damage(file_a, at);
 	}
-	assert_int_equal(repo_get(repo, &a, got, 4096, &err), 0);
-	assert_int_equal(repo_get(repo, &a, got, 4095, &err), -EBADMSG);
-	assert_int_equal(repo_get(repo, &a, got, 4097, &err), -EBADMSG);
+	assert_int_equal(repo_get_chunk(repo, &a, got, 4096, &err), 0);
+	assert_int_equal(repo_get_chunk(repo, &a, got, 4095, &err), -EBADMSG);
+	assert_int_equal(repo_get_chunk(repo, &a, got, 4097, &err), -EBADMSG);
 	assert_int_equal(rename(file_b, file_a), 0);
-	assert_int_equal(repo_get(repo, &a, got, 4096, &err), -EBADMSG);
-	assert_int_equal(repo_get(repo, &b, got, 4096, &err), -ENOENT);
+	assert_int_equal(repo_get_chunk(repo, &a, got, 4096, &err), -EBADMSG);
+	assert_int_equal(repo_get_chunk(repo, &b, got, 4096, &err), -ENOENT);
 	assert_int_equal(truncate(file_a, 10), 0);
-	assert_int_equal(repo_get(repo, &a, got, 4096, &err), -EBADMSG);
+	assert_int_equal(repo_get_chunk(repo, &a, got, 4096, &err), -EBADMSG);
 	free(file_a);
 	free(file_b);
 	free(data);
@@ -262,7 +262,7 @@ static void publish(struct repo *repo, uint64_t time_ms, int expected)
 {
 	Gantry__Backup *b = new_backup(time_ms);
 
-	assert_int_equal(repo_publish(repo, b, &err), expected);
+	assert_int_equal(repo_publish_backup(repo, b, &err), expected);
 	gantry__backup__free_unpacked(b, NULL);
 }
 
@@ -291,14 +291,14 @@ static struct seen list(struct repo *repo, const char *domain_uuid)
 {
 	struct seen s = {0};
 
-	assert_int_equal(repo_list(repo, domain_uuid, see, &s, &err), 0);
+	assert_int_equal(repo_list_backups(repo, domain_uuid, see, &s, &err), 0);
 	return s;
 }
 
 static void test_backups_are_listed_and_deleted(void **state)
 {
 	struct repo *repo = begin_run();
-	char *file = file_path("backups/" DOMAIN "/1700000002000"), *stranger = file_path("backups/README");
+	char *file = file_path("backups/" DOMAIN "/1700000002000"), *foreign = file_path("backups/README");
 	Gantry__Backup *b;
 
 	assert_int_equal(list(repo, NULL).n, 0);
@@ -308,20 +308,20 @@ static void test_backups_are_listed_and_deleted(void **state)
 	assert_int_equal(list(repo, NULL).n, 3);
 	assert_int_equal(list(repo, DOMAIN).n, 3);
 	assert_int_equal(list(repo, "11111111-2222-4333-8444-555555555556").n, 0);
-	assert_int_equal(repo_list(repo, "../x", see, NULL, &err), -EINVAL);
-	assert_int_equal(repo_backup(repo, DOMAIN, 1700000001000, &b, &err), 0);
+	assert_int_equal(repo_list_backups(repo, "../x", see, NULL, &err), -EINVAL);
+	assert_int_equal(repo_read_manifest(repo, DOMAIN, 1700000001000, &b, &err), 0);
 	assert_int_equal(b->time_ms, 1700000001000);
 	gantry__backup__free_unpacked(b, NULL);
 	damage(file, 30);
-	fclose(fopen(stranger, "w"));
+	fclose(fopen(foreign, "w"));
 	assert_int_equal(list(repo, NULL).n, 3);
 	assert_int_equal(list(repo, NULL).damaged, 1);
-	assert_int_equal(repo_delete(repo, DOMAIN, 1700000002000, &err), 0);
-	assert_int_equal(repo_delete(repo, DOMAIN, 1700000002000, &err), -ENOENT);
-	assert_int_equal(repo_backup(repo, DOMAIN, 1700000002000, &b, &err), -ENOENT);
+	assert_int_equal(repo_delete_backup(repo, DOMAIN, 1700000002000, &err), 0);
+	assert_int_equal(repo_delete_backup(repo, DOMAIN, 1700000002000, &err), -ENOENT);
+	assert_int_equal(repo_read_manifest(repo, DOMAIN, 1700000002000, &b, &err), -ENOENT);
 	assert_int_equal(list(repo, NULL).n, 2);
 	free(file);
-	free(stranger);
+	free(foreign);
 	end_run(repo);
 }
 
@@ -337,7 +337,7 @@ static void test_backup_disk_index_round_trips(void **state)
 	disk.size_bytes = (50ull << 30) + 512; /* the last part of the list has one chunk of 512 bytes */
 	disk.index.data = NULL;
 	ix = disk_index_new(repo, disk.size_bytes);
-	assert_int_equal(disk_index_chunks(ix), 51201);
+	assert_int_equal(disk_index_chunk_count(ix), 51201);
 	disk_index_set(ix, 0, &name);
 	disk_index_set(ix, 51200, &name);
 	assert_int_equal(disk_index_store(ix, repo, &disk, &stored, &err), 0);
@@ -362,13 +362,13 @@ static void test_backup_disk_index_round_trips(void **state)
 static void test_expired_backup_session_cannot_publish(void **state)
 {
 	struct repo *repo = begin_run(), *other;
-	char *token = str_printf("%s/runs/%s", folder, repo->run->id);
+	char *token = str_printf("%s/runs/%s", directory, repo->run->id);
 
-	assert_int_equal(repo_share(repo, &other, &err), 0);
-	assert_int_equal(repo_run_renew(other, &err), 0);
+	assert_int_equal(repo_clone_handle(repo, &other, &err), 0);
+	assert_int_equal(repo_session_renew(other, &err), 0);
 	assert_int_equal(unlink(token), 0);
-	assert_int_equal(repo_run_renew(repo, &err), -ESTALE);
-	assert_int_equal(repo_run_renew(other, &err), -ESTALE);
+	assert_int_equal(repo_session_renew(repo, &err), -ESTALE);
+	assert_int_equal(repo_session_renew(other, &err), -ESTALE);
 	publish(repo, 1700000001000, -ESTALE);
 	assert_int_equal(list(repo, NULL).n, 0);
 	assert_int_equal(access(token, F_OK), -1);
@@ -384,7 +384,7 @@ static void *put_many(void *data)
 	uint64_t stored = 0;
 
 	for (uint32_t i = 1; i <= 100; i++)
-		if (repo_put(repo, &i, sizeof(i), &name, &stored, NULL) < 0 || repo_run_renew(repo, NULL) < 0)
+		if (repo_put_chunk(repo, &i, sizeof(i), &name, &stored, NULL) < 0 || repo_session_renew(repo, NULL) < 0)
 			return repo;
 	return NULL;
 }
@@ -398,7 +398,7 @@ static void test_threads_share_one_backup_session(void **state)
 	size_t n;
 
 	for (int i = 0; i < 4; i++) {
-		assert_int_equal(repo_share(repo, &other[i], &err), 0);
+		assert_int_equal(repo_clone_handle(repo, &other[i], &err), 0);
 		assert_int_equal(pthread_create(&threads[i], NULL, put_many, other[i]), 0);
 	}
 	for (int i = 0; i < 4; i++) {
@@ -426,23 +426,23 @@ static void test_chunks_pending_gc_are_stored_under_new_name(void **state)
 	struct repo *repo = begin_run();
 	uint64_t stored = 0;
 
-	assert_int_equal(repo_put(repo, "x", 1, &first, &stored, &err), 0);
-	assert_true(repo_may_reuse(repo, &first));
+	assert_int_equal(repo_put_chunk(repo, "x", 1, &first, &stored, &err), 0);
+	assert_true(repo_can_reuse_chunk(repo, &first));
 	put_avoid(repo, &first);
 	end_run(repo);
 
 	repo = begin_run();
-	assert_false(repo_may_reuse(repo, &first));
+	assert_false(repo_can_reuse_chunk(repo, &first));
 	stored = 0;
-	assert_int_equal(repo_put(repo, "x", 1, &second, &stored, &err), 0);
+	assert_int_equal(repo_put_chunk(repo, "x", 1, &second, &stored, &err), 0);
 	assert_true(stored > 0);
 	assert_memory_not_equal(&first, &second, sizeof(first));
-	assert_true(repo_may_reuse(repo, &second));
+	assert_true(repo_can_reuse_chunk(repo, &second));
 	end_run(repo);
 
 	repo = begin_run();
 	stored = 0;
-	assert_int_equal(repo_put(repo, "x", 1, &third, &stored, &err), 0);
+	assert_int_equal(repo_put_chunk(repo, "x", 1, &third, &stored, &err), 0);
 	assert_int_equal(stored, 0);
 	assert_memory_equal(&second, &third, sizeof(third));
 	end_run(repo);
@@ -455,20 +455,20 @@ static void test_damaged_chunks_are_stored_again(void **state)
 	uint64_t stored = 0;
 	char got, *file;
 
-	assert_int_equal(repo_put(repo, "x", 1, &name, &stored, &err), 0);
+	assert_int_equal(repo_put_chunk(repo, "x", 1, &name, &stored, &err), 0);
 	file = chunk_file(&name);
 	damage(file, 30);
 	assert_int_equal(repo_report_damage(repo, &name, 1, &err), 0);
 	end_run(repo);
 	repo = begin_run();
-	assert_false(repo_may_reuse(repo, &name));
+	assert_false(repo_can_reuse_chunk(repo, &name));
 	for (int i = 0; i < 2; i++) {
 		stored = 0;
-		assert_int_equal(repo_put(repo, "x", 1, &again, &stored, &err), 0);
+		assert_int_equal(repo_put_chunk(repo, "x", 1, &again, &stored, &err), 0);
 		assert_int_equal(stored > 0, i == 0);
 	}
 	assert_memory_equal(&name, &again, sizeof(name));
-	assert_int_equal(repo_get(repo, &name, &got, 1, &err), 0);
+	assert_int_equal(repo_get_chunk(repo, &name, &got, 1, &err), 0);
 	assert_int_equal(got, 'x');
 	free(file);
 	end_run(repo);
@@ -486,11 +486,11 @@ static void back_up(struct repo *repo, uint64_t time_ms, const void *data, size_
 
 	disk->size_bytes = len;
 	PB_APPEND(b, disks, disk);
-	assert_int_equal(repo_put(repo, data, len, ret, &stored, &err), 0);
+	assert_int_equal(repo_put_chunk(repo, data, len, ret, &stored, &err), 0);
 	disk_index_set(ix, 0, ret);
 	assert_int_equal(disk_index_store(ix, repo, disk, &stored, &err), 0);
 	disk_index_free(ix);
-	assert_int_equal(repo_publish(repo, b, &err), 0);
+	assert_int_equal(repo_publish_backup(repo, b, &err), 0);
 	gantry__backup__free_unpacked(b, NULL);
 }
 
@@ -514,10 +514,10 @@ static void test_gc_frees_unreferenced_chunks(void **state)
 	end_run(repo);
 	repo = open_repo();
 	run_gc(repo, 0, 0, 0);
-	assert_int_equal(repo_delete(repo, DOMAIN, 1700000001000, &err), 0);
+	assert_int_equal(repo_delete_backup(repo, DOMAIN, 1700000001000, &err), 0);
 	run_gc(repo, 0, 1, 0);
-	assert_int_equal(repo_get(repo, &a, &got, 1, &err), -ENOENT);
-	assert_int_equal(repo_get(repo, &b, &got, 1, &err), 0);
+	assert_int_equal(repo_get_chunk(repo, &a, &got, 1, &err), -ENOENT);
+	assert_int_equal(repo_get_chunk(repo, &b, &got, 1, &err), 0);
 	run_gc(repo, 0, 0, 0);
 	repo_close(repo);
 }
@@ -530,17 +530,17 @@ static void test_gc_waits_for_running_restore(void **state)
 	uint64_t stored = 0;
 	char got;
 
-	assert_int_equal(repo_put(writer, "a", 1, &name, &stored, &err), 0);
+	assert_int_equal(repo_put_chunk(writer, "a", 1, &name, &stored, &err), 0);
 	run_gc(repo, 0, 0, 1);
 	back_up(writer, 1700000001000, "a", 1, &name);
 	end_run(writer);
-	assert_int_equal(repo_run_begin_reading(reader, "restore", &err), 0);
-	assert_int_equal(repo_delete(repo, DOMAIN, 1700000001000, &err), 0);
+	assert_int_equal(repo_session_begin_read(reader, "restore", &err), 0);
+	assert_int_equal(repo_delete_backup(repo, DOMAIN, 1700000001000, &err), 0);
 	run_gc(repo, 0, 0, 2);
-	assert_int_equal(repo_get(reader, &name, &got, 1, &err), 0);
+	assert_int_equal(repo_get_chunk(reader, &name, &got, 1, &err), 0);
 	end_run(reader);
 	run_gc(repo, 0, 1, 0);
-	assert_int_equal(repo_get(repo, &name, &got, 1, &err), -ENOENT);
+	assert_int_equal(repo_get_chunk(repo, &name, &got, 1, &err), -ENOENT);
 	repo_close(repo);
 }
 
@@ -555,11 +555,11 @@ static void test_gc_deletes_nothing_while_a_backup_is_corrupt(void **state)
 	end_run(repo);
 	repo = open_repo();
 	damage(file, 30);
-	assert_int_equal(repo_delete(repo, DOMAIN, 1700000001000, &err), 0);
+	assert_int_equal(repo_delete_backup(repo, DOMAIN, 1700000001000, &err), 0);
 	run_gc(repo, -EBADMSG, 0, 0);
 	assert_non_null(strstr(err.text, "delete this backup"));
-	assert_int_equal(repo_get(repo, &a, &got, 1, &err), 0);
-	assert_int_equal(repo_delete(repo, DOMAIN, 1700000002000, &err), 0);
+	assert_int_equal(repo_get_chunk(repo, &a, &got, 1, &err), 0);
+	assert_int_equal(repo_delete_backup(repo, DOMAIN, 1700000002000, &err), 0);
 	run_gc(repo, 0, 1, 0);
 	free(file);
 	repo_close(repo);
@@ -596,10 +596,10 @@ static void test_next_backup_repairs_missing_chunks(void **state)
 	}
 	repo_close(repo);
 	repo = begin_run();
-	assert_false(repo_may_reuse(repo, &name));
+	assert_false(repo_can_reuse_chunk(repo, &name));
 	back_up(repo, 1700000002000, "a", 1, &again);
 	assert_memory_equal(&name, &again, sizeof(name));
-	assert_int_equal(repo_get(repo, &name, &got, 1, &err), 0);
+	assert_int_equal(repo_get_chunk(repo, &name, &got, 1, &err), 0);
 	run_gc(repo, 0, 0, 0);
 	assert_int_equal(lists_in("avoid"), 0);
 	free(file);
@@ -608,7 +608,7 @@ static void test_next_backup_repairs_missing_chunks(void **state)
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, make_folder, remove_folder)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, make_directory, remove_directory)
 	const struct CMUnitTest tests[] = {
 		TEST(test_backup_chunks_round_trip),
 		TEST(test_identical_chunks_are_deduplicated),

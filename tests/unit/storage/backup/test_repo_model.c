@@ -52,7 +52,7 @@ static bool needs(const struct backup *b, const char *path)
 	return false;
 }
 
-static void look_at_removed(struct world *w, const char *path)
+static void check_removed(struct world *w, const char *path)
 {
 	for (size_t i = 0; i < n_backups; i++)
 		if (!backups[i].deleted && needs(&backups[i], path))
@@ -60,7 +60,7 @@ static void look_at_removed(struct world *w, const char *path)
 }
 
 /* Two hosts may copy the same backup at the same time: only that of the last one is there then. */
-static void look_at_replaced(struct world *w, const char *path)
+static void check_replaced(struct world *w, const char *path)
 {
 	for (size_t i = 0; i < n_backups && strncmp(path, FAR "backups/", strlen(FAR "backups/")) == 0; i++)
 		backups[i].deleted |=
@@ -90,7 +90,7 @@ static struct disk_index *open_base(struct host *h, struct repo *repo, const str
 		if (backups[i].deleted || backups[i].far)
 			continue;
 		*ret = &backups[i];
-		if (choose(h->world, 3) == 0 || repo_backup(repo, DOMAIN, backups[i].time_ms, &b, NULL) < 0)
+		if (choose(h->world, 3) == 0 || repo_read_manifest(repo, DOMAIN, backups[i].time_ms, &b, NULL) < 0)
 			return NULL;
 		disk_index_open(repo, b->disks[0], &ix, NULL);
 		gantry__backup__free_unpacked(b, NULL);
@@ -111,8 +111,8 @@ static int store_disk(struct host *h, struct repo *repo, struct backup *b, Gantr
 		bool changed = !old || choose(h->world, 2) == 0;
 
 		b->content[i] = changed ? (char)('a' + choose(h->world, 5)) : base->content[i];
-		if (changed || disk_index_get(old, repo, i, &name, NULL) < 0 || !repo_may_reuse(repo, &name))
-			rc = repo_put(repo, &b->content[i], 1, &name, &stored, NULL);
+		if (changed || disk_index_get(old, repo, i, &name, NULL) < 0 || !repo_can_reuse_chunk(repo, &name))
+			rc = repo_put_chunk(repo, &b->content[i], 1, &name, &stored, NULL);
 		disk_index_set(ix, i, &name);
 		repo__chunk_path(&name, b->chunks[i]);
 	}
@@ -153,20 +153,20 @@ static void back_up(struct host *h)
 	Gantry__Backup *b = PB_NEW(Gantry__Backup, gantry__backup__init);
 	struct backup made = {.time_ms = ++last_ms};
 	uint64_t begun_ms = h->world->now_ms;
-	int rc = repo ? repo_run_begin(repo, h->name, NULL) : -EIO;
+	int rc = repo ? repo_session_begin(repo, h->name, NULL) : -EIO;
 
 	pb_set_string(&b->domain_uuid, DOMAIN);
 	b->time_ms = made.time_ms;
 	PB_APPEND(b, disks, PB_NEW(Gantry__BackupDisk, gantry__backup_disk__init));
 	if (rc == 0) {
-		b->disks[0]->size_bytes = DISK_CHUNKS * (uint64_t)repo_mark(repo)->chunk_bytes;
+		b->disks[0]->size_bytes = DISK_CHUNKS * (uint64_t)repo_get_header(repo)->chunk_bytes;
 		rc = store_disk(h, repo, &made, b->disks[0]);
 		if (rc == 0)
-			rc = repo_run_renew(repo, NULL);
+			rc = repo_session_renew(repo, NULL);
 		if (rc == 0)
-			rc = repo_publish(repo, b, NULL);
+			rc = repo_publish_backup(repo, b, NULL);
 		note_result(h, &made, rc, begun_ms);
-		repo_run_end(repo, NULL);
+		repo_session_end(repo, NULL);
 	}
 	gantry__backup__free_unpacked(b, NULL);
 	repo_close(repo);
@@ -188,7 +188,7 @@ static void delete_one(struct host *h)
 
 	if (repo && b) {
 		b->deleted = true;
-		repo_delete(repo, DOMAIN, b->time_ms, NULL);
+		repo_delete_backup(repo, DOMAIN, b->time_ms, NULL);
 	}
 	repo_close(repo);
 }
@@ -199,7 +199,7 @@ static int read_backup(struct repo *repo, uint64_t time_ms, bool *ret_found)
 	struct chunk_name name;
 	Gantry__Backup *b;
 	char byte;
-	int rc = repo_backup(repo, DOMAIN, time_ms, &b, NULL);
+	int rc = repo_read_manifest(repo, DOMAIN, time_ms, &b, NULL);
 
 	*ret_found = rc == 0;
 	if (rc < 0)
@@ -208,7 +208,7 @@ static int read_backup(struct repo *repo, uint64_t time_ms, bool *ret_found)
 	for (uint64_t i = 0; i < DISK_CHUNKS && rc == 0; i++) {
 		rc = disk_index_get(ix, repo, i, &name, NULL);
 		if (rc == 0)
-			rc = repo_get(repo, &name, &byte, 1, NULL);
+			rc = repo_get_chunk(repo, &name, &byte, 1, NULL);
 	}
 	disk_index_free(ix);
 	gantry__backup__free_unpacked(b, NULL);
@@ -223,11 +223,11 @@ static void restore(struct host *h)
 	bool found;
 	int rc;
 
-	if (repo && b && repo_run_begin_reading(repo, h->name, NULL) == 0) {
+	if (repo && b && repo_session_begin_read(repo, h->name, NULL) == 0) {
 		rc = read_backup(repo, b->time_ms, &found);
-		if (found && rc < 0 && rc != -ETIMEDOUT && repo_run_renew(repo, NULL) == 0)
+		if (found && rc < 0 && rc != -ETIMEDOUT && repo_session_renew(repo, NULL) == 0)
 			world_violation(h->world, "a restore of backup %d failed", (int)(b - backups));
-		repo_run_end(repo, NULL);
+		repo_session_end(repo, NULL);
 	}
 	repo_close(repo);
 }
@@ -242,7 +242,7 @@ static void open_old(struct repo *from, struct repo *into, struct disk_index *re
 		if (!backups[i].far || backups[i].deleted)
 			continue;
 		for (int k = 0; k < 2; k++) {
-			if (repo_backup(repos[k], DOMAIN, backups[i].time_ms, &b, NULL) < 0)
+			if (repo_read_manifest(repos[k], DOMAIN, backups[i].time_ms, &b, NULL) < 0)
 				break;
 			disk_index_open(repos[k], b->disks[0], &ret[k], NULL);
 			gantry__backup__free_unpacked(b, NULL);
@@ -266,12 +266,13 @@ static int copy_disk(struct repo *from, struct repo *into, struct backup *made, 
 	open_old(from, into, old);
 	for (unsigned i = 0; i < DISK_CHUNKS && rc == 0; i++) {
 		rc = disk_index_get(index, from, i, &name, NULL);
-		if (rc == 0 && (!old[0] || disk_index_get(old[0], from, i, &other, NULL) < 0 ||
-				memcmp(&name, &other, sizeof(name)) != 0 ||
-				disk_index_get(old[1], into, i, &there, NULL) < 0 || !repo_may_reuse(into, &there))) {
-			rc = repo_get(from, &name, &byte, 1, NULL);
+		if (rc == 0 &&
+		    (!old[0] || disk_index_get(old[0], from, i, &other, NULL) < 0 ||
+		     memcmp(&name, &other, sizeof(name)) != 0 || disk_index_get(old[1], into, i, &there, NULL) < 0 ||
+		     !repo_can_reuse_chunk(into, &there))) {
+			rc = repo_get_chunk(from, &name, &byte, 1, NULL);
 			if (rc == 0)
-				rc = repo_put(into, &byte, 1, &there, &stored, NULL);
+				rc = repo_put_chunk(into, &byte, 1, &there, &stored, NULL);
 		}
 		disk_index_set(copied, i, &there);
 		strcpy(made->chunks[i], FAR);
@@ -305,15 +306,15 @@ static void copy_backup(struct host *h, struct repo *from, struct repo *into, ui
 {
 	struct backup made = {.time_ms = time_ms, .far = true};
 	Gantry__Backup *b;
-	int rc = repo_backup(from, DOMAIN, time_ms, &b, NULL);
+	int rc = repo_read_manifest(from, DOMAIN, time_ms, &b, NULL);
 
 	if (rc < 0)
 		return;
 	rc = copy_disk(from, into, &made, b->disks[0]);
-	if (rc < 0 && rc != -ETIMEDOUT && repo_run_renew(from, NULL) == 0 && repo_run_renew(into, NULL) == 0)
+	if (rc < 0 && rc != -ETIMEDOUT && repo_session_renew(from, NULL) == 0 && repo_session_renew(into, NULL) == 0)
 		world_violation(h->world, "a backup could not be copied");
 	if (rc == 0)
-		rc = repo_publish(into, b, NULL);
+		rc = repo_publish_backup(into, b, NULL);
 	if (rc < 0 ? rc != -EEXIST : is_mine(h, time_ms))
 		note_result(h, &made, rc, begun_ms);
 	gantry__backup__free_unpacked(b, NULL);
@@ -324,12 +325,12 @@ static void copy(struct host *h, const struct backup *b)
 	struct repo *from = open_repo(h, false, false), *into = open_repo(h, true, false);
 	uint64_t begun_ms = h->world->now_ms;
 
-	if (from && into && b && !b->far && repo_run_begin_reading(from, h->name, NULL) == 0) {
-		if (repo_run_begin(into, h->name, NULL) == 0) {
+	if (from && into && b && !b->far && repo_session_begin_read(from, h->name, NULL) == 0) {
+		if (repo_session_begin(into, h->name, NULL) == 0) {
 			copy_backup(h, from, into, b->time_ms, begun_ms);
-			repo_run_end(into, NULL);
+			repo_session_end(into, NULL);
 		}
-		repo_run_end(from, NULL);
+		repo_session_end(from, NULL);
 	}
 	repo_close(from);
 	repo_close(into);
@@ -395,10 +396,10 @@ static void delete_or_check(struct world *w, bool far, bool delete)
 	uint64_t times[2 * BACKUPS + 1] = {0};
 	bool found;
 
-	repo_list(repo, NULL, note_time, times, NULL);
+	repo_list_backups(repo, NULL, note_time, times, NULL);
 	for (uint64_t i = 1; i <= times[0]; i++)
 		if (delete)
-			repo_delete(repo, DOMAIN, times[i], NULL);
+			repo_delete_backup(repo, DOMAIN, times[i], NULL);
 		else if (read_backup(repo, times[i], &found) < 0)
 			world_violation(w, "backup %d of the repository cannot be read", (int)i);
 	repo_close(repo);
@@ -412,7 +413,7 @@ static void gc_thrice(struct world *w)
 }
 
 /* In both repositories. */
-static size_t count(const struct world *w, const char *folder)
+static size_t count(const struct world *w, const char *directory)
 {
 	size_t n = 0;
 
@@ -420,7 +421,7 @@ static size_t count(const struct world *w, const char *folder)
 		const char *path = w->objects[i].path;
 
 		path += strncmp(path, FAR, strlen(FAR)) == 0 ? strlen(FAR) : 0;
-		n += strncmp(path, folder, strlen(folder)) == 0;
+		n += strncmp(path, directory, strlen(directory)) == 0;
 	}
 	return n;
 }
@@ -472,8 +473,8 @@ static void run_seed(uint64_t seed, char ret_violation[300])
 
 	w->random = seed * 0x9e3779b97f4a7c15ull + 1;
 	w->now_ms = START_MS;
-	w->removed = look_at_removed;
-	w->replaced = look_at_replaced;
+	w->removed = check_removed;
+	w->replaced = check_replaced;
 	world_clock = &w->now_ms;
 	world_ids = 0;
 	n_backups = n_not_withdrawn = 0;
@@ -545,8 +546,8 @@ static void test_every_chunk_is_locked_as_long_as_its_backup(void **state)
 
 		w->now_ms += DAY_MS;
 		assert_int_equal(repo__open(&h->store, &r, true, &repo, NULL), 0);
-		assert_int_equal(repo_run_begin(repo, "test", NULL), 0);
-		assert_int_equal(repo_put(repo, "the same", 8, &name, &stored, NULL), 0);
+		assert_int_equal(repo_session_begin(repo, "test", NULL), 0);
+		assert_int_equal(repo_put_chunk(repo, "the same", 8, &name, &stored, NULL), 0);
 		repo__chunk_path(&name, path);
 		assert_true(world_find(w, path)->lock_until_s * 1000 >= w->now_ms + lock_days * DAY_MS);
 		repo_close(repo);
@@ -555,7 +556,7 @@ static void test_every_chunk_is_locked_as_long_as_its_backup(void **state)
 	world_free(w);
 }
 
-#define ROW(name, words) {MUTANT_##name, #name},
+#define ROW(name, description) {MUTANT_##name, #name},
 static const struct {
 	enum mutant mutant;
 	const char *name;

@@ -21,11 +21,11 @@
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "lib/rpc/tls.h"
-#include "tests/unit/temp_folder.h"
+#include "tests/unit/temp_dir.h"
 
 #define CHUNK_BYTES (4u << 20)
 
-static char folder[64], url[100];
+static char directory[64], url[100];
 static int port, tls_port;
 static pid_t server;
 static struct err err;
@@ -41,7 +41,7 @@ static void start_server(void)
 	server = fork();
 	if (server == 0) {
 		dup2(ends[1], STDOUT_FILENO);
-		execl("/usr/bin/python3", "python3", "-W", "ignore", S3_SERVER, folder, "127.0.0.1", number, NULL);
+		execl("/usr/bin/python3", "python3", "-W", "ignore", S3_SERVER, directory, "127.0.0.1", number, NULL);
 		_exit(127);
 	}
 	close(ends[1]);
@@ -62,10 +62,10 @@ static int set_up(void **state)
 	struct buf certificate = {0}, key = {0};
 	char path[100];
 
-	temp_folder_make(folder, sizeof(folder));
+	temp_dir_make(directory, sizeof(directory));
 	assert_int_equal(pki_make_ca("127.0.0.1", "11111111-1111-1111-1111-111111111111", &certificate, &key, &err), 0);
 	buf_append(&certificate, key.data, key.len);
-	snprintf(path, sizeof(path), "%s/tls.pem", folder);
+	snprintf(path, sizeof(path), "%s/tls.pem", directory);
 	assert_int_equal(atomic_file_write(path, certificate.data, certificate.len, 0600, &err), 0);
 	buf_free(&certificate);
 	buf_free(&key);
@@ -76,7 +76,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
 	kill_server();
-	temp_folder_remove(folder);
+	temp_dir_remove(directory);
 	return 0;
 }
 
@@ -125,10 +125,10 @@ static void assert_object(struct store *s, const char *name, const void *data, s
 	buf_free(&b);
 }
 
-static void assert_error(int rc, int expected, const char *words)
+static void assert_error(int rc, int expected, const char *message)
 {
-	if (rc != expected || !strstr(err.text, words))
-		fail_msg("%d instead of %d, or no '%s' in: %s", rc, expected, words, err.text);
+	if (rc != expected || !strstr(err.text, message))
+		fail_msg("%d instead of %d, or no '%s' in: %s", rc, expected, message, err.text);
 }
 
 static void test_s3_objects_are_written_read_and_deleted(void **state)
@@ -166,7 +166,7 @@ static void test_s3_eventually_consistent_listing_is_detected(void **state)
 
 	assert_int_equal(s->ops->list_lag_s, 0);
 	s->ops->close(s);
-	snprintf(path, sizeof(path), "%s/late", folder);
+	snprintf(path, sizeof(path), "%s/late", directory);
 	assert_int_equal(atomic_file_write(path, "", 0, 0600, &err), 0);
 	s = open_store("backups");
 	assert_true(s->ops->list_lag_s >= 300);
@@ -197,15 +197,16 @@ static void test_backup_repository_works_on_s3(void **state)
 	b.domain_uuid = (char *)"11111111-2222-4333-8444-555555555555";
 	b.time_ms = 1700000000000;
 	assert_error(repo_open(&r, false, &repo, &err), -ENOENT, "offsite");
-	if (repo_open(&r, true, &repo, &err) < 0 || repo_run_begin(repo, "test", &err) < 0 ||
-	    repo_put(repo, chunk, sizeof(chunk), &name, &stored, &err) < 0 || repo_publish(repo, &b, &err) < 0 ||
-	    repo_run_end(repo, &err) < 0 || repo_list(repo, NULL, count, &n, &err) < 0 ||
-	    repo_get(repo, &name, got, sizeof(got), &err) < 0 || repo_gc(repo, &freed, &waiting, &err) < 0)
+	if (repo_open(&r, true, &repo, &err) < 0 || repo_session_begin(repo, "test", &err) < 0 ||
+	    repo_put_chunk(repo, chunk, sizeof(chunk), &name, &stored, &err) < 0 ||
+	    repo_publish_backup(repo, &b, &err) < 0 || repo_session_end(repo, &err) < 0 ||
+	    repo_list_backups(repo, NULL, count, &n, &err) < 0 ||
+	    repo_get_chunk(repo, &name, got, sizeof(got), &err) < 0 || repo_gc(repo, &freed, &waiting, &err) < 0)
 		fail_msg("%s", err.text);
 	assert_int_equal(n, 1);
 	assert_memory_equal(got, chunk, sizeof(chunk));
 	assert_int_equal(freed, stored); /* the backup has no disk */
-	assert_int_equal(repo_get(repo, &name, got, sizeof(got), &err), -ENOENT);
+	assert_int_equal(repo_get_chunk(repo, &name, got, sizeof(got), &err), -ENOENT);
 	repo_close(repo);
 }
 

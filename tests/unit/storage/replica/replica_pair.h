@@ -1,4 +1,4 @@
-/* Two real gantry-replica on this host, for tests and measurements: their folders, their agents' sides, the network
+/* Two real gantry-replica on this host, for tests and measurements: their directories, their agents' sides, the network
  * between them, and a guest that uses the volume by NBD. */
 #pragma once
 
@@ -36,7 +36,7 @@
 
 struct side {
 	const char *host, *pair; /* NULL: the first one */
-	char folder[64], image[96], map[96], control[96], disk[96], log[96];
+	char directory[64], image[96], map[96], control[96], disk[96], log[96];
 	pid_t pid;
 	int agent; /* socket */
 	struct frame_parser parser;
@@ -85,7 +85,7 @@ static inline void agent_read(struct side *s, int wait_ms)
 		while (frame_parser_next(&s->parser, &frame, NULL) > 0) {
 			if (s->report)
 				gantry__replica_report__free_unpacked(s->report, NULL);
-			s->report = replica_report(&frame);
+			s->report = replica_parse_report(&frame);
 			assert_non_null(s->report);
 		}
 		wait_ms = 0;
@@ -109,13 +109,13 @@ static inline void order(struct side *s, Gantry__ReplicaOrder__BodyCase body, vo
 #define STATE(x) GANTRY__REPLICA_STATE__REPLICA_STATE_##x
 
 /* Waits until the report's reason contains these words. */
-static inline void wait_reason(struct side *s, const char *words)
+static inline void wait_reason(struct side *s, const char *expected)
 {
 	double until = seconds() + WAIT_S;
 
-	while (!strstr(s->report->reason, words)) {
+	while (!strstr(s->report->reason, expected)) {
 		if (seconds() > until)
-			fail_msg("%s never reports '%s', but '%s'", s->host, words, s->report->reason);
+			fail_msg("%s never reports '%s', but '%s'", s->host, expected, s->report->reason);
 		agent_read(s, 100);
 	}
 }
@@ -227,21 +227,24 @@ static inline void side_files(struct side *s, uint64_t size)
 	char path[128];
 	int fd;
 
-	temp_folder_make(s->folder, sizeof(s->folder));
-	snprintf(s->image, sizeof(s->image), "%s/image", s->folder);
-	snprintf(s->map, sizeof(s->map), "%s/map", s->folder);
-	snprintf(s->control, sizeof(s->control), "%s/control", s->folder);
-	snprintf(s->disk, sizeof(s->disk), "%s/disk", s->folder);
-	snprintf(s->log, sizeof(s->log), "%s/log", s->folder);
+	temp_dir_make(s->directory, sizeof(s->directory));
+	snprintf(s->image, sizeof(s->image), "%s/image", s->directory);
+	snprintf(s->map, sizeof(s->map), "%s/map", s->directory);
+	snprintf(s->control, sizeof(s->control), "%s/control", s->directory);
+	snprintf(s->disk, sizeof(s->disk), "%s/disk", s->directory);
+	snprintf(s->log, sizeof(s->log), "%s/log", s->directory);
 	fd = open(s->image, O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
 	assert_int_equal(ftruncate(fd, (off_t)size), 0);
 	close(fd);
-	assert_int_equal(pki_make_request(s->host, &csr, &key, NULL), 0);
+	assert_int_equal(pki_make_csr(s->host, &csr, &key, NULL), 0);
 	assert_int_equal(pki_sign(&pki.ca1, &pki.ca1_key, &csr, s->host, UUID_ONE, &cert, NULL), 0);
 	for (int i = 0; i < 3; i++) {
 		const struct buf *content = i == 0 ? &pki.ca1 : i == 1 ? &cert : &key;
 
-		snprintf(path, sizeof(path), "%s/%s", s->folder, i == 0 ? "ca.crt" : i == 1 ? "host.crt" : "host.key");
+		snprintf(path, sizeof(path), "%s/%s", s->directory,
+			 i == 0	  ? "ca.crt"
+			 : i == 1 ? "host.crt"
+				  : "host.key");
 		assert_int_equal(atomic_file_write(path, content->data, content->len, 0600, NULL), 0);
 	}
 	buf_free(&csr);
@@ -251,7 +254,7 @@ static inline void side_files(struct side *s, uint64_t size)
 
 static inline void side_start(struct side *s)
 {
-	char **argv = replica_arguments(
+	char **argv = replica_build_argv(
 		&(struct replica_paths){s->image, s->map, VOLUME, s->control, s->disk, s->pair ?: "1"});
 	size_t n = 0;
 
@@ -259,7 +262,7 @@ static inline void side_start(struct side *s)
 		n++;
 	argv = mem_realloc(argv, (n + 3) * sizeof(*argv));
 	argv[n] = str_dup("--pki");
-	argv[n + 1] = str_dup(s->folder);
+	argv[n + 1] = str_dup(s->directory);
 	argv[n + 2] = NULL;
 	s->pid = fork();
 	if (s->pid == 0) {

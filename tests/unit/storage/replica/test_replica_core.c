@@ -192,13 +192,13 @@ static void io_done(void *data, struct request *r)
 static void io_changed(void *data)
 {
 	struct host *h = data;
-	enum core_state state = core_state(h->core);
-	bool lost = state == CORE_LOST || (state == CORE_CATCHING_UP && !core_permitted(h->core));
+	enum core_state state = replica_get_state(h->core);
+	bool lost = state == CORE_LOST || (state == CORE_CATCHING_UP && !replica_may_run_standalone(h->core));
 
 	if (h != &hosts[primary] || (!lost && state != CORE_EQUAL))
 		return;
 	assert_true(n_commands < QUEUE);
-	commands[n_commands++] = (struct command){.old = lost, .round = core_round(h->core)};
+	commands[n_commands++] = (struct command){.old = lost, .round = replica_degraded_epoch(h->core)};
 	if (state == CORE_EQUAL)
 		hosts[!primary].lost_power = false;
 }
@@ -211,17 +211,17 @@ static void deliver_one(const struct message *m)
 	struct request *r;
 
 	if (m->reply && m->request.kind == REQUEST_HELLO) {
-		struct core_hello hello = core_hello(c), answer;
+		struct core_hello hello = replica_make_hello(c), reply;
 		uint8_t map;
 
-		answer = core_answer(hosts[!primary].core, &hello, &map);
-		core_link_up(c, &answer, &map);
+		reply = replica_make_hello_reply(hosts[!primary].core, &hello, &map);
+		replica_link_up(c, &reply, &map);
 		return;
 	}
 	if (m->reply) {
-		r = core_find_remote(c, m->request.tag);
+		r = replica_find_remote_request(c, m->request.tag);
 		if (r)
-			core_remote_done(c, r, m->request.rc);
+			replica_on_remote_done(c, r, m->request.rc);
 		return;
 	}
 	r = mem_dup(&m->request, sizeof(m->request));
@@ -232,7 +232,7 @@ static void deliver_one(const struct message *m)
 	r->rc = 0;
 	r->local = r->remote = SIDE_TO_DO;
 	r->kind = r->kind == REQUEST_RESYNC ? REQUEST_WRITE : r->kind;
-	core_add(c, r);
+	replica_submit_request(c, r);
 }
 
 static void deliver(void)
@@ -276,7 +276,7 @@ static void complete(struct host *h, unsigned i)
 	if (r->kind == REQUEST_RESYNC || r->kind == REQUEST_READ)
 		r->data = (void *)(uintptr_t)h->cache[block(r)];
 	memmove(h->runs + i, h->runs + i + 1, (--h->n_runs - i) * sizeof(*h->runs));
-	core_local_done(h->core, r, 0);
+	replica_on_local_done(h->core, r, 0);
 }
 
 /* ---- events ---- */
@@ -284,7 +284,7 @@ static void complete(struct host *h, unsigned i)
 static void new_core(struct host *h)
 {
 	next_round += 1000;
-	h->core = core_new(BLOCKS * PART_BYTES, &h->map, next_round, ++next_instance, &io, h);
+	h->core = replica_core_new(BLOCKS * PART_BYTES, &h->map, next_round, ++next_instance, &io, h);
 }
 
 static void cut(void)
@@ -293,8 +293,8 @@ static void cut(void)
 		return;
 	linked = false;
 	n_messages = 0;
-	core_drop(hosts[!primary].core, &linked);
-	core_link_down(hosts[primary].core);
+	replica_drop_client(hosts[!primary].core, &linked);
+	replica_link_down(hosts[primary].core);
 }
 
 static void link_hosts(void)
@@ -308,7 +308,7 @@ static void link_hosts(void)
 	hello->kind = REQUEST_HELLO;
 	hello->peer = true;
 	hello->client = &linked;
-	core_add(hosts[!primary].core, hello);
+	replica_submit_request(hosts[!primary].core, hello);
 }
 
 /* What the process was doing may have been done or not. */
@@ -324,7 +324,7 @@ static void end_process(struct host *h, bool power)
 	if (power && choose(2))
 		memcpy(h->cache, h->disk, sizeof(h->cache));
 	h->lost_power |= power;
-	core_free(h->core);
+	replica_core_free(h->core);
 	new_core(h);
 }
 
@@ -354,7 +354,7 @@ static void add_request(enum request_kind kind, unsigned b, bool durable)
 		r->tag = n_flushes++;
 		memcpy(before_flush[r->tag], completed, sizeof(completed));
 	}
-	core_add(hosts[primary].core, r);
+	replica_submit_request(hosts[primary].core, r);
 }
 
 static void fail_over(void)
@@ -364,27 +364,27 @@ static void fail_over(void)
 	cut();
 	end_process(&hosts[primary], true);
 	primary = !primary;
-	core_serve(hosts[!primary].core);
+	replica_become_secondary(hosts[!primary].core);
 	old = true;
 	n_commands = 0;
-	log_round = core_round(hosts[primary].core);
+	log_round = replica_degraded_epoch(hosts[primary].core);
 	guest_starts();
-	assert_true(core_permit(hosts[primary].core, log_round));
+	assert_true(replica_permit_standalone(hosts[primary].core, log_round));
 }
 
 static void hand_over(void)
 {
-	if (old || !linked || core_state(hosts[primary].core) != CORE_EQUAL)
+	if (old || !linked || replica_get_state(hosts[primary].core) != CORE_EQUAL)
 		return;
-	core_drop(hosts[primary].core, &client);
+	replica_drop_client(hosts[primary].core, &client);
 	linked = false;
 	n_messages = 0;
-	core_drop(hosts[!primary].core, &linked);
-	core_serve(hosts[primary].core);
+	replica_drop_client(hosts[!primary].core, &linked);
+	replica_become_secondary(hosts[primary].core);
 	primary = !primary;
 	n_commands = 0;
 	log_round = 0;
-	core_lead(hosts[primary].core);
+	replica_become_primary(hosts[primary].core);
 	guest_starts();
 	link_hosts();
 }
@@ -410,10 +410,10 @@ static void event(char letter)
 		break;
 	case 'i': /* nothing is written for a while */
 		for (unsigned i = 0; i < 10; i++)
-			core_tick(hosts[primary].core);
+			replica_tick(hosts[primary].core);
 		break;
 	case 'd': /* QEMU is killed, and the guest starts again */
-		core_drop(hosts[primary].core, &client);
+		replica_drop_client(hosts[primary].core, &client);
 		guest_starts();
 		for (unsigned b = 0; b < BLOCKS; b++) {
 			own[b] = next[b] + 1;
@@ -428,7 +428,7 @@ static void event(char letter)
 	case 'p': /* the secondary's host loses its power */
 		cut();
 		end_process(&hosts[!primary], true);
-		core_serve(hosts[!primary].core);
+		replica_become_secondary(hosts[!primary].core);
 		break;
 	case 'F': /* the primary's host loses its power; the domain starts on the other one */
 		fail_over();
@@ -475,8 +475,8 @@ static void check(void)
 
 static void check_end(void)
 {
-	if (core_state(hosts[primary].core) != CORE_EQUAL || !core_is_idle(hosts[primary].core) ||
-	    !core_is_idle(hosts[!primary].core))
+	if (replica_get_state(hosts[primary].core) != CORE_EQUAL || !replica_is_idle(hosts[primary].core) ||
+	    !replica_is_idle(hosts[!primary].core))
 		violated("the two sides never become equal, or a request never ends");
 	else if (memcmp(hosts[0].cache, hosts[1].cache, BLOCKS) != 0)
 		violated("the two sides differ although they count as equal");
@@ -501,7 +501,7 @@ static bool step(const char **history)
 
 		h->writes_map = false;
 		h->map = h->next_map;
-		core_map_done(h->core, 0);
+		replica_on_bitmap_written(h->core, 0);
 	} else if (i < n + maps + commands_wait) {
 		commit();
 	} else if (i < n + maps + commands_wait + event_waits) {
@@ -511,7 +511,7 @@ static bool step(const char **history)
 		uint64_t round = permission;
 
 		permission = 0;
-		core_permit(hosts[primary].core, round);
+		replica_permit_standalone(hosts[primary].core, round);
 	}
 	note(" ");
 	deliver();
@@ -538,9 +538,9 @@ static void begin_history(bool new_replica)
 	hosts[1].map = new_replica ? 3 : 0;
 	new_core(&hosts[0]);
 	new_core(&hosts[1]);
-	core_serve(hosts[1].core);
+	replica_become_secondary(hosts[1].core);
 	if (new_replica)
-		core_permit(hosts[0].core, core_round(hosts[0].core));
+		replica_permit_standalone(hosts[0].core, replica_degraded_epoch(hosts[0].core));
 	link_hosts();
 	deliver();
 	choices.first_only = !new_replica;
@@ -557,15 +557,15 @@ static void run_history(const char *history, bool new_replica)
 	/* The network works again, and nothing else happens. */
 	for (unsigned i = 0; i < 4 && !violation[0]; i++) {
 		link_hosts();
-		core_tick(hosts[primary].core);
+		replica_tick(hosts[primary].core);
 		deliver();
 		while (!violation[0] && step(&history))
 			;
 	}
 	if (!violation[0])
 		check_end();
-	core_free(hosts[0].core);
-	core_free(hosts[1].core);
+	replica_core_free(hosts[0].core);
+	replica_core_free(hosts[1].core);
 }
 
 static const char *const histories[] = {"ab",  "aaa", "abf", "Aaf",  "axf", "apf", "ak",  "aFb",
@@ -628,8 +628,8 @@ static void test_replicated_write_with_flush_waits_for_disks_once(void **state)
 	assert_int_equal(disk_requests("af"), 4);
 	choices.first_only = false;
 	assert_string_equal(violation, "");
-	core_free(hosts[0].core);
-	core_free(hosts[1].core);
+	replica_core_free(hosts[0].core);
+	replica_core_free(hosts[1].core);
 }
 
 /* A history and an order of its steps, both from the seed. */
@@ -658,7 +658,7 @@ static void test_replication_is_consistent_under_random_faults(void **state)
 	}
 }
 
-#define ROW(name, words) {MUTANT_##name, #name},
+#define ROW(name, description) {MUTANT_##name, #name},
 static const struct {
 	enum mutant mutant;
 	const char *name;

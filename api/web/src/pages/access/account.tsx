@@ -1,7 +1,7 @@
 // The page of the user who is logged in: roles, password, second factors and tokens.
 import { command } from "../domains/actions";
 import { post } from "../../api/api";
-import { Ask, type Field } from "../../components/form";
+import { DialogButton, type Field } from "../../components/form";
 import { grantText } from "./grants";
 import { hasRole, me } from "../../api/rights";
 import { ended } from "../../api/store";
@@ -21,7 +21,7 @@ export function NoRole() {
 
 function ChangePassword({ user }: { user: string }) {
   return (
-    <Ask
+    <DialogButton
       label="Change"
       opener="Change password"
       title="Change your password"

@@ -36,7 +36,7 @@ function read({ user, object, days, refused }: Values, after: string): Promise<A
 
 function commandOf({ user, object, days, refused }: Values): string {
   const options = [user && ["--user", user], object && ["--object", object], refused && ["--refused"]];
-  return command("audit", ...options.flatMap((words) => words || []), "--since", `${days}d`);
+  return command("audit", ...options.flatMap((args) => args || []), "--since", `${days}d`);
 }
 
 function EntryRow({ entry }: { entry: AuditEntry }) {
@@ -86,26 +86,26 @@ function Warnings({ texts }: { texts: string[] }) {
 }
 
 export function AuditPage() {
-  const [wish, form] = useFields(fields);
+  const [draft, form] = useFields(fields);
   const [shown, setShown] = useState<AuditPage>();
-  const [after, setAfter] = useState({ wish: "", next: "" });
+  const [after, setAfter] = useState({ draft: "", next: "" });
   const [problem, setProblem] = useState("");
   const [verified, setVerified] = useState<AuditVerified>();
-  const key = JSON.stringify(wish);
-  const next = after.wish === key ? after.next : "";
+  const key = JSON.stringify(draft);
+  const next = after.draft === key ? after.next : "";
   useEffect(() => {
     let stale = false;
     const show = (page: AuditPage) => {
       setProblem("");
       setShown((old) => (next && old ? { ...page, entries: [...old.entries, ...page.entries] } : page));
     };
-    const ask = () =>
-      read(wish, next).then(
+    const request = () =>
+      read(draft, next).then(
         (page) => stale || show(page),
         (error) => stale || setProblem(error.message),
       );
-    const timer = setTimeout(ask, shown && !next ? TYPING_MS : 0);
-    if (!next) setAfter({ wish: "", next: "" });
+    const timer = setTimeout(request, shown && !next ? TYPING_MS : 0);
+    if (!next) setAfter({ draft: "", next: "" });
     return () => ((stale = true), clearTimeout(timer));
   }, [key, next]);
   const verify = () => get<AuditVerified>("audit/verify").then(setVerified, (error) => setProblem(error.message));
@@ -135,8 +135,8 @@ export function AuditPage() {
           ))}
         </Table>
         {shown?.entries.length === 0 && !shown.next && <p class="muted">No entries</p>}
-        {shown?.next && <button onClick={() => setAfter({ wish: key, next: shown.next })}>Show older entries</button>}
-        <Command text={commandOf(wish)} />
+        {shown?.next && <button onClick={() => setAfter({ draft: key, next: shown.next })}>Show older entries</button>}
+        <Command text={commandOf(draft)} />
       </section>
     </>
   );

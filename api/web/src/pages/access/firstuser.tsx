@@ -4,18 +4,18 @@ import { command } from "../domains/actions";
 import { get } from "../../api/api";
 import { Command } from "../../components/parts";
 
-const ASK_MS = 3000;
+const POLL_MS = 3000;
 
 export function FirstUser() {
   const [needed, setNeeded] = useState<boolean>(); // undefined: no answer yet
   useEffect(() => {
-    const ask = () =>
+    const poll = () =>
       get<{ has_users: boolean }>("setup").then(
         ({ has_users }) => setNeeded(!has_users),
         () => {},
       );
-    ask();
-    const again = needed === false ? 0 : window.setInterval(ask, ASK_MS);
+    poll();
+    const again = needed === false ? 0 : window.setInterval(poll, POLL_MS);
     return () => clearInterval(again);
   }, [needed]);
   if (!needed) return null;

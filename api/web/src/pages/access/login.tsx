@@ -65,7 +65,7 @@ export function LoginPage() {
     try {
       await login(password);
     } catch (error) {
-      const needed = (error as Problem).told as Omit<Half, "password">;
+      const needed = (error as Problem).details as Omit<Half, "password">;
       if (!needed.factors) throw error;
       setHalf({ ...needed, password });
     }

@@ -2,11 +2,11 @@
 import { useEffect, useState } from "preact/hooks";
 import { command } from "../domains/actions";
 import { get, pathOf, post } from "../../api/api";
-import { Ask, useAction, useFields } from "../../components/form";
+import { DialogButton, useAction, useFields } from "../../components/form";
 import { clock } from "../../components/format";
 import { Button, Dialog, Refusal, Table } from "../../components/parts";
 import { createKey, type Factor } from "./securitykey";
-import { events, useAnswer } from "../../api/store";
+import { events, useResponse } from "../../api/store";
 import type { CtlFactorOffer, CtlFactorsAre } from "../../api/types";
 
 const QR_MARGIN = 4;
@@ -27,8 +27,8 @@ function QrCode({ text }: { text: string }) {
 }
 
 function AddCodes({ user, onClose }: { user: string; onClose: () => void }) {
-  const answer = useAnswer(() => post<CtlFactorOffer>("me/factors/offer"), []);
-  const offer = answer instanceof Error ? undefined : answer;
+  const reply = useResponse(() => post<CtlFactorOffer>("me/factors/offer"), []);
+  const offer = reply instanceof Error ? undefined : reply;
   const { busy, refusal, perform } = useAction(onClose);
   const [{ name, code }, inputs] = useFields([
     { name: "name", label: "Name", initial: "phone" },
@@ -53,7 +53,7 @@ function AddCodes({ user, onClose }: { user: string; onClose: () => void }) {
             {inputs}
           </>
         )}
-        <Refusal text={answer instanceof Error ? answer.message : refusal} />
+        <Refusal text={reply instanceof Error ? reply.message : refusal} />
         <footer>
           <Button onClick={onClose}>Cancel</Button>
           <Button type="submit" kind="primary" disabled={!offer || busy}>
@@ -77,7 +77,7 @@ function FactorRow({ factor, mine, reload }: { factor: Factor; mine: CtlFactorsA
       <td>{factor.kind === "totp" ? "authenticator app" : `security key for ${factor.origin}`}</td>
       <td>{clock(factor.created_ms)}</td>
       <td class="actions">
-        <Ask
+        <DialogButton
           plain
           danger
           label="Delete"
@@ -107,7 +107,7 @@ export function SecondFactors() {
         {!mine.oidc && (
           <div class="actions">
             <Button onClick={() => setAdding(true)}>Add authenticator app…</Button>
-            <Ask
+            <DialogButton
               label="Add"
               opener="Add security key"
               title="Add a security key"

@@ -18,7 +18,7 @@ export function keysHere(factors: Factor[]): Factor[] {
   return at(location.origin).length > 0 ? at(location.origin) : at(wildcard);
 }
 
-async function ask(request: () => Promise<Credential | null>): Promise<PublicKeyCredential> {
+async function promptForKey(request: () => Promise<Credential | null>): Promise<PublicKeyCredential> {
   try {
     return (await request()) as PublicKeyCredential;
   } catch (error) {
@@ -29,7 +29,7 @@ async function ask(request: () => Promise<Credential | null>): Promise<PublicKey
 
 /** Lets a key make a new credential; returns the `key` for POST me/factors. */
 export async function createKey(offer: { challenge: string; rp_id: string }, user: string, factors: Factor[]) {
-  const credential = await ask(() =>
+  const credential = await promptForKey(() =>
     navigator.credentials.create({
       publicKey: {
         challenge: utf8(offer.challenge),
@@ -52,7 +52,7 @@ export async function createKey(offer: { challenge: string; rp_id: string }, use
 
 /** Lets one of the keys sign the challenge; returns the `key` for POST login. */
 export async function signWithKey(challenge: string, keys: Factor[]) {
-  const credential = await ask(() =>
+  const credential = await promptForKey(() =>
     navigator.credentials.get({
       publicKey: {
         challenge: utf8(challenge),

@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { command } from "../domains/actions";
 import { pathOf, post } from "../../api/api";
-import { Ask, type Field, type Values } from "../../components/form";
+import { DialogButton, type Field, type Values } from "../../components/form";
 import { Button, Command, Dialog, Table } from "../../components/parts";
 import { me } from "../../api/rights";
 import type { CtlTokenMade, Token } from "../../api/types";
@@ -20,7 +20,7 @@ export function NewToken({ path, fields, command }: NewTokenProps) {
   const [made, setMade] = useState<CtlTokenMade>();
   return (
     <>
-      <Ask
+      <DialogButton
         label="Create"
         opener="New token"
         title="Create a token"
@@ -31,7 +31,7 @@ export function NewToken({ path, fields, command }: NewTokenProps) {
           ...fields,
         ]}
         command={command}
-        run={async (wish) => setMade(await post<CtlTokenMade>(path, { ...wish, days: Number(wish.days) }))}
+        run={async (draft) => setMade(await post<CtlTokenMade>(path, { ...draft, days: Number(draft.days) }))}
       />
       {made && (
         <Dialog wide title={`Token ${made.name}`} onClose={() => setMade(undefined)}>
@@ -56,7 +56,7 @@ export function TokenTable({ tokens }: { tokens: Token[] }) {
           <td>{day(created_ms)}</td>
           <td>until {day(expires_ms)}</td>
           <td class="actions">
-            <Ask
+            <DialogButton
               plain
               danger
               label={login ? "End" : "Revoke"}

@@ -1,7 +1,7 @@
 // Users with their roles, the roles with their rights, and all tokens (docs/admin/rights.md).
 import { command } from "../domains/actions";
 import { pathOf, post } from "../../api/api";
-import { Ask, type Field, type Values } from "../../components/form";
+import { DialogButton, type Field, type Values } from "../../components/form";
 import { count } from "../../components/format";
 import { grantBody, grantCommand, grantText, SCOPES } from "./grants";
 import { Command, Table } from "../../components/parts";
@@ -30,14 +30,14 @@ const loginBody = ({ login, password }: Values) => (login === "password" ? { pas
 
 function NewUser() {
   return (
-    <Ask
+    <DialogButton
       label="Create"
       opener="New user"
       title="Create a user"
       text={() => "A new user can do nothing until you grant a role."}
       fields={[{ name: "name", label: "Name" }, ...loginFields(["no-password", "Never: a program with tokens"])]}
-      command={(wish) => command("user", "create", wish.name || "NAME", ...loginOptions(wish))}
-      run={(wish) => post("users", { name: wish.name, ...loginBody(wish) })}
+      command={(draft) => command("user", "create", draft.name || "NAME", ...loginOptions(draft))}
+      run={(draft) => post("users", { name: draft.name, ...loginBody(draft) })}
     />
   );
 }
@@ -48,7 +48,7 @@ function GrantRole({ user, roles }: { user: string; roles: Role[] }) {
     ...(scope ? { [scope]: object || "NAME" } : {}),
   });
   return (
-    <Ask
+    <DialogButton
       plain
       label="Grant"
       title={`Grant a role to ${user}`}
@@ -66,8 +66,8 @@ function GrantRole({ user, roles }: { user: string; roles: Role[] }) {
         },
         { name: "object", label: "Its name; of a label: KEY=VALUE", when: ({ scope }) => !!scope },
       ]}
-      command={(wish) => grantCommand("grant", user, grantOf(wish))}
-      run={(wish) => post(pathOf("users", user, "grants"), grantBody(grantOf(wish), false))}
+      command={(draft) => grantCommand("grant", user, grantOf(draft))}
+      run={(draft) => post(pathOf("users", user, "grants"), grantBody(grantOf(draft), false))}
     />
   );
 }
@@ -87,7 +87,7 @@ function UserRow({ user, roles }: { user: User; roles: Role[] }) {
       <td>{user.grants.map(grantText).join(", ") || <span class="muted">no role</span>}</td>
       <td class="actions">
         <GrantRole user={name} roles={roles} />
-        <Ask
+        <DialogButton
           plain
           danger
           offered={grants.length > 0}
@@ -95,13 +95,13 @@ function UserRow({ user, roles }: { user: User; roles: Role[] }) {
           title={`Revoke a role from ${name}`}
           text={() => `Consoles that need the role close at once.${warning}`}
           fields={[{ name: "grant", label: "Role", options: grants.map((grant) => [grantText(grant)]) }]}
-          command={(wish) => grantCommand("revoke", name, chosen(wish))}
-          run={async (wish) => {
-            if (grantText(chosen(wish)) !== wish.grant) throw new Error(`${name} no longer has that role.`);
-            await post(pathOf("users", name, "grants"), grantBody(chosen(wish), true));
+          command={(draft) => grantCommand("revoke", name, chosen(draft))}
+          run={async (draft) => {
+            if (grantText(chosen(draft)) !== draft.grant) throw new Error(`${name} no longer has that role.`);
+            await post(pathOf("users", name, "grants"), grantBody(chosen(draft), true));
           }}
         />
-        <Ask
+        <DialogButton
           plain
           offered={!user.oidc}
           label="Set"
@@ -109,10 +109,10 @@ function UserRow({ user, roles }: { user: User; roles: Role[] }) {
           title={`Set the password of ${name}`}
           text={() => "All logins of the user end. Tokens stay valid."}
           fields={loginFields()}
-          command={(wish) => command("user", "passwd", name, ...loginOptions(wish))}
-          run={(wish) => post(pathOf("users", name, "password"), loginBody(wish), "PUT")}
+          command={(draft) => command("user", "passwd", name, ...loginOptions(draft))}
+          run={(draft) => post(pathOf("users", name, "password"), loginBody(draft), "PUT")}
         />
-        <Ask
+        <DialogButton
           plain
           danger
           offered={factors > 0}
@@ -123,7 +123,7 @@ function UserRow({ user, roles }: { user: User; roles: Role[] }) {
           command={() => command("mfa", "delete", name, "--all")}
           run={() => post(pathOf("users", name, "factors"), {}, "DELETE")}
         />
-        <Ask
+        <DialogButton
           plain
           danger
           label="Delete"
@@ -141,14 +141,14 @@ function UserRow({ user, roles }: { user: User; roles: Role[] }) {
 
 function Roles({ roles, users }: { roles: Role[]; users: User[] }) {
   const all = Object.keys(RIGHTS);
-  const rightsOf = (wish: Values) => all.filter((right) => wish[right]);
+  const rightsOf = (draft: Values) => all.filter((right) => draft[right]);
   const holders = (role: string) => users.filter((user) => user.grants.some((grant) => grant.role === role));
   return (
     <section class="panel" aria-label="Roles">
       <header class="title">
         <h2>Roles</h2>
         <div class="actions">
-          <Ask
+          <DialogButton
             label="Create"
             opener="New role"
             title="Create a role"
@@ -162,8 +162,8 @@ function Roles({ roles, users }: { roles: Role[]; users: User[] }) {
                 initial: name === "view" ? "on" : "",
               })),
             ]}
-            command={(wish) => command("role", "create", wish.name || "NAME", ...rightsOf(wish))}
-            run={(wish) => post("roles", { role: { name: wish.name, rights: rightsOf(wish) } })}
+            command={(draft) => command("role", "create", draft.name || "NAME", ...rightsOf(draft))}
+            run={(draft) => post("roles", { role: { name: draft.name, rights: rightsOf(draft) } })}
           />
         </div>
       </header>
@@ -176,7 +176,7 @@ function Roles({ roles, users }: { roles: Role[]; users: User[] }) {
             <td>{rights.length === all.length ? "all" : rights.join(", ")}</td>
             <td>{count(holders(name).length, "user")}</td>
             <td class="actions">
-              <Ask
+              <DialogButton
                 plain
                 danger
                 offered={!built_in && holders(name).length === 0}

@@ -34,7 +34,7 @@ export function covers(plan: BackupPlan, domain: Domain): boolean {
 // ---- the form of a plan
 
 /** The contents of the form's fields. */
-export interface PlanWish {
+export interface PlanDraft {
   name: string;
   who: string;
   at: string;
@@ -43,9 +43,9 @@ export interface PlanWish {
   keep: Partial<Record<(typeof KEEPS)[number], string>>;
 }
 
-const words = (text: string) => text.split(/[\s,]+/).filter(Boolean);
+const splitList = (text: string) => text.split(/[\s,]+/).filter(Boolean);
 
-export function wishOfPlan(plan?: BackupPlan): PlanWish {
+export function draftOfPlan(plan?: BackupPlan): PlanDraft {
   if (!plan)
     return {
       name: "",
@@ -68,7 +68,7 @@ export function wishOfPlan(plan?: BackupPlan): PlanWish {
 
 /** "14:30, 02:00" -> [120, 870] */
 function minutesOf(at: string): number[] {
-  const minutes = words(at).map((time) => {
+  const minutes = splitList(at).map((time) => {
     const [hour, minute] = time.split(":").map(Number);
     return hour! * 60 + minute!;
   });
@@ -77,16 +77,16 @@ function minutesOf(at: string): number[] {
 
 type PlanRequest = Omit<BackupPlan, "created_ms" | "keep"> & { keep?: Partial<BackupPlan["keep"]> };
 
-export function planOf(wish: PlanWish): PlanRequest {
-  const rules = KEEPS.filter((rule) => Number(wish.keep[rule]) > 0);
+export function planOf(draft: PlanDraft): PlanRequest {
+  const rules = KEEPS.filter((rule) => Number(draft.keep[rule]) > 0);
   const plan: PlanRequest = {
-    name: wish.name,
-    who: words(wish.who),
-    at_minutes: minutesOf(wish.at),
-    weekdays: [...wish.days].sort(),
-    repository: wish.repository,
+    name: draft.name,
+    who: splitList(draft.who),
+    at_minutes: minutesOf(draft.at),
+    weekdays: [...draft.days].sort(),
+    repository: draft.repository,
   };
-  if (rules.length > 0) plan.keep = Object.fromEntries(rules.map((rule) => [rule, Number(wish.keep[rule])]));
+  if (rules.length > 0) plan.keep = Object.fromEntries(rules.map((rule) => [rule, Number(draft.keep[rule])]));
   return plan;
 }
 
@@ -130,13 +130,13 @@ export interface ObjectiveForm {
   at: string;
 }
 
-export function objectiveOf(wish: ObjectiveForm) {
-  const times = { rpo_s: secondsOf(wish.rpo), rto_s: secondsOf(wish.rto) };
-  return { who: wish.who, ...times, at_minutes: minutesOf(wish.at) };
+export function objectiveOf(draft: ObjectiveForm) {
+  const times = { rpo_s: secondsOf(draft.rpo), rto_s: secondsOf(draft.rto) };
+  return { who: draft.who, ...times, at_minutes: minutesOf(draft.at) };
 }
 
 export function objectiveCommand({ who, rpo, rto, at }: ObjectiveForm): string {
-  return command("objective", "set", who, "--rpo", rpo, "--rto", rto, "--at", words(at).join(","));
+  return command("objective", "set", who, "--rpo", rpo, "--rto", rto, "--at", splitList(at).join(","));
 }
 
 // ---- repositories
@@ -145,11 +145,11 @@ export function objectiveCommand({ who, rpo, rto, at }: ObjectiveForm): string {
 export const PLACES = {
   nfs: { label: "NFS export", begin: "nfs://", example: "192.0.2.9/backup" },
   s3: { label: "S3 bucket", begin: "s3://", example: "s3.eu-central-1.amazonaws.com/example-backups" },
-  dir: { label: "Folder that all hosts can reach", begin: "dir:", example: "/srv/backup" },
+  dir: { label: "Directory that all hosts can reach", begin: "dir:", example: "/srv/backup" },
 };
 
 /** The contents of the form's fields. Those of S3 only count there. */
-export interface RepositoryWish {
+export interface RepositoryDraft {
   name: string;
   kind: keyof typeof PLACES;
   place: string;
@@ -162,7 +162,7 @@ export interface RepositoryWish {
 }
 
 /** The address may also be complete. */
-function urlOf({ kind, place }: RepositoryWish): string {
+function urlOf({ kind, place }: RepositoryDraft): string {
   const { begin } = PLACES[kind];
   return place.startsWith(begin) ? place : begin + place;
 }
@@ -171,17 +171,17 @@ export function newKey(): string {
   return Array.from(crypto.getRandomValues(new Uint8Array(32)), (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
-export function repositoryOf(wish: RepositoryWish) {
-  const { name, kind, key, access_key, secret_key, region, http } = wish;
-  const repository = { name, url: urlOf(wish), key: key.trim().toLowerCase() };
+export function repositoryOf(draft: RepositoryDraft) {
+  const { name, kind, key, access_key, secret_key, region, http } = draft;
+  const repository = { name, url: urlOf(draft), key: key.trim().toLowerCase() };
   if (kind !== "s3") return repository;
-  return { ...repository, access_key, secret_key, region, http, lock_days: Number(wish.lock_days) };
+  return { ...repository, access_key, secret_key, region, http, lock_days: Number(draft.lock_days) };
 }
 
-export function repositoryCommand(wish: RepositoryWish): string {
-  const { name, kind, access_key, region, http, lock_days } = wish;
+export function repositoryCommand(draft: RepositoryDraft): string {
+  const { name, kind, access_key, region, http, lock_days } = draft;
   return command(
-    ...["repo", "create", name || "NAME", urlOf(wish), "--key-file", `${name || "NAME"}.key`],
+    ...["repo", "create", name || "NAME", urlOf(draft), "--key-file", `${name || "NAME"}.key`],
     ...(kind === "s3" ? ["--access-key", access_key, "--secret-key-file", "s3.secret"] : []),
     ...(kind === "s3" && region ? ["--region", region] : []),
     ...(kind === "s3" && http ? ["--http"] : []),

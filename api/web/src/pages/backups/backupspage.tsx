@@ -2,8 +2,8 @@
 import { useEffect, useState } from "preact/hooks";
 import { command } from "../domains/actions";
 import { get, pageOf, pathOf, post } from "../../api/api";
-import { health, keepText, KEEPS, MOMENTS_PATTERN, planCommand, planOf, when, wishOfPlan } from "./backups";
-import { Ask } from "../../components/form";
+import { health, keepText, KEEPS, MOMENTS_PATTERN, planCommand, planOf, when, draftOfPlan } from "./backups";
+import { DialogButton } from "../../components/form";
 import { clock, count, duration } from "../../components/format";
 import { act, Button, Command, Dialog, State } from "../../components/parts";
 import { Objectives } from "./objectives";
@@ -58,24 +58,24 @@ interface PlanProps {
 }
 
 function PlanDialog({ plan, repositories, onClose }: PlanProps) {
-  const [wish, setWish] = useState(() => {
-    const first = wishOfPlan(plan);
+  const [draft, setDraft] = useState(() => {
+    const first = draftOfPlan(plan);
     return { ...first, repository: first.repository || (repositories[0]?.name ?? "") };
   });
-  const line = planCommand(planOf(wish));
+  const line = planCommand(planOf(draft));
   const text = (key: "name" | "who" | "at", more = {}) => (
     <input
       name={key}
       required
-      value={wish[key]}
-      onInput={(event) => setWish({ ...wish, [key]: event.currentTarget.value })}
+      value={draft[key]}
+      onInput={(event) => setDraft({ ...draft, [key]: event.currentTarget.value })}
       {...more}
     />
   );
 
   async function submit(event: Event) {
     event.preventDefault();
-    if (await act(`Save plan ${wish.name}`, line, () => post("backup-plans", { plan: planOf(wish) }))) onClose();
+    if (await act(`Save plan ${draft.name}`, line, () => post("backup-plans", { plan: planOf(draft) }))) onClose();
   }
 
   return (
@@ -100,8 +100,8 @@ function PlanDialog({ plan, repositories, onClose }: PlanProps) {
           Repository
           <select
             name="repository"
-            value={wish.repository}
-            onChange={(event) => setWish({ ...wish, repository: event.currentTarget.value })}
+            value={draft.repository}
+            onChange={(event) => setDraft({ ...draft, repository: event.currentTarget.value })}
           >
             {repositories.map((one) => (
               <option value={one.name}>{one.name}</option>
@@ -114,11 +114,11 @@ function PlanDialog({ plan, repositories, onClose }: PlanProps) {
             <label class="check" key={name}>
               <input
                 type="checkbox"
-                checked={wish.days.includes(day)}
+                checked={draft.days.includes(day)}
                 onChange={(event) =>
-                  setWish({
-                    ...wish,
-                    days: event.currentTarget.checked ? [...wish.days, day] : wish.days.filter((one) => one !== day),
+                  setDraft({
+                    ...draft,
+                    days: event.currentTarget.checked ? [...draft.days, day] : draft.days.filter((one) => one !== day),
                   })
                 }
               />
@@ -136,8 +136,8 @@ function PlanDialog({ plan, repositories, onClose }: PlanProps) {
                 min="0"
                 max="100000"
                 name={rule}
-                value={wish.keep[rule] ?? ""}
-                onInput={(event) => setWish({ ...wish, keep: { ...wish.keep, [rule]: event.currentTarget.value } })}
+                value={draft.keep[rule] ?? ""}
+                onInput={(event) => setDraft({ ...draft, keep: { ...draft.keep, [rule]: event.currentTarget.value } })}
               />
             </label>
           ))}
@@ -190,7 +190,7 @@ function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Rep
                 >
                   Edit…
                 </Button>
-                <Ask
+                <DialogButton
                   offered={may("cluster")}
                   plain
                   danger

@@ -4,7 +4,7 @@ import { command } from "../domains/actions";
 import { follow, get, pathOf, post } from "../../api/api";
 import { backupName } from "./backups";
 import { States } from "../../components/calendar";
-import { Ask } from "../../components/form";
+import { DialogButton } from "../../components/form";
 import { bytes, clock } from "../../components/format";
 import { act, Button, State } from "../../components/parts";
 import { RestoreDialog } from "./restore";
@@ -54,7 +54,7 @@ function Row({ domain, backup, restore, changed }: RowProps) {
         >
           Verify
         </Button>
-        <Ask
+        <DialogButton
           offered={may("storage", { domain })}
           plain
           danger

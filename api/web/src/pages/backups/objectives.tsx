@@ -4,7 +4,7 @@ import { command } from "../domains/actions";
 import { pageOf, pathOf, post } from "../../api/api";
 import { MOMENTS_PATTERN, objectiveCommand, objectiveOf, TIME_PATTERN, timeText } from "./backups";
 import type { ObjectiveForm } from "./backups";
-import { Ask } from "../../components/form";
+import { DialogButton } from "../../components/form";
 import { clock, count, duration } from "../../components/format";
 import { act, Button, Command, Dialog, State } from "../../components/parts";
 import { may } from "../../api/rights";
@@ -14,25 +14,25 @@ const SHOWN = 50;
 const TIME = { pattern: TIME_PATTERN, title: "15m, 24h or 7d" };
 
 function ObjectiveDialog({ objective, onClose }: { objective?: RecoveryObjective; onClose: () => void }) {
-  const [wish, setWish] = useState<ObjectiveForm>(
+  const [draft, setDraft] = useState<ObjectiveForm>(
     objective
       ? { who: objective.who, rpo: timeText(objective.rpo_s), rto: timeText(objective.rto_s), at: objective.at }
       : { who: "@all", rpo: "24h", rto: "15m", at: "03:00" },
   );
-  const line = objectiveCommand(wish);
+  const line = objectiveCommand(draft);
   const text = (key: keyof ObjectiveForm, more = {}) => (
     <input
       name={key}
       required
-      value={wish[key]}
-      onInput={(event) => setWish({ ...wish, [key]: event.currentTarget.value })}
+      value={draft[key]}
+      onInput={(event) => setDraft({ ...draft, [key]: event.currentTarget.value })}
       {...more}
     />
   );
 
   async function submit(event: Event) {
     event.preventDefault();
-    if (await act(`Objective for ${wish.who}`, line, () => post("objectives", { objective: objectiveOf(wish) })))
+    if (await act(`Objective for ${draft.who}`, line, () => post("objectives", { objective: objectiveOf(draft) })))
       onClose();
   }
 
@@ -105,7 +105,7 @@ export function Objectives({ list }: { list: RecoveryObjective[] }) {
                 >
                   Edit…
                 </Button>
-                <Ask
+                <DialogButton
                   offered={may("cluster")}
                   plain
                   danger

@@ -3,8 +3,8 @@ import { useState } from "preact/hooks";
 import { command } from "../domains/actions";
 import { pathOf, post, Problem } from "../../api/api";
 import { newKey, PLACES, repositoryCommand, repositoryOf, secondsOf, TIME_PATTERN, timeText } from "./backups";
-import type { RepositoryWish } from "./backups";
-import { Ask } from "../../components/form";
+import type { RepositoryDraft } from "./backups";
+import { DialogButton } from "../../components/form";
 import { duration } from "../../components/format";
 import { act, Button, Command, Dialog, Refusal } from "../../components/parts";
 import { DeletedDomains } from "./restore";
@@ -14,21 +14,21 @@ import { TaskProgress } from "../../components/taskprogress";
 import type { Repository } from "../../api/types";
 
 function AddDialog({ onClose }: { onClose: () => void }) {
-  const [wish, setWish] = useState<RepositoryWish>(() => ({
+  const [draft, setDraft] = useState<RepositoryDraft>(() => ({
     ...{ name: "", kind: "nfs", place: "", key: newKey() },
     ...{ access_key: "", secret_key: "", region: "", http: false, lock_days: "0" },
   }));
   const [state, setState] = useState({ busy: false, refused: "" });
-  const set = (change: Partial<RepositoryWish>) => setWish({ ...wish, ...change });
-  const text = (key: Exclude<keyof RepositoryWish, "kind" | "http">, more = {}) => (
-    <input name={key} value={wish[key]} onInput={(event) => set({ [key]: event.currentTarget.value })} {...more} />
+  const set = (change: Partial<RepositoryDraft>) => setDraft({ ...draft, ...change });
+  const text = (key: Exclude<keyof RepositoryDraft, "kind" | "http">, more = {}) => (
+    <input name={key} value={draft[key]} onInput={(event) => set({ [key]: event.currentTarget.value })} {...more} />
   );
 
   async function submit(event: Event) {
     event.preventDefault();
     setState({ busy: true, refused: "" });
     try {
-      await post("repositories", { repository: repositoryOf(wish) });
+      await post("repositories", { repository: repositoryOf(draft) });
       onClose();
     } catch (problem) {
       setState({ busy: false, refused: (problem as Problem).message });
@@ -46,8 +46,8 @@ function AddDialog({ onClose }: { onClose: () => void }) {
           Kind
           <select
             name="kind"
-            value={wish.kind}
-            onChange={(event) => set({ kind: event.currentTarget.value as RepositoryWish["kind"] })}
+            value={draft.kind}
+            onChange={(event) => set({ kind: event.currentTarget.value as RepositoryDraft["kind"] })}
           >
             {Object.entries(PLACES).map(([kind, { label }]) => (
               <option value={kind}>{label}</option>
@@ -55,10 +55,10 @@ function AddDialog({ onClose }: { onClose: () => void }) {
           </select>
         </label>
         <label class="whole">
-          Address, such as {PLACES[wish.kind].example}
+          Address, such as {PLACES[draft.kind].example}
           {text("place", { required: true })}
         </label>
-        {wish.kind === "s3" && (
+        {draft.kind === "s3" && (
           <>
             <label>
               Access key
@@ -79,7 +79,7 @@ function AddDialog({ onClose }: { onClose: () => void }) {
             <label class="check">
               <input
                 type="checkbox"
-                checked={wish.http}
+                checked={draft.http}
                 onChange={(event) => set({ http: event.currentTarget.checked })}
               />
               Connect without TLS
@@ -93,8 +93,8 @@ function AddDialog({ onClose }: { onClose: () => void }) {
         <p>
           <a
             class="button"
-            download={`${wish.name || "repository"}.key`}
-            href={`data:text/plain,${wish.key.trim()}%0A`}
+            download={`${draft.name || "repository"}.key`}
+            href={`data:text/plain,${draft.key.trim()}%0A`}
           >
             Download the key
           </a>
@@ -107,7 +107,7 @@ function AddDialog({ onClose }: { onClose: () => void }) {
           <input type="checkbox" name="kept" required />I have a copy of the key outside of the cluster
         </label>
         <Refusal text={state.refused} />
-        <Command text={repositoryCommand(wish)} />
+        <Command text={repositoryCommand(draft)} />
         <footer>
           <Button onClick={onClose}>Cancel</Button>
           <Button type="submit" kind="primary" disabled={state.busy}>
@@ -132,13 +132,13 @@ function SyncDialog({
   const [into, setInto] = useState(sync?.into ?? others[0]!);
   const [every, setEvery] = useState(sync ? timeText(sync.every_s) : "1h");
   const [task, setTask] = useState(0);
-  const words = ["repo", "sync", repository.name, into];
+  const args = ["repo", "sync", repository.name, into];
   const title = `Sync ${repository.name} to a second site`;
   const path = pathOf("repositories", repository.name, "sync");
 
   async function syncNow() {
     const begin = async () => setTask((await post<{ task: number }>(`${path}/now`, { into })).task);
-    await act(`Sync ${repository.name} to ${into}`, command(...words), begin);
+    await act(`Sync ${repository.name} to ${into}`, command(...args), begin);
   }
 
   async function set(every_s: number, line: string) {
@@ -159,7 +159,7 @@ function SyncDialog({
         class="fields"
         onSubmit={(event) => {
           event.preventDefault();
-          set(secondsOf(every), command(...words, "--every", every));
+          set(secondsOf(every), command(...args, "--every", every));
         }}
       >
         <label>
@@ -181,19 +181,19 @@ function SyncDialog({
             onInput={(event) => setEvery(event.currentTarget.value)}
           />
         </label>
-        <Command text={command(...words, "--every", every)} />
+        <Command text={command(...args, "--every", every)} />
         <footer>
           {sync && (
             <Button
               kind="danger"
-              command={command(...words, "--stop")}
-              onClick={() => set(0, command(...words, "--stop"))}
+              command={command(...args, "--stop")}
+              onClick={() => set(0, command(...args, "--stop"))}
             >
               Stop syncing
             </Button>
           )}
           <Button onClick={onClose}>Cancel</Button>
-          <Button command={command(...words)} onClick={syncNow}>
+          <Button command={command(...args)} onClick={syncNow}>
             Sync now
           </Button>
           <Button type="submit" kind="primary">
@@ -261,7 +261,7 @@ export function Repositories({ list }: { list: Repository[] }) {
                 >
                   Sync…
                 </Button>
-                <Ask
+                <DialogButton
                   offered={may("cluster")}
                   plain
                   danger

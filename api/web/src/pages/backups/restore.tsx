@@ -6,7 +6,7 @@ import { backupName } from "./backups";
 import { States } from "../../components/calendar";
 import { clock } from "../../components/format";
 import { Button, Command, Dialog, Refusal, State } from "../../components/parts";
-import { domains, useAnswer, useList } from "../../api/store";
+import { domains, useResponse, useList } from "../../api/store";
 import { TaskProgress } from "../../components/taskprogress";
 import type { Backup, Pool } from "../../api/types";
 
@@ -134,7 +134,7 @@ export function DeletedDomains({ repository, onClose }: { repository: string; on
   const [domain, setDomain] = useState("");
   const [chosen, setChosen] = useState<Backup>();
   const path = pathOf("repositories", repository, "backups");
-  const list = useAnswer(() => get<Backup[]>(path), [path]);
+  const list = useResponse(() => get<Backup[]>(path), [path]);
   if (chosen)
     return (
       <RestoreDialog

@@ -15,7 +15,7 @@ const SHOWN = 200; // domains per host; the list shows all
 const EVENTS = 12;
 /** Findings of `cluster verify` which mean that a host failure would leave domains down. */
 const NO_RESERVE = [
-  "no-room",
+  "no-capacity",
   "no-other-host",
   "one-host-only",
   "quorum-margin",
@@ -152,7 +152,7 @@ function Chips({ list, more }: { list: Domain[]; more: string }) {
   );
 }
 
-function hostWord(host: Host): string {
+function hostStatus(host: Host): string {
   return host.state !== "online" ? host.state : host.mode !== "active" ? host.mode : host.leader ? "leader" : "";
 }
 
@@ -165,7 +165,7 @@ function HostColumn({ host, list }: { host: Host; list: Domain[] }) {
       <header>
         <h2>
           <State state={host.state} quiet /> <a href={`#/${pathOf("hosts", host.name)}`}>{host.name}</a>
-          <small>{hostWord(host)}</small>
+          <small>{hostStatus(host)}</small>
         </h2>
         {host.state === "online" ? (
           <dl class="loads">

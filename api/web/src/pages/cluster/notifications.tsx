@@ -1,8 +1,8 @@
 // Who is told about incidents and problems, and whether the messages arrive (docs/admin/notifications.md).
 import { useState } from "preact/hooks";
-import { command, wordsOf } from "../domains/actions";
+import { command, splitList } from "../domains/actions";
 import { pathOf, post } from "../../api/api";
-import { Ask, type Field, type Values } from "../../components/form";
+import { DialogButton, type Field, type Values } from "../../components/form";
 import { clock, count } from "../../components/format";
 import { act, Button, Command, State, Table } from "../../components/parts";
 import { may } from "../../api/rights";
@@ -10,7 +10,7 @@ import { useList } from "../../api/store";
 import type { NotifyTarget } from "../../api/types";
 
 const isMail = ({ kind }: Values) => kind === "mail";
-const isWebhook = (wish: Values) => !isMail(wish);
+const isWebhook = (draft: Values) => !isMail(draft);
 
 const fields: Field[] = [
   { name: "name", label: "Name", example: "ops" },
@@ -30,7 +30,7 @@ const fields: Field[] = [
     when: isMail,
   },
   { name: "user", label: "User", optional: true, when: isMail },
-  { name: "password", label: "Password", type: "password", when: (wish) => isMail(wish) && !!wish.user },
+  { name: "password", label: "Password", type: "password", when: (draft) => isMail(draft) && !!draft.user },
   { name: "from", label: "Sender", example: "gantry@example.com", optional: true, when: isMail },
   { name: "no_tls", type: "checkbox", label: "Without TLS, for a relay in a trusted network", when: isMail },
   { name: "url", label: "URL", example: "https://chat.example.com/hooks/…", when: isWebhook },
@@ -46,23 +46,23 @@ const fields: Field[] = [
   { name: "errors_only", type: "checkbox", label: "Only errors, no warnings" },
 ];
 
-function targetOf(wish: Values) {
-  const { name, server, user, password, from, url, signing_key, header, ca } = wish;
-  const where = isMail(wish)
-    ? { to: wordsOf(wish.to!), server, user, password: user && password, from, no_tls: !!wish.no_tls }
+function targetOf(draft: Values) {
+  const { name, server, user, password, from, url, signing_key, header, ca } = draft;
+  const where = isMail(draft)
+    ? { to: splitList(draft.to!), server, user, password: user && password, from, no_tls: !!draft.no_tls }
     : { url, signing_key, header };
-  return { name, ca, errors_only: !!wish.errors_only, ...where };
+  return { name, ca, errors_only: !!draft.errors_only, ...where };
 }
 
 /** Secrets appear as the names of files. */
-function commandOf(wish: Values): string {
-  const option = (field: string, ...words: string[]) => (wish[field] ? words : []);
-  const where = isMail(wish)
+function commandOf(draft: Values): string {
+  const option = (field: string, ...args: string[]) => (draft[field] ? args : []);
+  const where = isMail(draft)
     ? [
-        `mail:${wordsOf(wish.to!).join(",") || "ADDRESS"}`,
-        ...["--server", wish.server || "URL"],
-        ...option("user", "--user", wish.user!, "--password-file", "FILE"),
-        ...option("from", "--from", wish.from!),
+        `mail:${splitList(draft.to!).join(",") || "ADDRESS"}`,
+        ...["--server", draft.server || "URL"],
+        ...option("user", "--user", draft.user!, "--password-file", "FILE"),
+        ...option("from", "--from", draft.from!),
         ...option("no_tls", "--no-tls"),
       ]
     : [
@@ -71,7 +71,7 @@ function commandOf(wish: Values): string {
         ...option("header", "--header-file", "FILE"),
       ];
   const more = [...option("ca", "--ca-file", "FILE"), ...option("errors_only", "--for", "errors")];
-  return command("notify", "create", wish.name || "NAME", ...where, ...more);
+  return command("notify", "create", draft.name || "NAME", ...where, ...more);
 }
 
 function TargetRow({ target: { name, to, server, errors_only, progress } }: { target: NotifyTarget }) {
@@ -80,8 +80,8 @@ function TargetRow({ target: { name, to, server, errors_only, progress } }: { ta
 
   async function test() {
     setTested("");
-    const { host, answer } = await post<{ host: string; answer: string }>(pathOf("notifications", name, "test"));
-    setTested(`${host} has sent a test message; the server answered: ${answer}`);
+    const { host, reply } = await post<{ host: string; reply: string }>(pathOf("notifications", name, "test"));
+    setTested(`${host} has sent a test message; the server answered: ${reply}`);
   }
 
   return (
@@ -108,7 +108,7 @@ function TargetRow({ target: { name, to, server, errors_only, progress } }: { ta
         <Button offered={may("cluster")} kind="plain" command={line} onClick={() => act(`Test of ${name}`, line, test)}>
           Test
         </Button>
-        <Ask
+        <DialogButton
           offered={may("cluster")}
           plain
           danger
@@ -130,7 +130,7 @@ export function NotificationsPage() {
       <header class="title">
         <h1>Notifications</h1>
         <div class="actions">
-          <Ask
+          <DialogButton
             offered={may("cluster")}
             label="Add"
             opener="New target"
@@ -138,7 +138,7 @@ export function NotificationsPage() {
             text={() => "It is told about failed hosts, failed backups, crashes, and all that needs attention."}
             fields={fields}
             command={commandOf}
-            run={(wish) => post("notifications", { target: targetOf(wish) })}
+            run={(draft) => post("notifications", { target: targetOf(draft) })}
           />
         </div>
       </header>

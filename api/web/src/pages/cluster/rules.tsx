@@ -1,8 +1,8 @@
 // The rules for the placement of domains, and whether each is kept (docs/admin/scheduling.md).
 import { useEffect, useState } from "preact/hooks";
-import { command, wordsOf } from "../domains/actions";
+import { command, splitList } from "../domains/actions";
 import { pathOf, post } from "../../api/api";
-import { Ask, type Field, type Values } from "../../components/form";
+import { DialogButton, type Field, type Values } from "../../components/form";
 import { Command, DomainLinks, State, Table } from "../../components/parts";
 import { may } from "../../api/rights";
 import { domains, hosts, useList } from "../../api/store";
@@ -32,19 +32,19 @@ const fields: Field[] = [
   { name: "soft", type: "checkbox", label: "Only a preference: it rules out no host" },
 ];
 
-const ruleOf = (wish: Values): Rule => ({
-  name: wish.name!,
-  kind: wish.kind as Rule["kind"],
-  soft: !!wish.soft,
-  who: wordsOf(wish.who!),
-  hosts: namesHosts(wish) ? wordsOf(wish.hosts!) : [],
-  across: wish.kind === "apart" ? wish.across! : "",
+const ruleOf = (draft: Values): Rule => ({
+  name: draft.name!,
+  kind: draft.kind as Rule["kind"],
+  soft: !!draft.soft,
+  who: splitList(draft.who!),
+  hosts: namesHosts(draft) ? splitList(draft.hosts!) : [],
+  across: draft.kind === "apart" ? draft.across! : "",
 });
 
 function commandOf({ name, kind, soft, who, hosts, across }: Rule): string {
-  const words = hosts.length > 0 ? [...hosts, "--for", who.join(",")] : who;
+  const args = hosts.length > 0 ? [...hosts, "--for", who.join(",")] : who;
   const options = [...(across ? ["--across", across] : []), ...(soft ? ["--soft"] : [])];
-  return command("rule", "create", name || "NAME", kind, ...words, ...options);
+  return command("rule", "create", name || "NAME", kind, ...args, ...options);
 }
 
 /** Returns the rules that are broken now; undefined while that is not known. */
@@ -52,7 +52,7 @@ function useBreaches(rules: Rule[]): PlanBreach[] | undefined {
   const [known, setKnown] = useState<{ rules: Rule[]; breaches: PlanBreach[] }>();
   useEffect(() => {
     let stale = false;
-    post<{ breaches: PlanBreach[] }>("cluster/plan", { question: "rules" }).then(
+    post<{ breaches: PlanBreach[] }>("cluster/plan", { query: "rules" }).then(
       ({ breaches }) => stale || setKnown({ rules, breaches }),
       () => stale || setKnown(undefined),
     );
@@ -82,7 +82,7 @@ function RuleRow({ rule, breaches }: { rule: Rule; breaches?: PlanBreach[] }) {
         )}
       </td>
       <td class="actions">
-        <Ask
+        <DialogButton
           offered={may("cluster")}
           plain
           danger
@@ -104,15 +104,15 @@ export function RulesPage() {
       <header class="title">
         <h1>Rules</h1>
         <div class="actions">
-          <Ask
+          <DialogButton
             offered={may("cluster")}
             label="Add"
             opener="New rule"
             title="Add a rule"
             text={() => "A rule applies whenever the cluster chooses a host for a domain."}
             fields={fields}
-            command={(wish) => commandOf(ruleOf(wish))}
-            run={(wish) => post("rules", { rule: { ...ruleOf(wish), kind: wish.kind!.replace("-", "_") } })}
+            command={(draft) => commandOf(ruleOf(draft))}
+            run={(draft) => post("rules", { rule: { ...ruleOf(draft), kind: draft.kind!.replace("-", "_") } })}
           />
         </div>
       </header>

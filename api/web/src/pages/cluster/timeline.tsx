@@ -42,8 +42,8 @@ function IncidentSteps({ incident, open }: { incident: Incident; open: boolean }
 }
 
 export function TimelinePage() {
-  const [words, setWords] = useState("");
-  const wanted = words.toLowerCase();
+  const [searchText, setSearchText] = useState("");
+  const wanted = searchText.toLowerCase();
   const list = events.value.filter((event) =>
     `${event.subject} ${event.text} ${event.by?.user ?? ""}`.toLowerCase().includes(wanted),
   );
@@ -60,8 +60,8 @@ export function TimelinePage() {
           type="search"
           aria-label="Search events"
           placeholder="Name, user or word"
-          value={words}
-          onInput={(event) => setWords(event.currentTarget.value)}
+          value={searchText}
+          onInput={(event) => setSearchText(event.currentTarget.value)}
         />
         <EventLines list={list.reverse()} />
         <Command text={command("events", "--watch")} />

@@ -4,7 +4,7 @@ import { command } from "../domains/actions";
 import { post, Problem } from "../../api/api";
 import { count } from "../../components/format";
 import { Command, State } from "../../components/parts";
-import { domainByName, hosts, useAnswer } from "../../api/store";
+import { domainByName, hosts, useResponse } from "../../api/store";
 import type { CtlPlan, PlanMove } from "../../api/types";
 
 function Group({ title, moves }: { title: string; moves: PlanMove[] }) {
@@ -58,7 +58,10 @@ function Outcome({ plan }: { plan: CtlPlan }) {
 
 export function WhatIfPage() {
   const [failed, setFailed] = useState<string[]>([]);
-  const plan = useAnswer(() => (failed.length > 0 ? post<CtlPlan>("cluster/whatif", { failed }) : undefined), [failed]);
+  const plan = useResponse(
+    () => (failed.length > 0 ? post<CtlPlan>("cluster/whatif", { failed }) : undefined),
+    [failed],
+  );
   const flip = (name: string) =>
     setFailed(failed.includes(name) ? failed.filter((other) => other !== name) : [...failed, name]);
   return (

@@ -55,13 +55,13 @@ export function possible(action: Action, domain: Domain): boolean {
 }
 
 /** Quotes a word for a shell if necessary. */
-export function quote(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+export function quote(arg: string): string {
+  return /^[\w@%+=:,./-]+$/.test(arg) ? arg : `'${arg.replaceAll("'", "'\\''")}'`;
 }
 
 /** Splits what a user has typed as a list. */
-export const wordsOf = (text: string) => text.split(/[\s,]+/).filter(Boolean);
+export const splitList = (text: string) => text.split(/[\s,]+/).filter(Boolean);
 
-export function command(...words: string[]): string {
-  return ["clusterctl", ...words.map(quote)].join(" ");
+export function command(...args: string[]): string {
+  return ["clusterctl", ...args.map(quote)].join(" ");
 }

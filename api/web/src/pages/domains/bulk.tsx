@@ -1,7 +1,7 @@
 // Actions on several domains: the question that names each of them, and a result for each.
 import { signal } from "@preact/signals";
 import { useState } from "preact/hooks";
-import { actions, command, possible, wordsOf, type Action } from "./actions";
+import { actions, command, possible, splitList, type Action } from "./actions";
 import { awaited, post } from "../../api/api";
 import { labelsField, useFields, type Field, type Values } from "../../components/form";
 import { count } from "../../components/format";
@@ -22,11 +22,11 @@ interface Job {
   fields?: Field[];
   concerns: (domain: Domain, values: Values) => boolean;
   command: (name: string, values: Values) => string;
-  run: (name: string, values: Values) => Promise<Answer>;
+  run: (name: string, values: Values) => Promise<Reply>;
 }
 
 /** Has the number of the task if that has not ended within the time to wait. */
-type Answer = { task?: number };
+type Reply = { task?: number };
 
 const jobOf = (action: Action): Job => ({
   label: action.label,
@@ -65,8 +65,8 @@ function jobs(): Job[] {
       text: "Other labels stay. Rules, roles and backup plans can select domains by their labels.",
       fields: [labelsField],
       concerns: () => may("cluster"),
-      command: (name, { labels }) => command("rule", "label", name, ...wordsOf(labels!)),
-      run: (name, { labels }) => post(awaited("domains", name, "labels"), { labels: wordsOf(labels!) }),
+      command: (name, { labels }) => command("rule", "label", name, ...splitList(labels!)),
+      run: (name, { labels }) => post(awaited("domains", name, "labels"), { labels: splitList(labels!) }),
     },
     {
       label: "Delete",
@@ -166,7 +166,7 @@ function JobDialog({ job, chosen, onClose }: { job: Job; chosen: Domain[]; onClo
 
 /** The actions that concern at least one of the chosen domains. Without `clear`, a search has chosen them. */
 export function Bulk({ chosen, clear }: { chosen: Domain[]; clear?: () => void }) {
-  const [asked, setAsked] = useState<Job>();
+  const [requested, setRequested] = useState<Job>();
   const how = clear ? "selected" : "found";
   return (
     <div class="actions" role="toolbar" aria-label={`Actions for the domains ${how}`}>
@@ -176,14 +176,14 @@ export function Bulk({ chosen, clear }: { chosen: Domain[]; clear?: () => void }
       {jobs()
         .filter((job) => chosen.some((domain) => job.concerns(domain, {})))
         .map((job) => (
-          <Button key={job.label} onClick={() => setAsked(job)}>
+          <Button key={job.label} onClick={() => setRequested(job)}>
             {job.label}…
           </Button>
         ))}
       <Button offered={!!clear} kind="plain" onClick={clear}>
         Clear
       </Button>
-      {asked && <JobDialog job={asked} chosen={chosen} onClose={() => setAsked(undefined)} />}
+      {requested && <JobDialog job={requested} chosen={chosen} onClose={() => setRequested(undefined)} />}
     </div>
   );
 }

@@ -3,7 +3,7 @@
 import { MIB } from "../../components/format";
 import type { Spec } from "../../api/types";
 
-export interface Wish {
+export interface Draft {
   memory_mib?: number;
   vcpus?: number;
   ssh_keys?: string[];
@@ -27,10 +27,10 @@ export function newMac(): string {
 
 type SpecRequest = Omit<Spec, "cloud_init"> & { cloud_init?: Partial<Spec["cloud_init"]> };
 
-export function cloneSpec(like: Spec, name: string, wish: Wish): SpecRequest {
+export function cloneSpec(like: Spec, name: string, draft: Draft): SpecRequest {
   const uuid = crypto.randomUUID();
-  const memory = wish.memory_mib ? wish.memory_mib * MIB : like.memory_bytes;
-  const vcpus = wish.vcpus ?? like.vcpus;
+  const memory = draft.memory_mib ? draft.memory_mib * MIB : like.memory_bytes;
+  const vcpus = draft.vcpus ?? like.vcpus;
   const spec: SpecRequest = {
     ...like,
     name,
@@ -38,20 +38,20 @@ export function cloneSpec(like: Spec, name: string, wish: Wish): SpecRequest {
     uefi_vars_of: like.uuid,
     protected: false,
     memory_bytes: memory,
-    max_memory_bytes: wish.memory_mib ? memory : like.max_memory_bytes,
+    max_memory_bytes: draft.memory_mib ? memory : like.max_memory_bytes,
     vcpus,
     max_vcpus: Math.max(vcpus, like.max_vcpus),
     disks: [],
     nics: (like.nics ?? []).map((nic) => ({ ...nic, mac: newMac(), ip: "", ifname: "" })),
   };
-  if (like.cloud_init || wish.ssh_keys?.length)
+  if (like.cloud_init || draft.ssh_keys?.length)
     spec.cloud_init = {
       ...like.cloud_init,
       instance_id: uuid,
       hostname: name,
       address: "",
       gateway: "",
-      ssh_keys: wish.ssh_keys?.length ? wish.ssh_keys : (like.cloud_init?.ssh_keys ?? []),
+      ssh_keys: draft.ssh_keys?.length ? draft.ssh_keys : (like.cloud_init?.ssh_keys ?? []),
     };
   return spec;
 }

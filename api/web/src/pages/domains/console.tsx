@@ -22,7 +22,7 @@ type Connection = "waiting" | "connected" | "watching";
  * Opens a terminal in `place`, until end() of the result. Only one user can type at a console; while that is somebody
  * else, this terminal only shows the output.
  */
-async function openTerminal(place: HTMLElement, domain: string, tell: (connection: Connection) => void) {
+async function openTerminal(place: HTMLElement, domain: string, notify: (connection: Connection) => void) {
   const [{ Terminal }, { FitAddon }] = await Promise.all([import("@xterm/xterm"), import("@xterm/addon-fit")]);
   const terminal = new Terminal({
     fontSize: 13,
@@ -48,12 +48,12 @@ async function openTerminal(place: HTMLElement, domain: string, tell: (connectio
       if (!open) {
         open = true;
         terminal.reset();
-        tell(readOnly ? "watching" : "connected");
+        notify(readOnly ? "watching" : "connected");
       }
       terminal.write(new Uint8Array(event.data));
     };
     socket.onclose = (event) => {
-      tell("waiting");
+      notify("waiting");
       if (open && event.reason) terminal.write(`\r\n[${event.reason}]\r\n`);
       timer = window.setTimeout(connect, AGAIN_MS, event.code === TAKEN ? refusals + 1 : 0);
     };

@@ -5,8 +5,8 @@ import { awaited, get, pageOf, pathOf, post } from "../../api/api";
 import { cloneSpec, namesOf } from "./clone";
 import { useFields, type Field } from "../../components/form";
 import { bytes, MIB } from "../../components/format";
-import { discField, networkField } from "./hardware";
-import { configOf, formatIn, isDisc, volumeName } from "./newdomain";
+import { cdromField, networkField } from "./hardware";
+import { configOf, formatIn, isIso, volumeName } from "./newdomain";
 import { act, Button, Command } from "../../components/parts";
 import { may, mayInAPool } from "../../api/rights";
 import { useList } from "../../api/store";
@@ -42,7 +42,7 @@ function TemplateForm() {
 
   async function submit(event: Event) {
     event.preventDefault();
-    const wish = {
+    const draft = {
       memory_mib: Number(memory) || undefined,
       vcpus: Number(vcpus) || undefined,
       ssh_keys: keys.split("\n").filter((key) => key.trim()),
@@ -50,7 +50,7 @@ function TemplateForm() {
     const names = namesOf(name);
     const done = await act(`Create ${name}`, line, async () => {
       const { spec } = await get<{ spec: Spec }>(pathOf("templates", chosen!.name));
-      const clones = names.map((one) => cloneSpec(spec, one, wish));
+      const clones = names.map((one) => cloneSpec(spec, one, draft));
       await post(awaited("domains", chosen!.name, "clone"), { clones, start: true });
     });
     if (done) location.hash = names.length > 1 ? "#/domains" : pageOf(name);
@@ -122,11 +122,11 @@ function DiskForm({ ofImage }: { ofImage?: boolean }) {
   const volumes = useList<Volume>("volumes");
   const networks = networkField(useList<Network>("networks"));
   const [uploaded, setUploaded] = useState<string>();
-  const unused = volumes.filter((volume) => !isDisc(volume) && volume.used_by.length === 0);
+  const unused = volumes.filter((volume) => !isIso(volume) && volume.used_by.length === 0);
   const source: Field = ofImage
     ? { name: "image", label: "Volume that becomes its disk", options: unused.map((volume) => [volumeName(volume)]) }
-    : discField(volumes);
-  const [wish, inputs] = useFields([
+    : cdromField(volumes);
+  const [draft, inputs] = useFields([
     { name: "name", label: "Name" },
     { ...source, initial: source.options!.find(([volume]) => volume === uploaded)?.[0] },
     {
@@ -143,21 +143,21 @@ function DiskForm({ ofImage }: { ofImage?: boolean }) {
     ...(ofImage ? [] : [poolField(pools, "Pool of the new disk"), sizeField]),
     { ...networks, options: [...networks.options!, ["-", "None"]] },
   ]);
-  const name = wish.name || "NAME";
-  const disk = ofImage ? [] : [command("vol", "create", `${wish.pool}/${name}-xvda`, `${wish.size}G`)];
+  const name = draft.name || "NAME";
+  const disk = ofImage ? [] : [command("vol", "create", `${draft.pool}/${name}-xvda`, `${draft.size}G`)];
   const line = [...disk, command("create", `${name}.cfg`)].join(" && ");
 
   async function submit(event: Event) {
     event.preventDefault();
-    const pool = pools.find((one) => one.name === wish.pool);
-    const image = unused.find((volume) => volumeName(volume) === wish.image);
-    const config = configOf({ disc: "", ...wish }, image?.format ?? formatIn(pool));
+    const pool = pools.find((one) => one.name === draft.pool);
+    const image = unused.find((volume) => volumeName(volume) === draft.image);
+    const config = configOf({ iso: "", ...draft }, image?.format ?? formatIn(pool));
     const create = () => post(awaited("domains"), { config, start: true });
     const done = await act(`Create ${name}`, line, async () => {
       await post("domains?dry_run=true", { config });
-      await (ofImage ? create() : withNewVolume(pool, `${name}-xvda`, wish.size!, create));
+      await (ofImage ? create() : withNewVolume(pool, `${name}-xvda`, draft.size!, create));
     });
-    if (done) location.hash = pageOf(name, "screen");
+    if (done) location.hash = pageOf(name, "display");
   }
 
   return (

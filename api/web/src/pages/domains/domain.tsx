@@ -6,7 +6,7 @@ import { EventLines } from "../cluster/cluster";
 import { Console } from "./console";
 import { DomainBackups } from "../backups/domainbackups";
 import { EditDialog } from "./edit";
-import { Ask } from "../../components/form";
+import { DialogButton } from "../../components/form";
 import { bytes, clock, duration } from "../../components/format";
 import { Hardware } from "./hardware";
 import { Export, Life, Resize } from "./life";
@@ -14,7 +14,7 @@ import { Figure, MoveDialog, moving } from "./move";
 import { Notes } from "./notes";
 import { act, Button, State } from "../../components/parts";
 import { may, type Right } from "../../api/rights";
-import { Screen } from "./screen";
+import { Display } from "./display";
 import { Snapshots } from "./snapshots";
 import { domainByName, events, tasks } from "../../api/store";
 import type { Domain } from "../../api/types";
@@ -27,7 +27,14 @@ function ActionButton({ action: { name, label, warning }, domain }: { action: Ac
   const line = command(name, domain);
   const run = () => post(awaited("domains", domain, name));
   return warning ? (
-    <Ask label={label} title={title} text={() => warning} danger={name === "destroy"} command={() => line} run={run} />
+    <DialogButton
+      label={label}
+      title={title}
+      text={() => warning}
+      danger={name === "destroy"}
+      command={() => line}
+      run={run}
+    />
   ) : (
     <Button command={line} kind={name === "start" ? "primary" : undefined} onClick={() => act(title, line, run)}>
       {label}
@@ -86,8 +93,8 @@ function Pending({ domain }: { domain: Domain }) {
 
 function Overview({ domain }: { domain: Domain }) {
   const history = events.value.filter((event) => event.subject === `domain ${domain.name}`);
-  const answer = useUsage(pathOf("domains", domain.name), "1h");
-  const usage = answer instanceof Error ? undefined : answer;
+  const reply = useUsage(pathOf("domains", domain.name), "1h");
+  const usage = reply instanceof Error ? undefined : reply;
   const cpu = usage && cpuShare(usage, "cpu_percent").at(-1);
   const ballooned = domain.max_memory_bytes > domain.memory_bytes;
   return (
@@ -125,7 +132,7 @@ const tabs: { path: string; title: string; right?: Right }[] = [
   { path: "", title: "Overview" },
   { path: "usage", title: "Usage" },
   { path: "console", title: "Console", right: "console" },
-  { path: "screen", title: "Screen", right: "console" },
+  { path: "display", title: "Display", right: "console" },
   { path: "backups", title: "Backups", right: "snapshot" },
 ];
 
@@ -166,12 +173,12 @@ export function DomainPage({ name, tab: wanted = "" }: { name: string; tab?: str
       </nav>
       {tab === "console" ? (
         <Console domain={name} />
-      ) : tab === "screen" && whole && !whole.spec?.displays?.some((one) => one.vnc) && !whole.pending?.displays ? (
+      ) : tab === "display" && whole && !whole.spec?.displays?.some((one) => one.vnc) && !whole.pending?.displays ? (
         <p class="empty">
-          {name} has no screen. To give it one at its next start: <code>{command("edit", name, "vnc=1")}</code>
+          {name} has no display. To give it one at its next start: <code>{command("edit", name, "vnc=1")}</code>
         </p>
-      ) : tab === "screen" ? (
-        <Screen domain={name} />
+      ) : tab === "display" ? (
+        <Display domain={name} />
       ) : tab === "usage" ? (
         <Usage path={pathOf("domains", name)} name={name} command={command("top", name)} />
       ) : tab === "backups" ? (

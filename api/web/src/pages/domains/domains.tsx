@@ -80,14 +80,14 @@ function Row({ domain, index, chosen, choose }: RowProps) {
 }
 
 export function DomainsPage({ find = "" }: { find?: string }) {
-  const [words, setWords] = useState(find);
+  const [searchText, setSearchText] = useState(find);
   const [order, setOrder] = useState({ column: nameColumn, down: false });
   const [chosen, setChosen] = useState<ReadonlySet<string>>(new Set());
   const [scrolledTo, setScrolledTo] = useState(0);
   const view = useRef<HTMLDivElement>(null);
   const list = useMemo(
-    () => sorted(domains.value.filter(search(words)), order.column, order.down),
-    [domains.value, words, order],
+    () => sorted(domains.value.filter(search(searchText)), order.column, order.down),
+    [domains.value, searchText, order],
   );
   // No action concerns a domain that the list does not have.
   const selected = list.filter((domain) => chosen.has(domain.name));
@@ -128,17 +128,17 @@ export function DomainsPage({ find = "" }: { find?: string }) {
         type="search"
         aria-label="Search"
         placeholder="web*  host:hostB  state:running  @tier=db  memory>4G  NOT ha:yes"
-        value={words}
+        value={searchText}
         onInput={(event) => {
           const matches = search(event.currentTarget.value);
-          setWords(event.currentTarget.value);
+          setSearchText(event.currentTarget.value);
           setChosen(new Set(selected.filter(matches).map((domain) => domain.name)));
         }}
       />
       {selected.length > 0 ? (
         <Bulk key="selected" chosen={selected} clear={() => setChosen(new Set())} />
       ) : (
-        words.trim() && list.length > 0 && <Bulk key="found" chosen={list} />
+        searchText.trim() && list.length > 0 && <Bulk key="found" chosen={list} />
       )}
       <div class="panel list" ref={view} onScroll={scrolled} tabIndex={0}>
         <table aria-rowcount={list.length + 1}>
@@ -194,7 +194,9 @@ export function DomainsPage({ find = "" }: { find?: string }) {
           </tbody>
         </table>
         {list.length === 0 && (
-          <p class="empty">{words ? (searchFault(words) ?? "No domain matches.") : "There are no domains yet."}</p>
+          <p class="empty">
+            {searchText ? (searchFault(searchText) ?? "No domain matches.") : "There are no domains yet."}
+          </p>
         )}
       </div>
       <Results />

@@ -3,7 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 import { getTagged, pathOf, Problem, send } from "../../api/api";
 import { act, Button, Command, Dialog } from "../../components/parts";
 import { may } from "../../api/rights";
-import { commandsOf, patchOf, wishOf, type Setup, type Wish } from "../cluster/setup";
+import { commandsOf, patchOf, draftOf, type Setup, type Draft } from "../cluster/setup";
 
 const ORDERS = [
   ["c", "Disk"],
@@ -32,36 +32,41 @@ function Field({ label, lost, children }: FieldProps) {
 
 export function EditDialog({ name, runs, onClose }: { name: string; runs: boolean; onClose: () => void }) {
   const path = pathOf("domains", name);
-  const [seen, setSeen] = useState<{ tag: string; was: Wish }>();
-  const [wish, setWish] = useState<Wish>();
-  const [lost, setLost] = useState<Wish>();
+  const [seen, setSeen] = useState<{ tag: string; was: Draft }>();
+  const [draft, setDraft] = useState<Draft>();
+  const [lost, setLost] = useState<Draft>();
 
   async function load() {
     const { tag, value } = await getTagged<Setup>(path);
-    const was = wishOf(value);
+    const was = draftOf(value);
     setSeen({ tag, was });
-    setWish(was);
+    setDraft(was);
   }
   useEffect(() => void load().catch(onClose), [name]);
-  if (!seen || !wish) return null;
+  if (!seen || !draft) return null;
 
-  const line = commandsOf(name, seen.was, wish);
-  const input = (key: keyof Wish, more = {}) => (
-    <input name={key} value={wish[key]} onInput={(e) => setWish({ ...wish, [key]: e.currentTarget.value })} {...more} />
+  const line = commandsOf(name, seen.was, draft);
+  const input = (key: keyof Draft, more = {}) => (
+    <input
+      name={key}
+      value={draft[key]}
+      onInput={(e) => setDraft({ ...draft, [key]: e.currentTarget.value })}
+      {...more}
+    />
   );
-  const number = (key: keyof Wish, min: number, max?: number) =>
+  const number = (key: keyof Draft, min: number, max?: number) =>
     input(key, { type: "number", required: true, min, max });
-  const had = (key: keyof Wish) => (lost && lost[key] !== seen.was[key] ? lost[key] : undefined);
+  const had = (key: keyof Draft) => (lost && lost[key] !== seen.was[key] ? lost[key] : undefined);
 
   async function submit(event: Event) {
     event.preventDefault();
-    const sent = send(path, patchOf(seen!.was, wish!), "PATCH", { "If-Match": seen!.tag });
+    const sent = send(path, patchOf(seen!.was, draft!), "PATCH", { "If-Match": seen!.tag });
     const overtaken = await sent.then(
       () => false,
       (error) => error instanceof Problem && error.status === 412,
     );
     if (overtaken) {
-      setLost(wish);
+      setLost(draft);
       await load();
     } else if (await act(`Edit ${name}`, line, () => sent)) {
       onClose();
@@ -81,7 +86,7 @@ export function EditDialog({ name, runs, onClose }: { name: string; runs: boolea
           {number("vcpus", 1)}
         </Field>
         <Field label="Boot order" lost={had("boot")}>
-          <select name="boot" value={wish.boot} onChange={(e) => setWish({ ...wish, boot: e.currentTarget.value })}>
+          <select name="boot" value={draft.boot} onChange={(e) => setDraft({ ...draft, boot: e.currentTarget.value })}>
             {!ORDERS.some(([order]) => order === seen.was.boot) && (
               <option value={seen.was.boot}>{seen.was.boot || "Default"}</option>
             )}

@@ -1,10 +1,10 @@
-// The disks, CD-ROM drives and network cards of a domain, and their changes. A running guest gets them at once.
+// The disks, CD-ROM drives and NICs of a domain, and their changes. A running guest gets them at once.
 import { command } from "./actions";
 import { awaited, post } from "../../api/api";
 import { newMac } from "./clone";
-import { Ask, type Field } from "../../components/form";
+import { DialogButton, type Field } from "../../components/form";
 import { bytes, diskName } from "../../components/format";
-import { formatIn, freeVdev, isDisc, volumeName } from "./newdomain";
+import { formatIn, freeVdev, isIso, volumeName } from "./newdomain";
 import { grantedOn, may } from "../../api/rights";
 import { useList } from "../../api/store";
 import type { Disk, Domain, Network, Pool, Volume } from "../../api/types";
@@ -12,14 +12,14 @@ import { poolField, sizeField, VolumeActions, withNewVolume } from "../storage/v
 
 export const change = (domain: string, what: object) => post(awaited("domains", domain, "change"), what);
 
-export const discField = (volumes: Volume[]): Field => ({
-  name: "disc",
+export const cdromField = (volumes: Volume[]): Field => ({
+  name: "iso",
   label: "ISO image",
   optional: true,
-  options: [...volumes.filter(isDisc).map((volume) => [volumeName(volume)]), ["", "None"]],
+  options: [...volumes.filter(isIso).map((volume) => [volumeName(volume)]), ["", "None"]],
 });
 
-/** Offers the networks to which the user may connect a card. */
+/** Offers the networks to which the user may connect a NIC. */
 export const networkField = (networks: Network[]): Field => ({
   name: "network",
   label: "Network",
@@ -34,17 +34,14 @@ function AddDisk({ domain, pools, volumes }: { domain: Domain; pools: Pool[]; vo
   const name = `${domain.name}-${vdev}`;
   const unused = volumes.filter(
     (volume) =>
-      volume.used_by.length === 0 &&
-      volume.state === "ready" &&
-      !isDisc(volume) &&
-      may("change", { pool: volume.pool }),
+      volume.used_by.length === 0 && volume.state === "ready" && !isIso(volume) && may("change", { pool: volume.pool }),
   );
   const forNew = pools.filter(({ name: pool }) => may("change", { pool }) && may("storage", { pool }));
   const isNew = ({ volume }: Record<string, string>) => !volume;
   const attach = (pool: string, volume: string, format: string) =>
     change(domain.name, { attach_disk: { vdev, pool, volume, format, discard: true } });
   return (
-    <Ask
+    <DialogButton
       offered={may("change", { domain: domain.name }) && forNew.length + unused.length > 0}
       label="Add"
       opener="Add disk"
@@ -66,28 +63,28 @@ function AddDisk({ domain, pools, volumes }: { domain: Domain; pools: Pool[]; vo
         (volume ? "" : `${command("vol", "create", `${pool}/${name}`, `${size}G`)} && `) +
         command("vol", "attach", volume || `${pool}/${name}`, domain.name)
       }
-      run={(wish) => {
-        const old = unused.find((volume) => volumeName(volume) === wish.volume);
-        const pool = pools.find((one) => one.name === wish.pool);
+      run={(draft) => {
+        const old = unused.find((volume) => volumeName(volume) === draft.volume);
+        const pool = pools.find((one) => one.name === draft.pool);
         if (old) return attach(old.pool, old.name, old.format);
-        return withNewVolume(pool, name, wish.size!, () => attach(wish.pool!, name, formatIn(pool)));
+        return withNewVolume(pool, name, draft.size!, () => attach(draft.pool!, name, formatIn(pool)));
       }}
     />
   );
 }
 
-function ChangeDisc({ domain, disk, volumes }: { domain: string; disk: Disk; volumes: Volume[] }) {
+function ChangeCdrom({ domain, disk, volumes }: { domain: string; disk: Disk; volumes: Volume[] }) {
   return (
-    <Ask
+    <DialogButton
       offered={may("change", { domain })}
       plain
       label="Change"
-      title={`Change the disc in ${disk.vdev} of ${domain}`}
-      fields={[discField(volumes)]}
-      command={({ disc }) => command(disc ? "cd-insert" : "cd-eject", domain, disk.vdev, ...(disc ? [disc] : []))}
-      run={({ disc }) => {
-        const [pool, volume] = disc!.split("/");
-        const what = disc ? { pool, volume, cdrom: true, readonly: true } : { empty: true };
+      title={`Change the CD-ROM in ${disk.vdev} of ${domain}`}
+      fields={[cdromField(volumes)]}
+      command={({ iso }) => command(iso ? "cd-insert" : "cd-eject", domain, disk.vdev, ...(iso ? [iso] : []))}
+      run={({ iso }) => {
+        const [pool, volume] = iso!.split("/");
+        const what = iso ? { pool, volume, cdrom: true, readonly: true } : { empty: true };
         return change(domain, { medium: { vdev: disk.vdev, ...what } });
       }}
     />
@@ -108,11 +105,11 @@ function DiskRow({ owner, disk, pools, volumes }: { owner: Domain; disk: Disk; p
       </td>
       <td class="actions">
         {disk.cdrom ? (
-          <ChangeDisc domain={domain} disk={disk} volumes={volumes} />
+          <ChangeCdrom domain={domain} disk={disk} volumes={volumes} />
         ) : (
           <>
             {volume && <VolumeActions volume={volume} pools={pools} />}
-            <Ask
+            <DialogButton
               offered={may("change", { domain }) && !owner.spec?.protected}
               plain
               danger
@@ -129,19 +126,19 @@ function DiskRow({ owner, disk, pools, volumes }: { owner: Domain; disk: Disk; p
   );
 }
 
-function Cards({ domain }: { domain: Domain }) {
+function Nics({ domain }: { domain: Domain }) {
   const networks = networkField(useList<Network>("networks"));
   const nics = domain.spec?.nics ?? [];
   return (
     <>
       <header class="title">
-        <h2>Network cards</h2>
+        <h2>NICs</h2>
         <div class="actions">
-          <Ask
+          <DialogButton
             offered={may("change", { domain: domain.name }) && networks.options!.length > 0}
             label="Add"
-            opener="Add card"
-            title={`Add a network card to ${domain.name}`}
+            opener="Add NIC"
+            title={`Add a NIC to ${domain.name}`}
             fields={[networks]}
             command={({ network }) => command("network-attach", domain.name, ...(network ? [`bridge=${network}`] : []))}
             run={({ network }) => change(domain.name, { attach_nic: { mac: newMac(), bridge: network } })}
@@ -151,18 +148,18 @@ function Cards({ domain }: { domain: Domain }) {
       <table class="rows">
         <tbody>
           {nics.map((nic) => (
-            <tr key={nic.mac} data-card={nic.mac}>
+            <tr key={nic.mac} data-nic={nic.mac}>
               <th scope="row">{nic.bridge || "default bridge"}</th>
               <td>{nic.mac}</td>
               <td class="muted">{nic.ip}</td>
               <td class="actions">
-                <Ask
+                <DialogButton
                   offered={may("change", { domain: domain.name })}
                   plain
                   danger
                   label="Remove"
-                  title={`Remove card ${nic.mac} from ${domain.name}`}
-                  text={() => "The guest loses its connections through this card."}
+                  title={`Remove NIC ${nic.mac} from ${domain.name}`}
+                  text={() => "The guest loses its connections through this NIC."}
                   command={() => command("network-detach", domain.name, nic.mac)}
                   run={() => change(domain.name, { detach_nic: nic.mac })}
                 />
@@ -181,7 +178,7 @@ export function Hardware({ domain }: { domain: Domain }) {
   const volumes = useList<Volume>("volumes");
   const disks = domain.spec?.disks ?? [];
   return (
-    <section class="panel" aria-label="Disks and network cards">
+    <section class="panel" aria-label="Disks and NICs">
       <header class="title">
         <h2>Disks</h2>
         <div class="actions">
@@ -196,7 +193,7 @@ export function Hardware({ domain }: { domain: Domain }) {
         </tbody>
       </table>
       {disks.length === 0 && <p class="muted">None</p>}
-      <Cards domain={domain} />
+      <Nics domain={domain} />
     </section>
   );
 }

@@ -2,7 +2,7 @@
 import { command, quote } from "./actions";
 import { awaited, get, pageOf, pathOf, post } from "../../api/api";
 import { cloneSpec, namesOf } from "./clone";
-import { Ask } from "../../components/form";
+import { DialogButton } from "../../components/form";
 import { bytes, MIB } from "../../components/format";
 import { change } from "./hardware";
 import { volumeName } from "./newdomain";
@@ -18,7 +18,7 @@ const show = (name: string) => (location.hash = pageOf(name));
 export function Resize({ domain }: { domain: Domain }) {
   const was = { memory: String(domain.memory_bytes / MIB), vcpus: String(domain.vcpus) };
   return (
-    <Ask
+    <DialogButton
       offered={may("change", { domain: domain.name })}
       label="Resize"
       title={`Resize ${domain.name} now`}
@@ -45,7 +45,7 @@ export function Resize({ domain }: { domain: Domain }) {
 export function Export({ domain }: { domain: Domain }) {
   const file = `${domain.name}.json`;
   return (
-    <Ask
+    <DialogButton
       label="Export"
       title={`Export the configuration of ${domain.name}`}
       text={() =>
@@ -78,7 +78,7 @@ function Delete({ domain }: { domain: Domain }) {
   const own = ownVolumes(domain, useList<Volume>("volumes"));
   const names = own.map(volumeName);
   return (
-    <Ask
+    <DialogButton
       offered={may("create", { domain: domain.name })}
       danger
       label="Delete"
@@ -107,27 +107,27 @@ const name = (label: string, initial: string) => [{ name: "name", label, initial
 function Copies({ domain }: { domain: Domain }) {
   return (
     <>
-      <Ask
+      <DialogButton
         label="Clone"
         title={`Clone ${domain.name}`}
         fields={name("Name; web[1-20] creates twenty domains", `${domain.name}-2`)}
-        command={(wish) => command("clone", domain.name, wish.name!, "--full", "--no-start")}
-        run={async (wish) => {
+        command={(draft) => command("clone", domain.name, draft.name!, "--full", "--no-start")}
+        run={async (draft) => {
           const { spec } = await get<Domain>(pathOf("domains", domain.name));
-          const clones = namesOf(wish.name!).map((one) => cloneSpec(spec!, one, {}));
+          const clones = namesOf(draft.name!).map((one) => cloneSpec(spec!, one, {}));
           await post(awaited("domains", domain.name, "clone"), { clones, full: true });
-          if (clones.length === 1) show(wish.name!);
+          if (clones.length === 1) show(draft.name!);
         }}
       />
-      <Ask
+      <DialogButton
         label="Convert"
         opener="Convert to template"
         title={`Convert ${domain.name} to a template`}
         text={() => "A template cannot be started or changed. New domains begin with its disks."}
         fields={name("Name of the template", domain.name)}
-        command={(wish) => command("template", "create", wish.name!, "--from", domain.name)}
-        run={async (wish) => {
-          await post(awaited("domains", domain.name, "template"), { name: wish.name });
+        command={(draft) => command("template", "create", draft.name!, "--from", domain.name)}
+        run={async (draft) => {
+          await post(awaited("domains", domain.name, "template"), { name: draft.name });
           location.hash = "#/create";
         }}
       />
@@ -143,15 +143,15 @@ export function Life({ domain }: { domain: Domain }) {
   return (
     <>
       {may("create") && <Copies domain={domain} />}
-      <Ask
+      <DialogButton
         offered={may("change", { domain: domain.name })}
         label="Rename"
         title={`Rename ${domain.name}`}
         fields={name("New name", domain.name)}
-        command={(wish) => command("rename", domain.name, wish.name!)}
-        run={async (wish) => {
-          await post(awaited("domains", domain.name, "rename"), { name: wish.name });
-          show(wish.name!);
+        command={(draft) => command("rename", domain.name, draft.name!)}
+        run={async (draft) => {
+          await post(awaited("domains", domain.name, "rename"), { name: draft.name });
+          show(draft.name!);
         }}
       />
       {disks.length > 0 && (

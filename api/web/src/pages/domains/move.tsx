@@ -6,30 +6,30 @@ import { pathOf, post, Problem } from "../../api/api";
 import { bytes, count, duration } from "../../components/format";
 import { Button, Command, Dialog, State } from "../../components/parts";
 import { Plot } from "../../components/plot";
-import { domainByName, hosts, useAnswer } from "../../api/store";
+import { domainByName, hosts, useResponse } from "../../api/store";
 import { CancelTask, useTask } from "../../components/taskprogress";
 import type { MoveCheck } from "../../api/types";
 
 // ---- the check
 
 const FRESH_MS = 20_000;
-const checks = new Map<string, { asked: number; answer: Promise<MoveCheck> }>();
+const checks = new Map<string, { requested: number; reply: Promise<MoveCheck> }>();
 
 /** Like `migrate --dry-run`. Answers are cached for a short time. */
 export function checkMove(domain: string, host: string): Promise<MoveCheck> {
   const key = `${domain}\n${host}`;
   const known = checks.get(key);
-  if (known && Date.now() - known.asked < FRESH_MS) return known.answer;
-  const answer = post<MoveCheck>(pathOf("domains", domain, "migrate", "check"), { destination: host, predict: true });
-  checks.set(key, { asked: Date.now(), answer });
-  answer.catch(() => checks.delete(key));
-  return answer;
+  if (known && Date.now() - known.requested < FRESH_MS) return known.reply;
+  const reply = post<MoveCheck>(pathOf("domains", domain, "migrate", "check"), { destination: host, predict: true });
+  checks.set(key, { requested: Date.now(), reply });
+  reply.catch(() => checks.delete(key));
+  return reply;
 }
 
 type Checked = MoveCheck | Problem | undefined;
 
 const useCheck = (domain: string, host: string): Checked =>
-  useAnswer(() => (host ? checkMove(domain, host) : undefined), [domain, host]);
+  useResponse(() => (host ? checkMove(domain, host) : undefined), [domain, host]);
 
 const obstaclesOf = (check: MoveCheck) => check.findings.filter((finding) => finding.result !== "ok");
 
@@ -185,8 +185,8 @@ function Before({ domain, host }: { domain: string; host: string }) {
 
   async function begin() {
     try {
-      const answer = await post<{ task: number }>(pathOf("domains", domain, "migrate"), { destination: host });
-      moving.value = { domain, host, task: answer.task };
+      const reply = await post<{ task: number }>(pathOf("domains", domain, "migrate"), { destination: host });
+      moving.value = { domain, host, task: reply.task };
     } catch (problem) {
       setRefused(problem as Problem);
     }

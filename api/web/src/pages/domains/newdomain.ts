@@ -4,7 +4,7 @@ import type { Disk, Pool } from "../../api/types";
 export const volumeName = (volume: { pool: string; name: string }) => `${volume.pool}/${volume.name}`;
 
 /** `clusterctl image create` keeps an ISO image as a volume with the name of its file. */
-export const isDisc = (volume: { name: string }) => /\.iso$/i.test(volume.name);
+export const isIso = (volume: { name: string }) => /\.iso$/i.test(volume.name);
 
 /** The name for a volume that is uploaded from a file of this name. */
 export const volumeOfFile = (file: string) =>
@@ -26,18 +26,18 @@ export function freeVdev(disks: Disk[]): string {
 /** A string of xl.cfg has the same escapes as one of JSON, as far as names need any. */
 const quoted = JSON.stringify;
 
-/** wish: the values of the form. The disk is the first to boot from: while it is empty, the disc is next. */
-export function configOf(wish: Record<string, string>, format: string): string {
-  const volume = wish.image ?? `${wish.pool}/${wish.name}-xvda`;
-  const disks = [`${volume},${format},xvda,rw`, `${wish.disc},${wish.disc && "raw"},hdc,cdrom`];
+/** wish: the values of the form. The disk is the first to boot from: while it is empty, the CD-ROM is next. */
+export function configOf(draft: Record<string, string>, format: string): string {
+  const volume = draft.image ?? `${draft.pool}/${draft.name}-xvda`;
+  const disks = [`${volume},${format},xvda,rw`, `${draft.iso},${draft.iso && "raw"},hdc,cdrom`];
   return [
-    `name = ${quoted(wish.name)}`,
+    `name = ${quoted(draft.name)}`,
     'type = "hvm"',
-    wish.os && `os = ${quoted(wish.os)}`,
-    `memory = ${Number(wish.memory)}`,
-    `vcpus = ${Number(wish.vcpus)}`,
+    draft.os && `os = ${quoted(draft.os)}`,
+    `memory = ${Number(draft.memory)}`,
+    `vcpus = ${Number(draft.vcpus)}`,
     `disk = ${quoted(disks)}`,
-    wish.network !== "-" && `vif = ${quoted([wish.network ? `bridge=${wish.network}` : ""])}`,
+    draft.network !== "-" && `vif = ${quoted([draft.network ? `bridge=${draft.network}` : ""])}`,
     'boot = "cd"',
     "vnc = 1",
   ]

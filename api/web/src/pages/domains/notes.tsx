@@ -1,7 +1,7 @@
 // The notes of a domain, and its protection against deletion.
 import { command } from "./actions";
 import { pathOf, post } from "../../api/api";
-import { Ask } from "../../components/form";
+import { DialogButton } from "../../components/form";
 import { may } from "../../api/rights";
 import type { Domain, Spec } from "../../api/types";
 
@@ -18,7 +18,7 @@ export function Notes({ domain }: { domain: Domain }) {
         <h2>Notes</h2>
         {on && <span class="state good">protected against deletion</span>}
         <div class="actions">
-          <Ask
+          <DialogButton
             offered={offered}
             label="Save"
             opener="Write notes"
@@ -35,7 +35,7 @@ export function Notes({ domain }: { domain: Domain }) {
             command={(values) => command("notes", domain.name, values.notes!)}
             run={(values) => change(domain, { notes: values.notes })}
           />
-          <Ask
+          <DialogButton
             offered={offered}
             label={on ? "Unprotect" : "Protect"}
             title={`${on ? "Unprotect" : "Protect"} ${domain.name}`}

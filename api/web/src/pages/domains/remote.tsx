@@ -1,4 +1,4 @@
-// The frame of a console or a screen. Both take every key, also Tab, so they need a key that leads out of them.
+// The frame of a console or a display. Both take every key, also Tab, so they need a key that leads out of them.
 import type { ComponentChildren } from "preact";
 
 /** The key is that of `clusterctl console`. */

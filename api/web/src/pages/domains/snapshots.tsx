@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { command } from "./actions";
 import { awaited, post } from "../../api/api";
-import { Ask } from "../../components/form";
+import { DialogButton } from "../../components/form";
 import { clock } from "../../components/format";
 import { act, Button } from "../../components/parts";
 import { may } from "../../api/rights";
@@ -38,7 +38,7 @@ export function Snapshots({ domain, runs, list }: { domain: string; runs: boolea
               </td>
               <td class="muted">{clock(snapshot.created_ms)}</td>
               <td class="actions">
-                <Ask
+                <DialogButton
                   offered={offered}
                   plain
                   danger
@@ -48,7 +48,7 @@ export function Snapshots({ domain, runs, list }: { domain: string; runs: boolea
                   command={() => command("snapshot", "revert", domain, snapshot.name, "--force")}
                   run={() => post(path(snapshot.name, "revert"), { force: true })}
                 />
-                <Ask
+                <DialogButton
                   offered={offered}
                   plain
                   danger

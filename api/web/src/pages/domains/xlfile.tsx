@@ -37,7 +37,7 @@ export function XlFileForm() {
   const [windows, setWindows] = useState(false);
   const [checked, setChecked] = useState<Checked>();
   const config = windows ? `${text}\nos = "windows"\n` : text;
-  const words = windows ? [file, "os=windows"] : [file];
+  const args = windows ? [file, "os=windows"] : [file];
 
   async function take(given?: File) {
     if (!given) return;
@@ -53,7 +53,7 @@ export function XlFileForm() {
   async function submit(event: Event) {
     event.preventDefault();
     let name = "";
-    const done = await act(`Create a domain from ${file}`, command("create", ...words), async () => {
+    const done = await act(`Create a domain from ${file}`, command("create", ...args), async () => {
       name = (await post<Checked>("domains?dry_run=true", { config })).spec!.name;
       await post(awaited("domains"), { config, start: true });
     });
@@ -110,9 +110,9 @@ export function XlFileForm() {
         ))}
       </fieldset>
       {checked && <Outcome {...checked} />}
-      <Command text={command("create", ...words)} />
+      <Command text={command("create", ...args)} />
       <footer>
-        <Button disabled={!text} command={command("create", "--dry-run", ...words)} onClick={check}>
+        <Button disabled={!text} command={command("create", "--dry-run", ...args)} onClick={check}>
           Check
         </Button>
         <Button type="submit" kind="primary" disabled={!text}>

@@ -5,11 +5,11 @@ import { post } from "../../api/api";
 import { count } from "../../components/format";
 import { Button, Command, Dialog, State } from "../../components/parts";
 import { may } from "../../api/rights";
-import { hosts, useAnswer } from "../../api/store";
+import { hosts, useResponse } from "../../api/store";
 import type { CtlTokenIs } from "../../api/types";
 
 function JoinDialog({ onClose }: { onClose: () => void }) {
-  const made = useAnswer(() => post<CtlTokenIs>("cluster/join-token"), []);
+  const made = useResponse(() => post<CtlTokenIs>("cluster/join-token"), []);
   const [before] = useState(() => new Set(hosts.value.map((host) => host.name)));
   return (
     <Dialog wide title="Add a host" onClose={onClose}>

@@ -6,22 +6,22 @@ export const paramsText = ({ params }: FenceDevice) =>
   params.map(({ key, value, secret }) => `${key}=${secret ? "***" : value}`).join(" ");
 
 function paramsOf({ params = "", password }: Record<string, string>) {
-  return [...params.split(/\s+/).filter(Boolean), ...(password ? [`password=${password}`] : [])].map((word) => {
-    const [, key = "", value = word] = /^([^=]+)=(.*)$/.exec(word) ?? [];
+  return [...params.split(/\s+/).filter(Boolean), ...(password ? [`password=${password}`] : [])].map((arg) => {
+    const [, key = "", value = arg] = /^([^=]+)=(.*)$/.exec(arg) ?? [];
     return { key, value };
   });
 }
 
 /** wish: the values of the form. Throws an error for a parameter that is not KEY=VALUE. */
-export function devicesOf(wish: Record<string, string>) {
-  const params = paramsOf(wish);
+export function devicesOf(draft: Record<string, string>) {
+  const params = paramsOf(draft);
   const wrong = params.findIndex(({ key }) => !key);
   if (wrong >= 0) throw new Error(`Parameter ${wrong + 1} has no key: write KEY=VALUE, without blanks.`);
-  return [{ agent: wish.agent, level: 1, params }, ...(wish.watchdog ? [{ agent: "watchdog", level: 2 }] : [])];
+  return [{ agent: draft.agent, level: 1, params }, ...(draft.watchdog ? [{ agent: "watchdog", level: 2 }] : [])];
 }
 
 /** The equivalent command, without the values: any of them may be a secret. */
-export function fenceCommand(host: string, wish: Record<string, string>): string {
-  const params = paramsOf(wish).map(({ key }) => `${key || "KEY"}=...`);
-  return command("fence", "set", host, wish.agent || "AGENT", ...params, ...(wish.watchdog ? ["+", "watchdog"] : []));
+export function fenceCommand(host: string, draft: Record<string, string>): string {
+  const params = paramsOf(draft).map(({ key }) => `${key || "KEY"}=...`);
+  return command("fence", "set", host, draft.agent || "AGENT", ...params, ...(draft.watchdog ? ["+", "watchdog"] : []));
 }

@@ -6,11 +6,11 @@ import { paramsText } from "./fencedevices";
 import { duration } from "../../components/format";
 import { Button, Command, Dialog, State, Table } from "../../components/parts";
 import { may } from "../../api/rights";
-import { useAnswer, useList } from "../../api/store";
+import { useResponse, useList } from "../../api/store";
 import type { FenceDevices, FenceTest } from "../../api/types";
 
 function TestDialog({ host, onClose }: { host: string; onClose: () => void }) {
-  const result = useAnswer(() => post<FenceTest>(pathOf("hosts", host, "fence", "test")), [host]);
+  const result = useResponse(() => post<FenceTest>(pathOf("hosts", host, "fence", "test")), [host]);
   return (
     <Dialog wide title={`Test of the fence devices of ${host}`} onClose={onClose}>
       <div role="status">

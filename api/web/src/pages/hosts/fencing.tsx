@@ -2,14 +2,14 @@
 import { command } from "../domains/actions";
 import { pathOf, post } from "../../api/api";
 import { devicesOf, fenceCommand } from "./fencedevices";
-import { Ask } from "../../components/form";
+import { DialogButton } from "../../components/form";
 import { may } from "../../api/rights";
 import { domains } from "../../api/store";
 import type { Host } from "../../api/types";
 
 function Devices({ host }: { host: string }) {
   return (
-    <Ask
+    <DialogButton
       offered={may("cluster")}
       plain
       label="Replace"
@@ -22,8 +22,8 @@ function Devices({ host }: { host: string }) {
         { name: "password", label: "Password", type: "password", optional: true },
         { name: "watchdog", label: "If it fails, rely on the host's watchdog", type: "checkbox" },
       ]}
-      command={(wish) => fenceCommand(host, wish)}
-      run={async (wish) => post(pathOf("hosts", host, "fence", "devices"), { devices: devicesOf(wish) }, "PUT")}
+      command={(draft) => fenceCommand(host, draft)}
+      run={async (draft) => post(pathOf("hosts", host, "fence", "devices"), { devices: devicesOf(draft) }, "PUT")}
     />
   );
 }
@@ -35,7 +35,7 @@ function Fence({ host }: { host: string }) {
     return `The cluster switches ${host} off, like pulling the plug. ${names.length > 0 ? lost : "It has no domains."}`;
   };
   return (
-    <Ask
+    <DialogButton
       offered={may("hosts")}
       plain
       danger
@@ -52,7 +52,7 @@ function Fence({ host }: { host: string }) {
 
 function ConfirmOff({ host }: { host: string }) {
   return (
-    <Ask
+    <DialogButton
       offered={may("hosts")}
       plain
       danger
@@ -65,8 +65,8 @@ function ConfirmOff({ host }: { host: string }) {
       }
       fields={[{ name: "host", label: `Type ${host} if you have checked it` }]}
       command={() => command("fence", "confirm", host, "--yes")}
-      run={async (wish) => {
-        if (wish.host !== host) throw new Error(`Nothing was confirmed: type ${host} if that host is off.`);
+      run={async (draft) => {
+        if (draft.host !== host) throw new Error(`Nothing was confirmed: type ${host} if that host is off.`);
         await post(pathOf("hosts", host, "fence", "confirm"));
       }}
     />

@@ -1,10 +1,10 @@
 // The hosts side by side: state, load, versions, what is wrong with each, and its labels and fencing.
-import { command, wordsOf } from "../domains/actions";
+import { command, splitList } from "../domains/actions";
 import { AddHost } from "./addhost";
 import { pathOf, post } from "../../api/api";
 import { FenceList } from "./fencelist";
 import { Fencing } from "./fencing";
-import { Ask, labelsField } from "../../components/form";
+import { DialogButton, labelsField } from "../../components/form";
 import { bytes, count } from "../../components/format";
 import { Bar, Command, State, Table } from "../../components/parts";
 import { may } from "../../api/rights";
@@ -16,13 +16,13 @@ import { Usage } from "../../components/usage";
 function ChangeRole({ host }: { host: Host }) {
   const promote = host.role === "worker" || host.role === "demoting";
   const verb = promote ? "promote" : "demote";
-  const word = promote ? "Promote" : "Demote";
+  const caption = promote ? "Promote" : "Demote";
   return (
-    <Ask
+    <DialogButton
       offered={may("cluster")}
       plain
-      label={word}
-      opener={word}
+      label={caption}
+      opener={caption}
       title={`Make ${host.name} a ${promote ? "member, which votes" : "worker, which has no vote"}`}
       command={() => command("host", verb, host.name)}
       run={() => post(pathOf("hosts", host.name, verb))}
@@ -64,15 +64,15 @@ function HostRow({ host, alone }: { host: Host; alone: boolean }) {
       </td>
       <td>{(host.labels ?? []).join(" ")}</td>
       <td class="actions">
-        <Ask
+        <DialogButton
           offered={may("cluster")}
           plain
           label="Save"
           opener="Labels"
           title={`Set labels of ${host.name}`}
           fields={[labelsField]}
-          command={({ labels }) => command("host", "label", host.name, ...wordsOf(labels!))}
-          run={({ labels }) => post(pathOf("hosts", host.name, "labels"), { labels: wordsOf(labels!) })}
+          command={({ labels }) => command("host", "label", host.name, ...splitList(labels!))}
+          run={({ labels }) => post(pathOf("hosts", host.name, "labels"), { labels: splitList(labels!) })}
         />
         <Fencing host={host} />
         {alone && <ChangeRole host={host} />}

@@ -5,7 +5,7 @@ import { pathOf, post, Problem } from "../../api/api";
 import { count } from "../../components/format";
 import { act, Button, Command, Dialog, State } from "../../components/parts";
 import { may } from "../../api/rights";
-import { hosts, useAnswer } from "../../api/store";
+import { hosts, useResponse } from "../../api/store";
 import type { CtlPlanned, Host } from "../../api/types";
 
 const setMode = (host: string, mode: string, more = {}) => post(pathOf("hosts", host, "mode"), { mode, ...more });
@@ -44,7 +44,7 @@ function Prediction({ plan }: { plan: CtlPlanned }) {
 }
 
 function DrainDialog({ host, onClose }: { host: string; onClose: () => void }) {
-  const plan = useAnswer(() => post<CtlPlanned>("cluster/plan", { question: "drain", name: host }), [host]);
+  const plan = useResponse(() => post<CtlPlanned>("cluster/plan", { query: "drain", name: host }), [host]);
   const line = command("host", "drain", host);
   return (
     <Dialog wide title={`Maintenance of ${host}`} onClose={onClose}>
@@ -75,12 +75,12 @@ function HostRow({ host, drain }: { host: Host; drain: () => void }) {
     command: command("host", verb, host.name),
     onClick: () => act(text, command("host", verb, host.name), () => setMode(host.name, mode)),
   });
-  const word = host.state === "online" ? host.mode : host.state;
+  const status = host.state === "online" ? host.mode : host.state;
   return (
     <tr>
       <th scope="row">{host.name}</th>
       <td>
-        <State state={word} />
+        <State state={status} />
       </td>
       <td>{count(host.domains, "domain")}</td>
       <td class="muted">{host.state === "online" ? host.mode_reason : host.reason}</td>

@@ -1,10 +1,10 @@
 // The guests' firewall: its rule sets with their counters, tests of connections, and refusals (docs/admin/firewall.md).
 import { signal } from "@preact/signals";
 import { useEffect, useState } from "preact/hooks";
-import { command, wordsOf } from "../domains/actions";
+import { command, splitList } from "../domains/actions";
 import { get, pathOf, post } from "../../api/api";
-import { ruleOf, takesPorts, wordsOfRule } from "./firewallrule";
-import { Ask, useFields, type Field, type Values } from "../../components/form";
+import { ruleOf, takesPorts, argsOfRule } from "./firewallrule";
+import { DialogButton, useFields, type Field, type Values } from "../../components/form";
 import { clock, count } from "../../components/format";
 import { Command, DomainLinks, Table } from "../../components/parts";
 import { may } from "../../api/rights";
@@ -22,25 +22,25 @@ const tried = signal<{ line: string; found: CtlFirewallFlows } | undefined>(unde
  * Asks after each change of a rule set, and now and then: counters and labels change without events. question: what
  * the user has typed for a POST; null while it is incomplete.
  */
-function useAnswer<T>(path: string, question?: object | null): { value?: T; problem?: string } {
-  const [answer, setAnswer] = useState<{ key?: string; value?: T; problem?: string }>({});
-  const key = JSON.stringify(question);
+function useResponse<T>(path: string, query?: object | null): { value?: T; problem?: string } {
+  const [reply, setReply] = useState<{ key?: string; value?: T; problem?: string }>({});
+  const key = JSON.stringify(query);
   const change = events.value.filter((event) => event.kind.startsWith("firewall-")).pop();
   useEffect(() => {
     let stale = false;
     let timer = 0;
     async function read() {
       if (!document.hidden)
-        await (question ? post<T>(path, question) : get<T>(path)).then(
-          (value) => stale || setAnswer({ key, value }),
-          (error) => stale || setAnswer({ key, problem: error.message }),
+        await (query ? post<T>(path, query) : get<T>(path)).then(
+          (value) => stale || setReply({ key, value }),
+          (error) => stale || setReply({ key, problem: error.message }),
         );
       if (!stale) timer = window.setTimeout(read, AGAIN_MS);
     }
-    if (question !== null) timer = window.setTimeout(read, question ? TYPING_MS : 0);
+    if (query !== null) timer = window.setTimeout(read, query ? TYPING_MS : 0);
     return () => ((stale = true), clearTimeout(timer));
   }, [key, change]);
-  return answer.key === key ? answer : {};
+  return reply.key === key ? reply : {};
 }
 
 function Remarks({ texts, problem }: { texts?: string[]; problem?: string }) {
@@ -65,25 +65,25 @@ interface ChangeProps {
   danger?: boolean;
   plain?: boolean;
   /** What follows `clusterctl fw`. */
-  words: (wish: Values) => string[];
-  request: (wish: Values) => [method: string, path: string, body?: unknown];
+  args: (draft: Values) => string[];
+  request: (draft: Values) => [method: string, path: string, body?: unknown];
 }
 
 const dryField: Field = { name: "dry", type: "checkbox", label: "Only try it on the connections of the last hour" };
 
 /** A change of a rule set, or its dry run. */
-function Change({ text, fields = [], words, request, ...rest }: ChangeProps) {
-  const line = (wish: Values) => command("fw", ...words(wish), ...(wish.dry ? ["--dry-run"] : []));
+function Change({ text, fields = [], args, request, ...rest }: ChangeProps) {
+  const line = (draft: Values) => command("fw", ...args(draft), ...(draft.dry ? ["--dry-run"] : []));
 
-  async function run(wish: Values) {
-    const [method, path, body] = request(wish);
-    const found = await post<CtlFirewallFlows>(wish.dry ? `${path}?dry_run=true` : path, body, method);
-    tried.value = wish.dry ? { line: line(wish), found } : undefined;
-    if (wish.dry) scrollTo(0, 0);
+  async function run(draft: Values) {
+    const [method, path, body] = request(draft);
+    const found = await post<CtlFirewallFlows>(draft.dry ? `${path}?dry_run=true` : path, body, method);
+    tried.value = draft.dry ? { line: line(draft), found } : undefined;
+    if (draft.dry) scrollTo(0, 0);
   }
 
   return (
-    <Ask
+    <DialogButton
       {...rest}
       offered={may("cluster")}
       text={text ? () => text : undefined}
@@ -127,26 +127,26 @@ const ruleFields: Field[] = [
 
 /** Without a set the user names one. */
 function AddRule({ set }: { set?: string }) {
-  const nameOf = (wish: Values) => set ?? wish.set!;
+  const nameOf = (draft: Values) => set ?? draft.set!;
   return (
     <Change
       label="Add"
       opener={set ? "Add rule" : "New rule"}
       title={set ? `Add a rule to set ${set}` : "Add a rule"}
       fields={set ? ruleFields : [{ name: "set", label: "Rule set; a new name creates one" }, ...ruleFields]}
-      words={(wish) => ["add", nameOf(wish) || "SET", ...wordsOfRule(wish)]}
-      request={(wish) => ["POST", pathOf("rule-sets", nameOf(wish), "rules"), { rule: ruleOf(wish) }]}
+      args={(draft) => ["add", nameOf(draft) || "SET", ...argsOfRule(draft)]}
+      request={(draft) => ["POST", pathOf("rule-sets", nameOf(draft), "rules"), { rule: ruleOf(draft) }]}
     />
   );
 }
 
 function SetActions({ set: { name, who } }: { set: FirewallSetStatus }) {
   const use = (verb: string) => ({
-    words: (wish: Values) => [verb, name, "--for", wordsOf(wish.who!).join(",") || "WHO"],
-    request: (wish: Values): [string, string, unknown] => [
+    args: (draft: Values) => [verb, name, "--for", splitList(draft.who!).join(",") || "WHO"],
+    request: (draft: Values): [string, string, unknown] => [
       "POST",
       pathOf("rule-sets", name, verb),
-      { who: wordsOf(wish.who!) },
+      { who: splitList(draft.who!) },
     ],
   });
   return (
@@ -165,7 +165,7 @@ function SetActions({ set: { name, who } }: { set: FirewallSetStatus }) {
           label="Stop using"
           title={`Stop using rule set ${name}`}
           text="A domain that uses no set accepts all connections."
-          fields={[{ name: "who", label: "For", options: who.map((word) => [word]) }]}
+          fields={[{ name: "who", label: "For", options: who.map((token) => [token]) }]}
           {...use("unuse")}
         />
       ) : (
@@ -173,7 +173,7 @@ function SetActions({ set: { name, who } }: { set: FirewallSetStatus }) {
           danger
           label="Delete"
           title={`Delete rule set ${name}`}
-          words={() => ["delete", name]}
+          args={() => ["delete", name]}
           request={() => ["DELETE", pathOf("rule-sets", name)]}
         />
       )}
@@ -220,7 +220,7 @@ function SetPanel({ set }: { set: FirewallSetStatus }) {
                     ? "Without this rule the set no longer limits outgoing connections."
                     : "Connections that only this rule allows are cut."
                 }
-                words={() => ["remove", name, ...text.split(" ")]}
+                args={() => ["remove", name, ...text.split(" ")]}
                 request={() => ["DELETE", pathOf("rule-sets", name, "rules", String(id))]}
               />
             </td>
@@ -289,8 +289,8 @@ const testFields: Field[] = [
 
 function TestPanel() {
   const [{ source, target, service }, inputs] = useFields(testFields);
-  const question = source && target && service ? { from: source, to: target, service } : null;
-  const { value, problem } = useAnswer<CtlFirewallTested>("firewall/test", question);
+  const query = source && target && service ? { from: source, to: target, service } : null;
+  const { value, problem } = useResponse<CtlFirewallTested>("firewall/test", query);
   return (
     <section class="panel audit" aria-label="Test a connection">
       <h2>Test a connection</h2>
@@ -311,7 +311,7 @@ function TestPanel() {
 }
 
 function LogPanel() {
-  const { value, problem } = useAnswer<CtlFirewallFlows>("firewall/log");
+  const { value, problem } = useResponse<CtlFirewallFlows>("firewall/log");
   return (
     <section class="panel" aria-label="Refusals">
       <h2>Refused in the last hour</h2>
@@ -324,7 +324,9 @@ function LogPanel() {
 }
 
 export function FirewallPage() {
-  const { value, problem } = useAnswer<{ sets: FirewallSetStatus[]; unprotected: number; notes: string[] }>("firewall");
+  const { value, problem } = useResponse<{ sets: FirewallSetStatus[]; unprotected: number; notes: string[] }>(
+    "firewall",
+  );
   useEffect(() => () => void (tried.value = undefined), []);
   return (
     <>

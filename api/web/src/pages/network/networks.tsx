@@ -1,8 +1,8 @@
 // The cluster's networks, their problems, and the domains in them.
 import { command } from "../domains/actions";
 import { pathOf, post } from "../../api/api";
-import { Ask, type Field, type Values } from "../../components/form";
-import { DomainLinks, Table, Troubles } from "../../components/parts";
+import { DialogButton, type Field, type Values } from "../../components/form";
+import { DomainLinks, Table, Problems } from "../../components/parts";
 import { may } from "../../api/rights";
 import { useList } from "../../api/store";
 import type { Network } from "../../api/types";
@@ -29,19 +29,19 @@ const fields: Field[] = [
 
 function AddNetwork() {
   return (
-    <Ask
+    <DialogButton
       offered={may("cluster")}
       label="Add"
       opener="New network"
       title="Add a network"
       fields={fields}
-      command={(wish) => {
-        const place = onBridge(wish) ? wish.bridge + (wish.type === "vlan" ? `.${wish.vlan}` : "") : wish.subnet;
-        return command("net", "create", wish.name || "NAME", `${wish.type}:${place}`);
+      command={(draft) => {
+        const place = onBridge(draft) ? draft.bridge + (draft.type === "vlan" ? `.${draft.vlan}` : "") : draft.subnet;
+        return command("net", "create", draft.name || "NAME", `${draft.type}:${place}`);
       }}
-      run={(wish) => {
-        const { name, type, bridge, subnet } = wish;
-        const place = onBridge(wish) ? { bridge, vlan: type === "vlan" ? Number(wish.vlan) : 0 } : { subnet };
+      run={(draft) => {
+        const { name, type, bridge, subnet } = draft;
+        const place = onBridge(draft) ? { bridge, vlan: type === "vlan" ? Number(draft.vlan) : 0 } : { subnet };
         return post("networks", { network: { name, type, ...place } });
       }}
     />
@@ -66,14 +66,14 @@ export function NetworksPage() {
               <td>{kind}</td>
               <td>{gateway}</td>
               <td>
-                <Troubles hosts={hosts} />
+                <Problems hosts={hosts} />
               </td>
               <td>
                 <DomainLinks names={members.map((member) => member.domain)} />
               </td>
               <td class="actions">
                 {members.length === 0 && (
-                  <Ask
+                  <DialogButton
                     offered={may("cluster")}
                     plain
                     danger

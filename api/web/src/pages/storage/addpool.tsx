@@ -1,7 +1,7 @@
 // The dialog that adds a pool.
 import { command } from "../domains/actions";
 import { post } from "../../api/api";
-import { Ask, type Field, type Values } from "../../components/form";
+import { DialogButton, type Field, type Values } from "../../components/form";
 import { kinds, poolOf } from "./poolkinds";
 
 const fields: Field[] = [
@@ -11,7 +11,7 @@ const fields: Field[] = [
     name: type,
     label,
     example,
-    when: (wish: Values) => wish.type === type,
+    when: (draft: Values) => draft.type === type,
   })),
   { name: "shared", type: "checkbox", label: "All hosts see the same files there", when: ({ type }) => type === "dir" },
   { name: "replicas", type: "checkbox", label: "Keep each volume on two hosts", when: ({ type }) => type === "lvm" },
@@ -19,7 +19,7 @@ const fields: Field[] = [
 
 export function AddPool() {
   return (
-    <Ask
+    <DialogButton
       label="Add"
       opener="New pool"
       title="Add a pool"
@@ -28,12 +28,12 @@ export function AddPool() {
         "Add NFSv4, SAN and Ceph pools with 'clusterctl pool create'."
       }
       fields={fields}
-      command={(wish) => {
-        const { pool, typed } = poolOf(wish);
+      command={(draft) => {
+        const { pool, typed } = poolOf(draft);
         const options = [...(pool.shared ? ["--shared"] : []), ...(pool.replicas ? ["--replicas", "2"] : [])];
         return command("pool", "create", pool.name || "NAME", typed, ...options);
       }}
-      run={(wish) => post("pools", { pool: poolOf(wish).pool })}
+      run={(draft) => post("pools", { pool: poolOf(draft).pool })}
     />
   );
 }

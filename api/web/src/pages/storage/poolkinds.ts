@@ -22,10 +22,10 @@ export const kinds = [
 ];
 
 /** wish: the values of the form. Returns the pool for the API, and its target for the command line. */
-export function poolOf(wish: Record<string, string>) {
-  const { type, typed, stored } = kinds.find((kind) => kind.type === wish.type)!;
-  const place = wish[type]!.trim().replace(typed, "");
-  const shared = type === "dir" && !!wish.shared;
-  const replicas = type === "lvm" && wish.replicas ? 2 : 0;
-  return { pool: { name: wish.name, type, target: stored + place, shared, replicas }, typed: typed + place };
+export function poolOf(draft: Record<string, string>) {
+  const { type, typed, stored } = kinds.find((kind) => kind.type === draft.type)!;
+  const place = draft[type]!.trim().replace(typed, "");
+  const shared = type === "dir" && !!draft.shared;
+  const replicas = type === "lvm" && draft.replicas ? 2 : 0;
+  return { pool: { name: draft.name, type, target: stored + place, shared, replicas }, typed: typed + place };
 }

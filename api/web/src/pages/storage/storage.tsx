@@ -3,10 +3,10 @@ import { useState } from "preact/hooks";
 import { command } from "../domains/actions";
 import { AddPool } from "./addpool";
 import { awaited, pathOf, post } from "../../api/api";
-import { Ask } from "../../components/form";
+import { DialogButton } from "../../components/form";
 import { bytes, count } from "../../components/format";
 import { volumeName } from "../domains/newdomain";
-import { Bar, DomainLinks, State, Table, Troubles } from "../../components/parts";
+import { Bar, DomainLinks, State, Table, Problems } from "../../components/parts";
 import { may } from "../../api/rights";
 import { seesCluster, useList } from "../../api/store";
 import { Download, Transfers, Upload } from "./transfers";
@@ -37,11 +37,11 @@ function PoolRow({ pool }: { pool: Pool }) {
         {bytes(pool.provisioned_bytes)} <span class="muted">provisioned</span>
       </td>
       <td>
-        <Troubles hosts={pool.hosts} />
+        <Problems hosts={pool.hosts} />
       </td>
       <td class="actions">
         {may("cluster") && pool.provisioned_bytes === 0 && (
-          <Ask
+          <DialogButton
             plain
             danger
             label="Remove"
@@ -79,7 +79,7 @@ function VolumeRow({ volume, pools }: { volume: Volume; pools: Pool[] }) {
         <VolumeActions volume={volume} pools={pools} />
         <Download title={`Download ${name}`} volumes={[volume]} />
         {volume.used_by.length === 0 && (
-          <Ask
+          <DialogButton
             offered={may("storage", { pool: volume.pool })}
             plain
             danger
@@ -96,16 +96,18 @@ function VolumeRow({ volume, pools }: { volume: Volume; pools: Pool[] }) {
 }
 
 function Volumes({ pools }: { pools: Pool[] }) {
-  const [words, setWords] = useState("");
+  const [searchText, setSearchText] = useState("");
   const writable = pools.filter((pool) => may("storage", { pool: pool.name }));
-  const list = useList<Volume>("volumes").filter((volume) => `${volumeName(volume)} ${volume.used_by}`.includes(words));
+  const list = useList<Volume>("volumes").filter((volume) =>
+    `${volumeName(volume)} ${volume.used_by}`.includes(searchText),
+  );
   return (
     <section class="panel" aria-label="Volumes">
       <header class="title">
         <h2>Volumes</h2>
         <div class="actions">
           <Upload />
-          <Ask
+          <DialogButton
             offered={writable.length > 0}
             label="Create"
             opener="New volume"
@@ -126,8 +128,8 @@ function Volumes({ pools }: { pools: Pool[] }) {
         type="search"
         aria-label="Search volumes"
         placeholder="Pool, volume or domain"
-        value={words}
-        onInput={(event) => setWords(event.currentTarget.value)}
+        value={searchText}
+        onInput={(event) => setSearchText(event.currentTarget.value)}
       />
       <Table columns={["Volume", "Size", "State", "Used by", ""]}>
         {list.slice(0, SHOWN).map((volume) => (
@@ -152,7 +154,7 @@ function Templates() {
             <td>{volumes.join(", ")}</td>
             <td>{count(used_by.length, "volume")}</td>
             <td class="actions">
-              <Ask
+              <DialogButton
                 offered={may("create", { domain: name })}
                 plain
                 danger

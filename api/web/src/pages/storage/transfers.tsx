@@ -2,9 +2,9 @@
 import { useRef, useState } from "preact/hooks";
 import { command } from "../domains/actions";
 import { addressOf } from "../../api/api";
-import { Ask, useAction, useFields } from "../../components/form";
+import { DialogButton, useAction, useFields } from "../../components/form";
 import { bytes } from "../../components/format";
-import { isDisc, volumeName, volumeOfFile } from "../domains/newdomain";
+import { isIso, volumeName, volumeOfFile } from "../domains/newdomain";
 import { act, Bar, Button, Command, Dialog, Refusal, Table } from "../../components/parts";
 import { may, mayInAPool } from "../../api/rights";
 import { useList } from "../../api/store";
@@ -48,22 +48,22 @@ function UploadDialog({ onDone, onClose }: UploadProps & { onClose: () => void }
         ["raw", "Plain copy of a disk (raw)"],
         ["vpc", "VHD of fixed size"],
       ],
-      when: ({ volume }) => !isDisc({ name: volume! }),
+      when: ({ volume }) => !isIso({ name: volume! }),
     },
     { name: "sha256", label: "SHA-256 that the file must have (optional)", optional: true },
   ]);
-  const wish = { pool: values.pool!, name: values.volume!, format: values.format!, sha256: values.sha256!.trim() };
-  const line = isDisc(wish)
-    ? command("image", "create", file?.name ?? "FILE", "--pool", wish.pool, "--name", wish.name)
-    : command("vol", "import", `${wish.pool}/${wish.name || "NAME"}`, file?.name ?? "FILE");
+  const draft = { pool: values.pool!, name: values.volume!, format: values.format!, sha256: values.sha256!.trim() };
+  const line = isIso(draft)
+    ? command("image", "create", file?.name ?? "FILE", "--pool", draft.pool, "--name", draft.name)
+    : command("vol", "import", `${draft.pool}/${draft.name || "NAME"}`, file?.name ?? "FILE");
 
   function submit(event: Event) {
     event.preventDefault();
     if (busy) return;
     const { signal } = (abort.current = new AbortController());
     perform(`Upload ${file!.name}`, line, async () => {
-      await upload(file!, wish, setNow, signal).finally(() => setNow(undefined));
-      onDone?.(volumeName(wish));
+      await upload(file!, draft, setNow, signal).finally(() => setNow(undefined));
+      onDone?.(volumeName(draft));
     });
   }
 
@@ -115,9 +115,9 @@ interface DownloadProps {
 }
 
 export function Download({ opener, title, volumes }: DownloadProps) {
-  const discs = volumes.every(isDisc);
+  const allIsos = volumes.every(isIso);
   return (
-    <Ask
+    <DialogButton
       offered={volumes.every(({ pool }) => may("storage", { pool }) && may("snapshot", { pool }))}
       plain={!opener}
       label="Download"
@@ -127,11 +127,11 @@ export function Download({ opener, title, volumes }: DownloadProps) {
         `This host first makes a copy of ${volumes.map(volumeName).join(", ")}. ` +
         "No domain can start with a volume while that is copied."
       }
-      fields={discs ? [] : [{ name: "format", label: "Format", options: [["qcow2"], ["raw"]] }]}
+      fields={allIsos ? [] : [{ name: "format", label: "Format", options: [["qcow2"], ["raw"]] }]}
       command={({ format = "raw" }) =>
         volumes
           .map((one) =>
-            command("vol", "export", volumeName(one), discs ? one.name : `${one.name}.${format}`, "--format", format),
+            command("vol", "export", volumeName(one), allIsos ? one.name : `${one.name}.${format}`, "--format", format),
           )
           .join(" && ")
       }

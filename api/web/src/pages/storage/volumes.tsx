@@ -1,9 +1,9 @@
 // The actions on volumes, for the storage page and for the disks of a domain.
 import { command } from "../domains/actions";
 import { awaited, post } from "../../api/api";
-import { Ask, type Field } from "../../components/form";
+import { DialogButton, type Field } from "../../components/form";
 import { bytes, GIB } from "../../components/format";
-import { formatIn, isDisc, volumeName } from "../domains/newdomain";
+import { formatIn, isIso, volumeName } from "../domains/newdomain";
 import { may } from "../../api/rights";
 import type { Pool, Volume } from "../../api/types";
 
@@ -48,8 +48,8 @@ export function VolumeActions({ volume, pools }: { volume: Volume; pools: Pool[]
   const others = pools.filter((pool) => pool.name !== volume.pool);
   return (
     <>
-      <Ask
-        offered={may("storage", { pool: volume.pool }) && !isDisc(volume)}
+      <DialogButton
+        offered={may("storage", { pool: volume.pool }) && !isIso(volume)}
         plain
         label="Grow"
         title={`Grow ${name}`}
@@ -59,7 +59,7 @@ export function VolumeActions({ volume, pools }: { volume: Volume; pools: Pool[]
         run={({ size }) => post(pathTo(volume, "resize"), { more_bytes: Number(size) * GIB })}
       />
       {others.length > 0 && may("storage") && (
-        <Ask
+        <DialogButton
           plain
           label="Move"
           title={`Move ${name}`}

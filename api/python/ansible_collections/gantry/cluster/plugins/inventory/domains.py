@@ -50,10 +50,10 @@ class InventoryModule(BaseInventoryPlugin):
         try:
             cluster = gantry.Cluster(*map(self.get_option, ("api_hosts", "api_token", "api_ca")))
             domains = list(cluster.list("domains", ["state", "host", "uuid", "labels"]))
-            cards = [card for network in cluster.list("networks", ["members"]) for card in network["members"]]
+            nics = [nic for network in cluster.list("networks", ["members"]) for nic in network["members"]]
         except gantry.Error as error:
             raise AnsibleParserError(str(error)) from None
-        addresses = {card["domain"]: card["ip"] for card in reversed(cards) if card["ip"]}
+        addresses = {nic["domain"]: nic["ip"] for nic in reversed(nics) if nic["ip"]}
         for domain in domains:
             labels = dict(label.split("=", 1) for label in domain["labels"])
             if all(wanted in labels or wanted in domain["labels"] for wanted in self.get_option("labels")):

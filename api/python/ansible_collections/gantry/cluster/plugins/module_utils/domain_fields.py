@@ -64,7 +64,7 @@ def disks_after(now, items):
 
 
 def nics_after(now, items, overlays):
-    """Returns the cards with the items of the option laid over them."""
+    """Returns the NICs with the items of the option laid over them."""
     items = [{**item, "mac": item["mac"] and item["mac"].lower()} for item in items]
     nics = list(now)
     places = {nic["mac"].lower(): place for place, nic in enumerate(now)}
@@ -87,7 +87,7 @@ def nics_after(now, items, overlays):
 def spec_after(now, params, is_new, overlays=()):
     """Returns the specification that the options of the module make of the present one.
 
-    overlays: the networks that give their cards an address and an MTU. A card that leaves one loses both.
+    overlays: the networks that give their NICs an address and an MTU. A NIC that leaves one loses both.
     """
     others = params["spec"] or {}
     for field in others.keys() & OWN_OPTIONS.keys():

@@ -13,7 +13,7 @@ DOCUMENTATION = """
 module: domain
 short_description: A domain (virtual machine) of a Gantry cluster
 description:
-  - Defines, changes, starts, stops or undefines a domain. Fields, labels, disks and network cards that the task does
+  - Defines, changes, starts, stops or undefines a domain. Fields, labels, disks and NICs that the task does
     not name stay as they are, and the cluster chooses the host.
   - The module never restarts a guest. What a running guest gets only at its next start is returned as C(pending).
 extends_documentation_fragment: gantry.cluster.api
@@ -49,16 +49,16 @@ options:
         choices: [present, absent]
         default: present
   nics:
-    description: Network cards. One with I(mac) is known by it. The others stand for the remaining cards, in order.
+    description: NICs. One with I(mac) is known by it. The others stand for the remaining NICs, in order.
     type: list
     elements: dict
     suboptions:
       bridge: {description: A network of the cluster or a bridge of the hosts., type: str}
-      mac: {description: Its MAC address. The default for a new card is a random one., type: str}
+      mac: {description: Its MAC address. The default for a new NIC is a random one., type: str}
       ip: {description: Its address. In a network with a subnet the cluster assigns one by default., type: str}
       model: {description: Its model such as C(virtio) or C(e1000e)., type: str}
       state:
-        description: C(absent) takes the card with this I(mac) from the domain.
+        description: C(absent) takes the NIC with this I(mac) from the domain.
         type: str
         choices: [present, absent]
         default: present
@@ -73,7 +73,7 @@ options:
       ssh_keys: {description: That user's public keys., type: list, elements: str}
       password_hash: {description: That user's password as a hash., type: str}
       user_data: {description: A cloud-config or a script., type: str}
-      address: {description: The address of the first card with its prefix length., type: str}
+      address: {description: The address of the first NIC with its prefix length., type: str}
       gateway: {description: The default gateway., type: str}
       dns: {description: The name servers., type: list, elements: str}
   spec:
@@ -135,8 +135,8 @@ WITHOUT_GUEST = ("stopped", "saved", "failed")
 
 def complete(cluster, spec):
     """Has the cluster check a new specification, and add defaults, a UUID and MAC addresses."""
-    answer = cluster.post("domains", {"spec": spec}, dry_run=True)
-    return answer["spec"], answer.get("warnings", [])
+    reply = cluster.post("domains", {"spec": spec}, dry_run=True)
+    return reply["spec"], reply.get("warnings", [])
 
 
 def define(module, cluster):
@@ -174,7 +174,7 @@ def edit(module, cluster, now):
         },
     )
     if after and not module.check_mode:
-        # PATCH does not complete a new card.
+        # PATCH does not complete a new NIC.
         for nic in after.get("spec", {}).get("nics", []):
             if "mac" not in nic or "model" not in nic:
                 alone = {"name": now["name"], "memory_bytes": now["memory_bytes"], "nics": [nic]}

@@ -15,7 +15,7 @@ options:
   kind:
     description:
       - As for C(clusterctl net create). A new network needs it.
-      - C(bridge:BRIDGE), C(vlan:BRIDGE.VLAN), C(ovs:BRIDGE[,vlan=VLAN|,trunk=VLANS]), C(sriov:CARD[,vlan=VLAN]),
+      - C(bridge:BRIDGE), C(vlan:BRIDGE.VLAN), C(ovs:BRIDGE[,vlan=VLAN|,trunk=VLANS]), C(sriov:NIC[,vlan=VLAN]),
         C(nat:SUBNET), C(routed:SUBNET) or C(isolated[:SUBNET]).
     type: str
 """

@@ -15,9 +15,9 @@ options:
   target:
     description:
       - C(dir:/PATH), C(nfs://ADDRESS/EXPORT), C(nfs4://ADDRESS/PATH), C(lvm:VG) or C(lvm-shared:VG).
-      - A new pool needs it. The folder, export or volume group must exist.
+      - A new pool needs it. The directory, export or volume group must exist.
     type: str
-  shared: {description: The folder of a C(dir:) pool has the same files on every host., type: bool}
+  shared: {description: The directory of a C(dir:) pool has the same files on every host., type: bool}
   replicas: {description: On how many hosts each volume is kept., type: int, choices: [1, 2]}
 """
 

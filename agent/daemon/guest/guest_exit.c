@@ -1,0 +1,320 @@
+#include "agent/daemon/guest/guest_exit.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "agent/core/guest_restarts.h"
+#include "agent/core/migration_rule.h"
+#include "agent/daemon/domain/domain_call.h"
+#include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/guest/core_dump.h"
+#include "agent/daemon/guest/domain_live_restore.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/clock.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
+
+#define QUERY_EVERY_MS 10000
+
+/* ---- the end of a guest ---- */
+
+static const char *const reasons[] = {
+	[GUEST_END_POWEROFF] = "the guest shut down",
+	[GUEST_END_REBOOT] = "the guest restarted and on_reboot ends it",
+	[GUEST_END_CRASH] = "the guest panicked",
+	[GUEST_END_WATCHDOG] = DOMAIN_END_WATCHDOG_FIRED,
+};
+
+struct last {
+	bool held;  /* the guest has ended, and QEMU is paused */
+	char *kept; /* Domain.kept; NULL: it is not kept */
+	enum { REBOOT_NONE, REBOOT_REQUESTED, REBOOT_RESETS } reboot;
+	unsigned resets;
+	struct guest_restarts restarts; /* by the guest itself */
+	bool restarting;		/* from the shutdown of the guest until it runs again */
+};
+
+DOMAIN_PART_DATA(struct last, last_of, domain_last)
+
+struct last_core {
+	struct domain *domain;
+	enum guest_end end;
+	char *reason, *path;
+};
+
+static void guest_exit_finish(struct domain *d, enum guest_end end, const char *reason)
+{
+	if (end == GUEST_END_WATCHDOG)
+		domain_terminate_hung(d, reason);
+	else if (end == GUEST_END_CRASH)
+		domain_terminate(d, END_CRASHED, reason);
+	else
+		domain_quit(d, reason);
+}
+
+static void guest_exit_on_core_dumped(void *data, int rc, const struct err *err)
+{
+	struct last_core *core = data;
+	struct domain *d = core->domain;
+	_cleanup_free_ char *reason =
+		rc == 0 ? str_printf("%s; its memory is in %s on %s", core->reason, core->path, d->host->conf.name)
+			: str_printf("%s; there is no core: %s", core->reason, err->text);
+
+	if (rc < 0)
+		unlink(core->path);
+	if (d->life.actual != ACTUAL_STOPPING)
+		guest_exit_finish(d, core->end, reason);
+	free(core->path);
+	free(core->reason);
+	free(core);
+}
+
+static void guest_exit_dump_core(struct domain *d, enum guest_end end, const char *reason)
+{
+	struct last_core *core = mem_alloc(sizeof(*core));
+	_cleanup_close_ int fd = -1;
+	_cleanup_free_ char *text = NULL;
+	struct err err;
+	int rc;
+
+	*core = (struct last_core){.domain = d, .end = end, .reason = str_dup(reason)};
+	rc = core_dump_create_file(d, &fd, &core->path, &err);
+	if (rc == 0) {
+		log_notice("domain %s: %s; its memory is written to %s", d->name, reason, core->path);
+		rc = core_dump_write(d, fd, guest_exit_on_core_dumped, core, &err);
+	}
+	if (rc == 0) {
+		text = str_printf("%s; its memory is being written to %s", reason, core->path);
+		str_set(&d->life.error, text);
+		return;
+	}
+	text = str_printf("%s; there is no core: %s", reason, err.text);
+	if (core->path)
+		unlink(core->path);
+	free(core->path);
+	free(core->reason);
+	free(core);
+	guest_exit_finish(d, end, text);
+}
+
+static void guest_exit_preserve(struct domain *d, enum guest_end end, const char *reason)
+{
+	log_notice("domain %s: %s; it is kept as it is", d->name, reason);
+	str_set(&last_of(d)->kept, guest_end_to_string(end));
+	str_set(&d->life.error, reason);
+	domain_qmp_execute(d, "stop", NULL, domain_log_qmp_failure);
+}
+
+void guest_exit_handle(struct domain *d, enum guest_end end, const char *reason)
+{
+	const Gantry__DomainGoal *goal = d->life.goal;
+	/* For a guest that is being migrated or saved nothing is kept: the other side learns of the end at once. */
+	bool at_home = d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED ||
+		       d->life.actual == ACTUAL_STARTING;
+	bool requested = goal && goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED;
+
+	if (last_of(d)->held || d->life.actual == ACTUAL_STOPPING || d->life.actual == ACTUAL_ABSENT ||
+	    d->life.actual == ACTUAL_ENDED)
+		return;
+	last_of(d)->held = true;
+	reason = reason ? reason : reasons[end];
+	host_schedule_reconcile(d->host);
+	switch (at_home && !requested ? guest_end_lifecycle_action(d->spec, end) : GUEST_END_GO) {
+	case GUEST_END_GO:
+		guest_exit_finish(d, end, reason);
+		return;
+	case GUEST_END_CORE:
+		guest_exit_dump_core(d, end, reason);
+		return;
+	case GUEST_END_KEEP:
+		guest_exit_preserve(d, end, reason);
+		return;
+	}
+}
+
+/* The guest has shut down. Returns true if it was asked to restart, and does. */
+static bool reboot_if_requested(struct domain *d)
+{
+	if (last_of(d)->reboot != REBOOT_REQUESTED || d->life.run.stop_requested)
+		return false;
+	log_notice("domain %s: its guest has shut down and restarts", d->name);
+	/* If QEMU cannot be reached now, its status will show this state again. */
+	if (domain_qmp_execute(d, "system_reset", NULL, domain_log_qmp_failure) == 0)
+		last_of(d)->reboot = REBOOT_RESETS;
+	last_of(d)->restarting = true;
+	return true;
+}
+
+void guest_exit_detect_from_status(struct domain *d, const char *status)
+{
+	if (last_of(d)->held || last_of(d)->reboot == REBOOT_RESETS)
+		return;
+	if (strcmp(status, "watchdog") == 0) {
+		guest_exit_handle(d, GUEST_END_WATCHDOG, NULL);
+	} else if (strcmp(status, "guest-panicked") == 0) {
+		d->life.run.guest_panicked = true;
+		guest_exit_handle(d, GUEST_END_CRASH, NULL);
+	} else if (strcmp(status, "shutdown") == 0) {
+		/* Unless the specification holds an ended guest, only a restart leaves QEMU in this state: the previous
+		 * agent had requested it. */
+		if (!guest_end_pauses_qemu(d->spec))
+			last_of(d)->reboot = REBOOT_REQUESTED;
+		if (reboot_if_requested(d))
+			return;
+		d->life.run.guest_shutdown = true;
+		guest_exit_handle(d, GUEST_END_POWEROFF, NULL);
+	}
+}
+
+bool guest_exit_blocks_resume(const struct domain *d)
+{
+	return last_of(d)->held || core_dump_is_in_progress(d) || last_of(d)->reboot == REBOOT_RESETS ||
+	       d->life.run.guest_shutdown || d->life.run.guest_reboot || d->life.run.guest_panicked;
+}
+
+bool guest_exit_is_preserved(const struct domain *d)
+{
+	return last_of(d)->kept;
+}
+
+bool guest_exit_has_occurred(const struct domain *d)
+{
+	return last_of(d)->held;
+}
+
+unsigned guest_reset_count(const struct domain *d)
+{
+	return last_of(d)->resets;
+}
+
+/* ---- restart ---- */
+
+static int set_shutdown_action(struct domain *d, const char *action)
+{
+	return domain_qmp_execute(d, "set-action", json_pack("{s:s}", "shutdown", action), domain_log_qmp_failure);
+}
+
+int guest_request_reboot(struct domain *d, struct err *err)
+{
+	if (d->life.actual != ACTUAL_RUNNING)
+		return err_set(err, EAGAIN,
+			       "domain '%s' is %s on host '%s': only a running guest can be asked to restart", d->name,
+			       reconcile_state_to_string(d->life.actual), d->host->conf.name);
+	/* In this order: QEMU must not exit when the guest has shut down. */
+	if (set_shutdown_action(d, "pause") < 0 ||
+	    domain_qmp_execute(d, "system_powerdown", NULL, domain_log_qmp_failure) < 0)
+		return err_set(err, ENOTCONN, "domain '%s': its QEMU does not answer", d->name);
+	last_of(d)->reboot = REBOOT_REQUESTED;
+	d->life.run.powerdown_at_ms = host_now_ms(d->host);
+	return 0;
+}
+
+/* Asks a guest again that was not listening yet. */
+static void reconcile_guest_exit(struct domain *d)
+{
+	uint64_t now = host_now_ms(d->host);
+
+	if (d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED)
+		return;
+	guest_restarts_tick(&last_of(d)->restarts, now, clock_wall_ms());
+	if (last_of(d)->reboot == REBOOT_NONE && d->life.actual == ACTUAL_RUNNING)
+		last_of(d)->restarting = false;
+	if (last_of(d)->reboot != REBOOT_REQUESTED || d->life.actual != ACTUAL_RUNNING || d->life.run.stop_requested ||
+	    now - d->life.run.powerdown_at_ms < QUERY_EVERY_MS)
+		return;
+	d->life.run.powerdown_at_ms = now;
+	domain_qmp_execute(d, "system_powerdown", NULL, domain_log_qmp_failure);
+}
+
+/* The guest restarts, whoever caused it. */
+static void on_reset(struct domain *d, json_t *event)
+{
+	bool by_guest = json_is_true(json_object_get(event, "guest"));
+
+	last_of(d)->resets++;
+	guest_restarts_count_reset(&last_of(d)->restarts, by_guest, host_now_ms(d->host), clock_wall_ms());
+	if (last_of(d)->reboot != REBOOT_NONE && !guest_end_pauses_qemu(d->spec))
+		set_shutdown_action(d, "poweroff");
+	last_of(d)->reboot = REBOOT_NONE;
+	d->life.run.cont_at_ms = d->life.run.powerdown_at_ms = 0;
+}
+
+/* ---- QEMU's events ---- */
+
+static void on_shutdown(struct domain *d, json_t *event)
+{
+	const char *reason = json_string_value(json_object_get(event, "reason"));
+	bool reboot = reason && (strcmp(reason, "guest-reset") == 0 || strcmp(reason, "host-qmp-system-reset") == 0);
+	bool panic = reason && strcmp(reason, "guest-panic") == 0;
+	bool held = guest_end_pauses_qemu(d->spec) || last_of(d)->reboot != REBOOT_NONE;
+
+	if (!reason || (!reboot && !json_is_true(json_object_get(event, "guest"))))
+		return;
+	if (!reboot && !panic && reboot_if_requested(d))
+		return;
+	d->life.run.guest_reboot |= reboot;
+	d->life.run.guest_panicked |= panic;
+	d->life.run.guest_shutdown |= !reboot && !panic;
+	if (held)
+		guest_exit_handle(d, panic ? GUEST_END_CRASH : reboot ? GUEST_END_REBOOT : GUEST_END_POWEROFF, NULL);
+}
+
+static void on_panic(struct domain *d, json_t *event)
+{
+	d->life.run.guest_panicked = true;
+	if (guest_end_pauses_qemu(d->spec))
+		guest_exit_handle(d, GUEST_END_CRASH, NULL);
+}
+
+/* A watchdog that fires while the guest waits for its memory or its backup proves nothing, and the guest is resumed.
+ */
+static void on_watchdog(struct domain *d, json_t *event)
+{
+	if (!migration_rule_memory_is_awaited(host_migration_goal(d->host, d->uuid)) &&
+	    !domain_live_restore_is_stalled(d))
+		guest_exit_handle(d, GUEST_END_WATCHDOG, NULL);
+}
+
+/* ---- the part ---- */
+
+/* Whether the guest is down, and begins again in the same QEMU. */
+static bool is_restarting(const struct domain *d)
+{
+	return last_of(d)->restarting && d->life.actual == ACTUAL_PAUSED;
+}
+
+static const char *guest_exit_status_reason(const struct domain *d)
+{
+	return is_restarting(d) ? "its guest restarts" : NULL;
+}
+
+static void report_guest_exit_status(const struct domain *d, Gantry__DomainReport *report)
+{
+	const struct last *last = last_of(d);
+
+	report->guest_restarts = last->restarts.reported;
+	report->guest_restarts_ms = last->restarts.reported_wall;
+	pb_set_string(&report->kept, last->kept);
+	report->restarting = is_restarting(d);
+}
+
+static void clear_guest_exit_state(struct domain *d)
+{
+	free(last_of(d)->kept);
+}
+
+static const struct qemu_event events[] = {
+	{"SHUTDOWN", on_shutdown}, {"GUEST_PANICKED", on_panic}, {"WATCHDOG", on_watchdog}, {"RESET", on_reset}, {0}};
+
+const struct domain_part domain_last_part = {
+	.size = sizeof(struct last),
+	.events = events,
+	.reconcile = reconcile_guest_exit,
+	.reason = guest_exit_status_reason,
+	.report = report_guest_exit_status,
+	.forget = clear_guest_exit_state,
+};

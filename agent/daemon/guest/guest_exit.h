@@ -1,0 +1,24 @@
+/* What follows the end of a guest: its QEMU stays paused (hypervisor/qemu/guest_end.h) until its memory is written to a
+ * core, or for as long as somebody wants to examine it. Also the guest's restart by `reboot`, which is a shutdown after
+ * which the same QEMU boots again. */
+#pragma once
+
+#include "agent/daemon/domain/domain.h"
+#include "hypervisor/qemu/guest_end.h"
+
+/* Called when QEMU is held because its guest has ended. reason: for people; NULL: the default text. May be called
+ * repeatedly. */
+void guest_exit_handle(struct domain *d, enum guest_end end, const char *reason);
+/* Finds the same by QEMU's status, for an agent that has missed the event: shutdown, guest-panicked, watchdog; others
+ * are ignored. */
+void guest_exit_detect_from_status(struct domain *d, const char *status);
+/* Asks the guest to shut down, and restarts it then. -EAGAIN: the guest is not running; -ENOTCONN: QEMU has no QMP
+ * session. */
+int guest_request_reboot(struct domain *d, struct err *err);
+/* Whether the guest must not be resumed now. */
+bool guest_exit_blocks_resume(const struct domain *d);
+/* Whether the guest has ended while QEMU stays paused; and whether it is kept so for somebody to examine. */
+bool guest_exit_has_occurred(const struct domain *d);
+bool guest_exit_is_preserved(const struct domain *d);
+/* How often the guest has restarted in this QEMU. */
+unsigned guest_reset_count(const struct domain *d);

@@ -1,0 +1,84 @@
+#include "agent/daemon/guest/guest_start.h"
+
+#include "agent/daemon/domain/domain_call.h"
+#include "agent/daemon/guest/arrival_check.h"
+#include "agent/daemon/guest/console.h"
+#include "agent/daemon/guest/domain_change.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "hypervisor/qemu/qemu_limits.h"
+
+static void on_vnc_info(void *data, int rc, json_t *ret, const struct err *err)
+{
+	struct domain *d = data;
+	const char *host = rc == 0 ? json_string_value(json_object_get(ret, "host")) : NULL;
+	const char *service = rc == 0 ? json_string_value(json_object_get(ret, "service")) : NULL;
+
+	if (host && service) {
+		_cleanup_free_ char *text = str_printf("%s:%s", host, service);
+		str_set(&d->vnc, text);
+	}
+}
+
+void guest_start_query_vnc(struct domain *d)
+{
+	for (size_t i = 0; i < d->spec->n_displays; i++)
+		if (d->spec->displays[i]->vnc) {
+			domain_qmp_execute(d, "query-vnc", NULL, on_vnc_info);
+			return;
+		}
+}
+
+static void on_password_set(void *data, int rc, json_t *ret, const struct err *err)
+{
+	struct domain *d = data;
+
+	if (rc < 0)
+		log_warning("domain %s: the VNC password was not set, nobody can log in: %s", d->name, err->text);
+}
+
+static void set_passwords(struct domain *d)
+{
+	for (size_t i = 0; i < d->spec->n_displays; i++) {
+		const Gantry__Display *display = d->spec->displays[i];
+		if (display->vnc && display->vnc_password[0] != '\0')
+			domain_qmp_execute(
+				d, "set_password",
+				json_pack("{s:s, s:s}", "protocol", "vnc", "password", display->vnc_password),
+				on_password_set);
+	}
+}
+
+static void set_io_limits(struct domain *d)
+{
+	for (size_t i = 0; i < d->spec->n_disks; i++)
+		if (d->spec->disks[i]->limits)
+			domain_qmp_execute(d, QEMU_LIMITS_COMMAND, qemu_io_throttle_args(d->spec, d->spec->disks[i]),
+					   domain_log_qmp_failure);
+}
+
+void guest_start_prepare(struct domain *d)
+{
+	if (!d->life.run.incoming)
+		console_attach(d, false);
+	set_passwords(d);
+	set_io_limits(d);
+	if (d->leases)
+		storage_leases_on_disks_open(d->leases);
+	if (!d->life.run.incoming)
+		domain_set_initial_balloon(d);
+}
+
+void guest_start_on_running(struct domain *d)
+{
+	const struct life_run *run = &d->life.run;
+
+	if ((run->incoming || run->from_image) && d->life.actual == ACTUAL_RUNNING) {
+		arrival_announce_macs(d);
+		arrival_check_begin(d);
+	}
+	guest_start_query_vnc(d);
+	if (run->incoming)
+		console_attach(d, false);
+}

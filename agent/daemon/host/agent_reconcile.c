@@ -1,0 +1,158 @@
+#include "agent/daemon/host/agent_reconcile.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "agent/daemon/domain/domain_devices.h"
+#include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_ports.h"
+#include "agent/daemon/domain/domain_xenstore.h"
+#include "agent/daemon/guest/domain_backup.h"
+#include "agent/daemon/guest/domain_io.h"
+#include "agent/daemon/guest/guest_exit.h"
+#include "agent/daemon/guest/domain_mirror.h"
+#include "agent/daemon/guest/guest_command.h"
+#include "agent/daemon/host/agent_clients.h"
+#include "agent/daemon/host/replica_receivers.h"
+#include "agent/daemon/host/fence_keys.h"
+#include "agent/daemon/host/domain_qemu.h"
+#include "agent/daemon/host/goals_record.h"
+#include "agent/daemon/host/host_bridge.h"
+#include "agent/daemon/host/host_info.h"
+#include "agent/daemon/host/host_networks.h"
+#include "agent/daemon/host/host_watchdog.h"
+#include "agent/daemon/host/image_task.h"
+#include "agent/daemon/host/maintenance.h"
+#include "agent/daemon/host/reporter.h"
+#include "agent/daemon/host/usage_meter.h"
+#include "agent/daemon/host/volume_replicas.h"
+#include "agent/daemon/host/volume_task.h"
+#include "agent/daemon/migration/dirty_rate.h"
+#include "agent/daemon/migration/migration_host.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
+#include "lib/base/log.h"
+#include "hypervisor/network/bridge.h"
+
+static void reconcile_lifecycle(struct domain *d)
+{
+	struct agent *a = agent_from_host(d->host);
+	const Gantry__DomainGoal *goal = d->life.goal;
+	const struct life_host host = {
+		.now_ms = host_now_ms(&a->host),
+		.name = a->host.conf.name,
+		.knows_goals = a->host.goals != NULL,
+		.may_start = a->host.accel_known && (!goal || d->qemu || volume_replicas_are_ready(a, goal->spec)) &&
+			     (d->qemu || !replica_receivers_start_blocker(a, d->uuid)),
+		.fenced = a->fenced,
+		.guarded = a->selffence.strict,
+		.qmp_connected = domain_qmp(d) != NULL,
+		.held = guest_exit_blocks_resume(d) || !domain_io_can_resume(d) || domain_mirror_pauses_guest(d) ||
+			domain_backup_pauses_guest(d),
+		.migration = host_migration_goal(&a->host, d->uuid),
+	};
+
+	if (guest_exit_is_preserved(d) && d->life.actual == ACTUAL_PAUSED && goal &&
+	    goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED)
+		domain_quit(d, "its guest had ended before, and was kept");
+	domain_reconcile(d, &host);
+}
+
+const struct domain_part agent_reconcile_part = {.reconcile = reconcile_lifecycle};
+
+static void reconcile_one_domain(struct domain *d)
+{
+	domain_qemu_reap(d);
+	if (!d->host->goals) {
+		reconcile_lifecycle(d);
+		return;
+	}
+	for (size_t i = 0; i < N_DOMAIN_PARTS; i++)
+		if (d->host->parts[i]->reconcile)
+			d->host->parts[i]->reconcile(d);
+}
+
+/* Removes taps of domains that are no longer here: an agent that was killed between creating a tap and its record
+ * leaves some. */
+static void remove_orphaned_taps(struct agent *a)
+{
+	struct err err;
+	char **names;
+	size_t n;
+
+	if (a->taps_pruned || !a->host.goals)
+		return;
+	a->taps_pruned = true;
+	if (tap_list("vif", &names, &n, &err) < 0) {
+		log_warning("leftover taps cannot be found: %s", err.text);
+		return;
+	}
+	for (size_t i = 0; i < n; i++) {
+		bool used = false;
+		for (struct domain *d = a->host.domains; d; d = d->next)
+			for (char **t = d->taps; t && *t; t++)
+				used |= strcmp(*t, names[i]) == 0;
+		if (!used && tap_delete(names[i], &err) < 0)
+			log_warning("%s", err.text);
+		free(names[i]);
+	}
+	free(names);
+}
+
+/* No domain is ended where HA is disarmed, or if all are left running. */
+static unsigned count_domains_to_fence(const struct agent *a)
+{
+	unsigned n = 0;
+
+	for (const struct domain *d = a->host.domains; d; d = d->next) {
+		const struct reconcile_input in = {
+			.goal = d->life.goal, .fenced = true, .guarded = a->selffence.strict};
+		n += d->qemu && reconcile_is_fenced(&in);
+	}
+	return n;
+}
+
+static void update_self_fence(struct agent *a)
+{
+	bool fenced = selffence_tick(&a->selffence, clock_boot_ms());
+	unsigned n = fenced && !a->fenced ? count_domains_to_fence(a) : 0;
+
+	if (n != 0)
+		log_error("no quorum for %d s: the HA domains of this host are ended now (%u)",
+			  SELFFENCE_KILL_MS / 1000, n);
+	else if (fenced && !a->fenced)
+		log_notice("no quorum for %d s: no domain of this host has to be ended", SELFFENCE_KILL_MS / 1000);
+	a->fenced = fenced;
+}
+
+void agent_reconcile(struct agent *a)
+{
+	update_self_fence(a);
+	host_watchdog_update(a);
+	host_info_probe(a);
+	host_bridge_check(a);
+	host_networks_update(a);
+	domain_ports_reconcile(&a->host);
+	agent_clients_listen_remote(a);
+	if (a->goals_short)
+		agent_link_goals(a);
+	remove_orphaned_taps(a);
+	migration_host_update(&a->host);
+	agent_clients_retry_channels(a);
+	volume_replicas_update(a);
+	replica_receivers_update(a);
+	for (struct domain *d = a->host.domains; d; d = d->next)
+		reconcile_one_domain(d);
+	domain_xenstore_update(&a->host);
+	domain_devices_update(&a->host);
+	dirty_rate_tick(&a->host);
+	fence_keys_update(a);
+	volume_task_update(a);
+	image_task_update(a);
+	maintenance_update(a);
+	guest_command_update(&a->host);
+	reporter_update(a->reporter);
+	usage_meter_update(a);
+	agent_free_unused_domains(a);
+}

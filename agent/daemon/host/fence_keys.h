@@ -1,0 +1,12 @@
+/* The keys of this host on the disks that fence hosts (fencing/fence_pool, docs/admin/fencing.md): the cluster names
+ * the pools in its goals, and a disk without a host's key refuses that host's writes.
+ *
+ * A missing key was removed, or the disk has forgotten it. It is registered again only while the cluster keeps this
+ * host as a member, and has done so all the time since the key was missed, for longer than a host that is cut off needs
+ * to notice. And only when no QEMU is left here that belongs to another host by now: it could write again. */
+#pragma once
+
+#include "agent/daemon/host/agent_state.h"
+
+/* Reconciles the reservation keys of the fencing disks with the goals. Called once per pass. */
+void fence_keys_update(struct agent *a);

@@ -1,0 +1,40 @@
+/* The clients that are connected, and limits for strangers: those whose token clusterd has not accepted yet. Addresses
+ * of one site (lib/base/ip_prefix.h) count together. Pure.
+ * Limits: LIMIT_HTTPD_*. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/base/ip_prefix.h"
+
+#define VISITORS_TOKENS 1024 /* remembered as accepted; with more of them the oldest is forgotten */
+
+struct visitor {
+	struct visitor *next;
+	void *connection; /* for the owner */
+	char site[IP_SITE_CHARS];
+	bool known;
+	size_t body; /* bytes reserved for the body of its request */
+	bool body_known;
+};
+
+struct visitors {
+	struct visitor *newest;
+	size_t bodies, unauthenticated_bodies;
+	uint32_t tokens[VISITORS_TOKENS]; /* hashes; they only decide which limits apply */
+	size_t next_token;
+};
+
+/* Returns whether one more client of this address may connect. */
+bool http_clients_can_accept(const struct visitors *v, const char *address);
+struct visitor *http_client_new(struct visitors *v, const char *address, void *connection);
+void http_client_free(struct visitors *v, struct visitor *visitor);
+/* Returns the stranger to disconnect if there are too many, the oldest of the site that has most; else NULL. */
+struct visitor *http_clients_pick_eviction(const struct visitors *v);
+/* Notes that clusterd has accepted the visitor's token. */
+void http_client_set_authenticated(struct visitors *v, struct visitor *visitor, const char *token);
+/* Reserves space for the body of a request. False: others are sending too much at the moment. */
+bool http_client_reserve_body(struct visitors *v, struct visitor *visitor, const char *token, size_t len);
+void http_client_release_body(struct visitors *v, struct visitor *visitor);

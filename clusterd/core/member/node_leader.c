@@ -1,0 +1,465 @@
+/* The leader's tasks: runs the manager over the model while this node leads an epoch and is current, carries out its
+ * decisions, makes new hosts voters once they have the log, and takes the vote of those that are demoted. Each epoch
+ * begins with a new manager, because the model contains everything it needs. */
+#include "clusterd/core/member/node_internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* The leader acts only while one of its own messages, sent at most this long ago, has returned through the group, and
+ * with it everything ordered before. After a process was stopped, its timers may expire before it learns that it is no
+ * longer the leader. */
+#define LEAD_CONFIRMED_MS 3000
+#define LEAD_CONFIRM_AGAIN_MS 20
+#define LEAD_TICK_MS 500
+#define LEAD_REFUSED_MS 50
+#define LEAD_ADD_AGAIN_MS 2000
+#define LEAD_LEAVING_MS 10000 /* a demoted host that is still in the view has left it by then, and deleted its log */
+#define LEAD_RAISE_AGAIN_MS 10000
+/* When a quorum has just formed, missing hosts may still be booting. The leader waits this long for them. */
+#define LEAD_COLD_PATIENCE_MS 30000
+#define TOKEN_BYTES 32
+
+/* The proposal that an answer belongs to. */
+struct lead_request {
+	struct node *node;
+	const char *description;
+	uint64_t epoch;
+	bool votes; /* it changes the voters */
+};
+
+static void on_result(void *data, const Gantry__CommandResult *result)
+{
+	const struct lead_request *r = data;
+	struct node *n = r->node;
+	struct node_lead *l = &n->lead;
+	bool refused = result->status != GANTRY__STATUS__STATUS_OK;
+
+	if (r->votes) {
+		l->adding = 0;
+		l->add_not_before_ms = n->now_ms + (refused ? LEAD_ADD_AGAIN_MS : 0);
+	}
+	if (refused)
+		node__log_message(n, NODE_INFO, "a decision of this leader was refused (%s): %s", r->description,
+				  result->text);
+	/* A later event calls the manager: this may run inside the proposing function. */
+	if (refused && !r->votes && r->epoch == l->epoch) {
+		l->refused = true;
+		l->due_ms = n->now_ms + LEAD_REFUSED_MS;
+	}
+}
+
+static void propose_command(struct node *n, Gantry__Command *command, bool votes)
+{
+	struct lead_request *r = mem_alloc(sizeof(*r));
+
+	*r = (struct lead_request){
+		.node = n, .description = command_description(command), .epoch = n->lead.epoch, .votes = votes};
+	node__propose(n, BY_LEADER, command, false, on_result, r, true);
+}
+
+static void start_fencing(struct node *n, const char *name, bool on)
+{
+	struct node_action a = {.type = NODE_ACTION_FENCE, .u.fence.on = on};
+
+	a.u.fence.host = model_host(&n->model, name);
+	if (a.u.fence.host)
+		node__emit_action(n, &a);
+}
+
+/* Adds the random token of a migration, because pure code has none. The model refuses a migration without it. */
+static void add_migration_token(struct node *n, Gantry__Command *command)
+{
+	uint8_t token[TOKEN_BYTES] = {0};
+	bool done = false;
+
+	if (command->body_case != GANTRY__COMMAND__BODY_MIGRATE_START)
+		return;
+	node__emit_action(n,
+			  &(struct node_action){.type = NODE_ACTION_RANDOM, .u.random = {token, sizeof(token), &done}});
+	pb_set_bytes(&command->migrate_start->token, token, done ? sizeof(token) : 0);
+}
+
+static void step_manager(struct node *n, struct manager_event *event)
+{
+	const struct manager_action *actions;
+	Gantry__Command **commands;
+	size_t count, n_commands = 0;
+
+	event->now_ms = n->now_ms;
+	event->wall_ms = n->wall_ms;
+	event->zone_s = n->zone_s;
+	event->epoch = n->lead.epoch;
+	manager_step(n->lead.manager, &n->model, event, &actions, &count);
+	if (!count)
+		return;
+	commands = mem_alloc(count * sizeof(*commands));
+	for (size_t i = 0; i < count; i++) {
+		if (actions[i].type != MANAGER_ACTION_PROPOSE) {
+			start_fencing(n, actions[i].host, actions[i].type == MANAGER_ACTION_SWITCH_ON);
+			continue;
+		}
+		node__log_message(n, NODE_INFO, "leader: %s", actions[i].reason);
+		commands[n_commands] = pb_clone(actions[i].command);
+		add_migration_token(n, commands[n_commands++]);
+	}
+	/* Copies them: an action may step the node and so the manager, which invalidates the manager's actions. */
+	for (size_t i = 0; i < n_commands; i++) {
+		propose_command(n, commands[i], false);
+		gantry__command__free_unpacked(commands[i], NULL);
+	}
+	free(commands);
+}
+
+static void feed_members_to_manager(struct node *n)
+{
+	struct manager_event event = {.type = MANAGER_EVENT_MEMBERS};
+	struct node_ids members, synced, seen, nodes;
+	struct clog_status st;
+
+	node_log_status(n, &st);
+	node__update_worker_presence(n);
+	members = node__ids_with_workers(n, st.members, st.n_members, NODE_PRESENT);
+	synced = node__ids_with_workers(n, st.synced, st.n_synced, NODE_BACK);
+	nodes = node__ids_with_workers(n, n->ring, n->n_ring, NODE_AWAITED);
+	seen = node__ids_with_seen_workers(n, n->lead.seen, n->lead.n_seen);
+	event.u.members.members = members.ids;
+	event.u.members.n_members = members.n;
+	event.u.members.synced = synced.ids;
+	event.u.members.n_synced = synced.n;
+	event.u.members.patience_until_ms = n->lead.patience_until_ms;
+	event.u.members.seen = seen.ids;
+	event.u.members.n_seen = seen.n;
+	event.u.members.nodes = nodes.ids;
+	event.u.members.n_nodes = nodes.n;
+	event.u.members.returning = n->returning;
+	event.u.members.n_returning = n->n_returning;
+	n->lead.members_known = true;
+	step_manager(n, &event);
+	free(members.ids);
+	free(synced.ids);
+	free(nodes.ids);
+	free(seen.ids);
+}
+
+/* Returns whether there was something to tell. */
+static bool feed_workers_to_manager(struct node *n)
+{
+	if (!node__update_worker_presence(n))
+		return false;
+	feed_members_to_manager(n);
+	return true;
+}
+
+static void step_down(struct node *n)
+{
+	if (!n->lead.manager)
+		return;
+	node__log_message(n, NODE_NOTICE, "this host leads no more (epoch %" PRIu64 ")", n->lead.epoch);
+	manager_free(n->lead.manager);
+	n->lead.manager = NULL;
+	n->lead.adding = 0;
+	n->lead.n_fenced = 0;
+	node__emit_action(n, &(struct node_action){.type = NODE_ACTION_FENCE_CANCEL});
+}
+
+static void record_seen_hosts(struct node *n)
+{
+	struct node_lead *l = &n->lead;
+
+	if (l->ring_seen)
+		return;
+	l->ring_seen = true;
+	for (size_t i = 0; i < n->n_ring; i++)
+		if (!node__contains_id(l->seen, l->n_seen, n->ring[i]) && l->n_seen < LIMIT_MEMBERS)
+			l->seen[l->n_seen++] = n->ring[i];
+}
+
+/* Returns whether the corosyncs of most voters are in the ring. */
+static bool ring_has_majority(const struct node *n, const struct clog_status *st)
+{
+	size_t here = 0;
+
+	for (size_t i = 0; i < st->n_voters; i++)
+		here += node__contains_id(n->ring, n->n_ring, st->voters[i]);
+	return here * 2 > st->n_voters;
+}
+
+/* Records on every node whether there was a quorum just before. A hanging clusterd interrupts the log's quorum, not
+ * that of the hosts. */
+static void record_quorum_state(struct node *n, const struct clog_status *st)
+{
+	struct node_lead *l = &n->lead;
+
+	if (st->phase == CLOG_IDLE && !ring_has_majority(n, st))
+		l->cold = true;
+	if (!node_is_current(n))
+		return;
+	if (l->cold) {
+		l->cold = false;
+		l->n_seen = 0;
+		l->ring_seen = false;
+		node__roster_forget_seen(n);
+		l->patience_until_ms = n->now_ms + LEAD_COLD_PATIENCE_MS;
+	}
+	record_seen_hosts(n);
+}
+
+/* A host that is promoted right after its demotion must not get a vote for the log that it is deleting. Every node
+ * records this, because any may lead the next epoch. */
+static void record_leaving_hosts(struct node *n, const struct clog_status *st)
+{
+	for (size_t i = 0; i < st->n_members; i++) {
+		const Gantry__Host *host = model_host_by_node(&n->model, st->members[i]);
+
+		if (host && host->worker)
+			n->lead.leaving_until_ms = n->now_ms + LEAD_LEAVING_MS;
+	}
+}
+
+static bool is_confirmed(struct node *n, const struct clog_status *st)
+{
+	if (st->confirmed_ms && n->now_ms - st->confirmed_ms <= LEAD_CONFIRMED_MS)
+		return true;
+	if (n->lead.due_ms > n->now_ms + LEAD_CONFIRM_AGAIN_MS)
+		n->lead.due_ms = n->now_ms + LEAD_CONFIRM_AGAIN_MS;
+	return false;
+}
+
+/* Returns whether this node leads, has a manager of this epoch, and is current. */
+static bool update_leadership(struct node *n)
+{
+	struct node_lead *l = &n->lead;
+	struct clog_status st;
+	bool leads;
+
+	node_log_status(n, &st);
+	record_quorum_state(n, &st);
+	record_leaving_hosts(n, &st);
+	if (node_is_current(n) && l->manager && l->epoch == st.epoch && !is_confirmed(n, &st))
+		return false;
+	leads = node_is_current(n) && st.leader == n->node_id;
+	if (l->manager && (!leads || l->epoch != st.epoch))
+		step_down(n);
+	if (!leads)
+		return false;
+	if (!is_confirmed(n, &st))
+		return false;
+	if (!l->manager) {
+		node__log_message(n, NODE_NOTICE, "this host leads epoch %" PRIu64, st.epoch);
+		l->manager = manager_new();
+		l->epoch = st.epoch;
+		node__roster_await(n);
+		feed_members_to_manager(n);
+	}
+	/* No member serves the workers now, so their silence says nothing about them. */
+	if (!node_is_quorate(n))
+		node__roster_await(n);
+	return true;
+}
+
+/* Makes a new host a voter once it is present and has the log. Earlier, the quorum could depend on a host that cannot
+ * acknowledge yet. */
+static void add_voter(struct node *n)
+{
+	const Gantry__ClusterModel *s = n->model.state;
+	struct clog_status st;
+
+	node_log_status(n, &st);
+	if (n->lead.adding || n->now_ms < n->lead.add_not_before_ms || n->now_ms < n->lead.leaving_until_ms)
+		return;
+	for (size_t i = 0; i < st.n_synced; i++) {
+		Gantry__Command command = GANTRY__COMMAND__INIT;
+		Gantry__CmdHostAdd add = GANTRY__CMD_HOST_ADD__INIT;
+		Gantry__Host *host = model_host_by_node(&n->model, st.synced[i]);
+
+		if (!host || host->worker || host->demoting || node__contains_id(s->voters, s->n_voters, st.synced[i]))
+			continue;
+		node__log_message(n, NODE_NOTICE, "host %s holds the log: it gets a vote", host->name);
+		add.host = host;
+		command.epoch = n->lead.epoch;
+		command.body_case = GANTRY__COMMAND__BODY_HOST_ADD;
+		command.host_add = &add;
+		n->lead.adding = st.synced[i];
+		propose_command(n, &command, true);
+		return;
+	}
+}
+
+static bool has_quorum_without(const struct clog_status *st, uint32_t node_id)
+{
+	size_t others = 0, here = 0;
+
+	for (size_t i = 0; i < st->n_voters; i++) {
+		others += st->voters[i] != node_id;
+		here += st->voters[i] != node_id && node__contains_id(st->synced, st->n_synced, st->voters[i]);
+	}
+	return 2 * here > others;
+}
+
+/* The last step removes the host from corosync.conf. Without a log it would then not even know whom to ask. So it
+ * must have the log, or still be a worker and know that its promotion was taken back. */
+static bool may_demote(const struct node *n, const struct clog_status *st, const Gantry__Host *h)
+{
+	if (node__contains_id(st->voters, st->n_voters, h->node_id))
+		return has_quorum_without(st, h->node_id);
+	return node__contains_id(st->synced, st->n_synced, h->node_id) || node__has_worker_rejoined(n, h);
+}
+
+/* Takes the next step of one demotion. */
+static void advance_demotion(struct node *n)
+{
+	const Gantry__ClusterModel *s = n->model.state;
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdHostDemote body = GANTRY__CMD_HOST_DEMOTE__INIT;
+	struct clog_status st;
+
+	if (n->lead.adding || n->now_ms < n->lead.add_not_before_ms)
+		return;
+	node_log_status(n, &st);
+	for (size_t i = 0; i < s->n_hosts && !body.node_id; i++)
+		if (s->hosts[i]->demoting && may_demote(n, &st, s->hosts[i]))
+			body.node_id = s->hosts[i]->node_id;
+	if (!body.node_id)
+		return;
+	command.epoch = n->lead.epoch;
+	command.body_case = GANTRY__COMMAND__BODY_HOST_DEMOTE;
+	command.host_demote = &body;
+	n->lead.adding = body.node_id;
+	propose_command(n, &command, true);
+}
+
+/* Enables the next feature level once every host supports it. */
+static void raise_feature_level(struct node *n)
+{
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdLevelRaise raise = GANTRY__CMD_LEVEL_RAISE__INIT;
+
+	raise.level = node__next_feature_level(n);
+	if (!raise.level || n->now_ms < n->lead.raise_not_before_ms)
+		return;
+	n->lead.raise_not_before_ms = n->now_ms + LEAD_RAISE_AGAIN_MS;
+	node__log_message(n, NODE_NOTICE,
+			  "every host supports feature level %" PRIu32 " (%s): the cluster uses it from now on",
+			  raise.level, feature_level_first_release(raise.level));
+	command.epoch = n->lead.epoch;
+	command.body_case = GANTRY__COMMAND__BODY_LEVEL_RAISE;
+	command.level_raise = &raise;
+	propose_command(n, &command, false);
+}
+
+static void deliver_fence_results(struct node *n)
+{
+	struct node_lead *l = &n->lead;
+
+	/* A worker that has returned voids a confirmation by timeout. */
+	feed_workers_to_manager(n);
+	for (size_t i = 0; i < l->n_fenced; i++) {
+		struct manager_event event = {.type = MANAGER_EVENT_FENCED};
+
+		event.u.fenced.host = l->fenced[i].host;
+		event.u.fenced.rc = l->fenced[i].rc;
+		event.u.fenced.text = l->fenced[i].text;
+		event.u.fenced.confirmed_by = l->fenced[i].confirmed_by;
+		step_manager(n, &event);
+	}
+	l->n_fenced = 0;
+}
+
+void node__leader_on_model(struct node *n)
+{
+	struct manager_event event = {.type = MANAGER_EVENT_MODEL};
+	bool hosts_changed;
+
+	if (!update_leadership(n))
+		return;
+	/* Whether a worker is back depends on its state. */
+	hosts_changed = n->lead.layout != model_layout_version(&n->model);
+	n->lead.layout = model_layout_version(&n->model);
+	if (!hosts_changed || !feed_workers_to_manager(n))
+		step_manager(n, &event);
+	add_voter(n);
+}
+
+bool node__leader_on_workers(struct node *n)
+{
+	if (!update_leadership(n))
+		return false;
+	feed_workers_to_manager(n);
+	return true;
+}
+
+/* A process that was stopped decides nothing yet; the next tick calls the manager. */
+void node__leader_on_membership(struct node *n)
+{
+	n->lead.members_known = false;
+	if (!update_leadership(n))
+		return;
+	feed_members_to_manager(n);
+	add_voter(n);
+}
+
+void node__leader_tick(struct node *n)
+{
+	struct manager_event tick = {.type = MANAGER_EVENT_TICK}, refused = {.type = MANAGER_EVENT_REFUSED};
+
+	if (n->now_ms < n->lead.due_ms) {
+		/* The manager's own tick makes the postponed decisions, too. */
+		if (n->lead.manager && n->now_ms >= manager_due_ms(n->lead.manager))
+			node__leader_on_model(n);
+		return;
+	}
+	n->lead.due_ms = n->now_ms + LEAD_TICK_MS;
+	if (!update_leadership(n))
+		return;
+	if (!n->lead.members_known)
+		feed_members_to_manager(n);
+	deliver_fence_results(n);
+	if (n->lead.refused) {
+		n->lead.refused = false;
+		step_manager(n, &refused);
+	}
+	step_manager(n, &tick);
+	add_voter(n);
+	advance_demotion(n);
+	raise_feature_level(n);
+}
+
+/* Keeps the result until it is certain that this node still leads, because it must not be lost. */
+void node__leader_on_fenced(struct node *n, const char *host, int rc, const char *text,
+			    Gantry__FenceMethod confirmed_by)
+{
+	struct node_lead *l = &n->lead;
+
+	if (!l->manager)
+		return;
+	l->fenced = mem_realloc(l->fenced, (l->n_fenced + 1) * sizeof(*l->fenced));
+	l->fenced[l->n_fenced].rc = rc;
+	l->fenced[l->n_fenced].confirmed_by = confirmed_by;
+	snprintf(l->fenced[l->n_fenced].host, sizeof(l->fenced->host), "%s", host);
+	snprintf(l->fenced[l->n_fenced++].text, sizeof(l->fenced->text), "%s", text ? text : "");
+	if (update_leadership(n))
+		deliver_fence_results(n);
+}
+
+void node__leader_on_loads(struct node *n, const struct planner_loads *loads)
+{
+	struct manager_event event = {.type = MANAGER_EVENT_LOADS, .u.loads = *loads};
+
+	if (!n->worker && update_leadership(n))
+		step_manager(n, &event);
+}
+
+bool node_manager_cache_is_valid(const struct node *n)
+{
+	return !n->lead.manager || manager_cache_is_valid(n->lead.manager, &n->model);
+}
+
+void node__leader_free(struct node *n)
+{
+	manager_free(n->lead.manager);
+	n->lead.manager = NULL;
+	free(n->lead.fenced);
+}

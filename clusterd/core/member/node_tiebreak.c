@@ -1,0 +1,288 @@
+/* Exactly half of the voters are present (one of two, two of four). They have everything that was committed, because
+ * every quorum includes one of them; but the same is true of the other half. So they continue only when all others are
+ * *confirmed dead*: then this half decides the log and becomes its only voters (clog.h, CLOG_EVENT_FENCED). The entry
+ * that records it also marks the others as dead (model__epoch_start). Returning hosts are outvoted by the newer log and
+ * become voters again.
+ *
+ * Who may seek the fence confirmation:
+ *   - a process that has been NORMAL before. A newly started one may have missed commits of the other half: it waits
+ * for all voters, like corosync's wait_for_all, or for an administrator who confirms that the others are off.
+ *   - with a quorum device, the side that has its vote. With two voters and no device, both: the lower node id first,
+ * the other one after TIE_DELAY_MS, so that they do not fence each other. Meanwhile it asks the fence device whether
+ * the first one is already off, which is a confirmation. If that host is still on, the device may be switching off this
+ * one, and a device that answers slowly switches slowly; so the wait is at least TIE_REPLIES times the time of the
+ * answer. With four voters and no device, nobody.
+ *   - on each side only the lowest node id.
+ * A host whose corosync is in the ring is alive and is not fenced, whatever its clusterd does. A host of which only
+ * corosync has ended has DEADLINE_RETURN_HALF_MS to return. */
+#include "clusterd/core/member/node_internal.h"
+#include "clusterd/core/model/domains/domains_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "lib/base/deadlines.h"
+
+#define TIE_DELAY_MS 6000
+#define TIE_POLL_MS 1000 /* some devices serve one client at a time: the other host's `off` goes first */
+#define TIE_REPLIES 2	 /* an agent's `off` logs in, reads the status, and switches */
+#define TIE_RETRY_MS 5000
+#define TIE_RETRY_MAX_MS 60000
+
+static void add_node_id(uint32_t *list, size_t *count, uint32_t id)
+{
+	if (!node__contains_id(list, *count, id) && *count < LIMIT_MEMBERS)
+		list[(*count)++] = id;
+}
+
+static void reset_tie_state(struct node_tie *t)
+{
+	t->running = t->noted = t->given = t->checked = t->checking = false;
+	t->check_took_ms = 0;
+	t->failures = 0;
+	t->again_ms = 0;
+	t->n_fenced = t->n_fencing = 0;
+	t->failure[0] = '\0';
+	/* The device's vote for the previous view may have been reported to both sides; the same is true of the ring
+	 * (node__tie_ring). */
+	t->corosync.quorate = t->corosync.device_votes = false;
+}
+
+/* Returns whether exactly half of the voters are present and there is no quorum. */
+static bool is_even_split(const struct node *n, const struct clog_status *st)
+{
+	size_t here = 0;
+
+	if (st->phase != CLOG_IDLE)
+		return false;
+	for (size_t i = 0; i < st->n_voters; i++)
+		here += node__contains_id(st->members, st->n_members, st->voters[i]);
+	if (MUTANT(fence_storm))
+		return here;
+	return st->n_voters >= 2 && 2 * here == st->n_voters && clog_is_even_split(n->clog);
+}
+
+/* Returns the lowest voter of this side, which acts for it; 0: none. */
+static uint32_t acting_voter(const struct clog_status *st)
+{
+	uint32_t lowest = 0;
+
+	for (size_t i = 0; i < st->n_voters; i++)
+		if (node__contains_id(st->members, st->n_members, st->voters[i]) && (!lowest || st->voters[i] < lowest))
+			lowest = st->voters[i];
+	return lowest;
+}
+
+static bool any_missing_in(const struct clog_status *st, const uint32_t *list, size_t n)
+{
+	for (size_t i = 0; i < st->n_voters; i++)
+		if (!node__contains_id(st->members, st->n_members, st->voters[i]) &&
+		    node__contains_id(list, n, st->voters[i]))
+			return true;
+	return false;
+}
+
+/* With two voters and no device: returns whether this side still lets the other one fence first. A newly started
+ * corosync sees itself alone before it finds the others, so it waits longer. */
+static bool is_fence_delay_active(const struct node *n, const struct clog_status *st)
+{
+	const struct node_tie *t = &n->tie;
+	uint64_t waited_ms = n->now_ms - t->since_ms;
+	bool was_seen = any_missing_in(st, t->seen, t->n_seen);
+
+	if (was_seen && st->voters[0] >= n->node_id && st->voters[1] >= n->node_id)
+		return false;
+	return t->checking || waited_ms < TIE_REPLIES * t->check_took_ms ||
+	       waited_ms < (was_seen ? TIE_DELAY_MS : 2 * TIE_DELAY_MS);
+}
+
+static bool may_peer_rejoin(const struct node *n, const struct clog_status *st)
+{
+	for (size_t i = 0; i < n->n_returning; i++)
+		if (any_missing_in(st, &n->returning[i].node_id, 1) &&
+		    n->now_ms + DEADLINE_RETURN_MS < n->returning[i].until_ms + DEADLINE_RETURN_HALF_MS)
+			return true;
+	return false;
+}
+
+enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct clog_status *st)
+{
+	const struct node_tie *t = &n->tie;
+
+	if (!is_even_split(n, st))
+		return NODE_TIE_NONE;
+	if (t->given)
+		return NODE_TIE_DECISION;
+	/* Without a quorum nobody can enable it again, so only its end time counts. */
+	if (model_is_ha_disarmed(&n->model) && n->wall_ms < n->model.state->ha->until_ms &&
+	    n->now_ms - t->since_ms < n->model.state->ha->for_ms)
+		return NODE_TIE_DISARMED;
+	if (MUTANT(fence_storm))
+		return t->was_normal && acting_voter(st) == n->node_id ? NODE_TIE_FENCING : NODE_TIE_OTHERS;
+	if (any_missing_in(st, n->ring, n->n_ring))
+		return NODE_TIE_CLUSTERD;
+	if (may_peer_rejoin(n, st))
+		return NODE_TIE_RETURN;
+	if (acting_voter(st) != n->node_id)
+		return NODE_TIE_OTHERS;
+	if (!t->was_normal && !MUTANT(alone_after_restart))
+		return NODE_TIE_CONFIRMATION;
+	if (!t->corosync.known)
+		return NODE_TIE_COROSYNC;
+	if (t->corosync.device_configured)
+		return t->corosync.quorate && t->corosync.device_votes ? NODE_TIE_FENCING : NODE_TIE_DEVICE;
+	if (st->n_voters != 2)
+		return NODE_TIE_NO_DEVICE;
+	return is_fence_delay_active(n, st) ? NODE_TIE_OTHER_FIRST : NODE_TIE_FENCING;
+}
+
+/* look: only query whether the others are off. */
+static void fence_other_half(struct node *n, const struct clog_status *st, bool check_only)
+{
+	struct node_tie *t = &n->tie;
+
+	for (size_t i = 0; i < st->n_voters; i++) {
+		struct node_action a = {.type = NODE_ACTION_FENCE, .u.fence.check = check_only};
+		uint32_t id = st->voters[i];
+
+		if (node__contains_id(st->members, st->n_members, id) ||
+		    node__contains_id(t->fenced, t->n_fenced, id) || node__contains_id(t->fencing, t->n_fencing, id))
+			continue;
+		a.u.fence.host = model_host_by_node(&n->model, id);
+		if (!a.u.fence.host || !a.u.fence.host->n_fence) {
+			snprintf(t->failure, sizeof(t->failure), "%s has no fence device",
+				 a.u.fence.host ? a.u.fence.host->name : "a host");
+			if (!t->noted)
+				node__log_message(
+					n, NODE_ERROR,
+					"%s: confirm that it is off with 'clusterctl fence confirm', or bring it back",
+					t->failure);
+			t->noted = true;
+			continue;
+		}
+		node__log_message(n, NODE_WARNING,
+				  "half of the voters are here: %s must be confirmed dead before they continue alone%s",
+				  a.u.fence.host->name, check_only ? "; is it off?" : "");
+		add_node_id(t->fencing, &t->n_fencing, id);
+		t->running = true;
+		t->checking = check_only;
+		node__emit_action(n, &a);
+	}
+}
+
+static void report_fenced_to_log(struct node *n, const struct clog_status *st)
+{
+	struct clog_event event = {.type = CLOG_EVENT_FENCED};
+	struct node_tie *t = &n->tie;
+
+	for (size_t i = 0; i < st->n_voters; i++)
+		if (!node__contains_id(st->members, st->n_members, st->voters[i]) &&
+		    !node__contains_id(t->fenced, t->n_fenced, st->voters[i]))
+			return;
+	t->given = true;
+	node__log_message(n, NODE_WARNING, "all other voters are confirmed dead: this half continues alone");
+	event.u.fenced.nodes = t->fenced;
+	event.u.fenced.n = t->n_fenced;
+	node__log_enqueue(n, &event);
+}
+
+void node__tiebreak_on_membership(struct node *n)
+{
+	struct node_tie *t = &n->tie;
+	struct clog_status st;
+
+	node_log_status(n, &st);
+	if (st.phase == CLOG_NORMAL)
+		t->was_normal = true;
+	if (st.view == t->view && st.phase != CLOG_NORMAL)
+		return;
+	if (t->running)
+		node__emit_action(n, &(struct node_action){.type = NODE_ACTION_FENCE_CANCEL});
+	reset_tie_state(t);
+	t->view = st.view;
+	t->since_ms = n->now_ms;
+}
+
+void node__tiebreak_on_ring(struct node *n)
+{
+	if (!n->n_ring)
+		n->tie.n_seen = 0;
+	n->tie.corosync.quorate = n->tie.corosync.device_votes = false;
+	for (size_t i = 0; i < n->n_ring; i++)
+		add_node_id(n->tie.seen, &n->tie.n_seen, n->ring[i]);
+}
+
+void node__tiebreak_tick(struct node *n)
+{
+	struct node_tie *t = &n->tie;
+	enum node_tie_wait wait;
+	struct clog_status st;
+
+	node_log_status(n, &st);
+	wait = node__tiebreak_wait_reason(n, &st);
+	if (n->stopped || n->now_ms < t->again_ms || (wait != NODE_TIE_FENCING && wait != NODE_TIE_OTHER_FIRST))
+		return;
+	if (wait == NODE_TIE_FENCING) {
+		fence_other_half(n, &st, false);
+	} else if (!t->checked && n->now_ms - t->since_ms >= TIE_POLL_MS) {
+		t->checked = true;
+		fence_other_half(n, &st, true);
+	}
+	report_fenced_to_log(n, &st);
+}
+
+bool node__tiebreak_on_fenced(struct node *n, const char *host, int rc, const char *text,
+			      Gantry__FenceMethod confirmed_by)
+{
+	const Gantry__Host *h = model_host(&n->model, host);
+	struct node_tie *t = &n->tie;
+	uint64_t wait;
+
+	if (!h || !node__contains_id(t->fencing, t->n_fencing, h->node_id))
+		return false;
+	for (size_t i = 0; i < t->n_fencing; i++)
+		if (t->fencing[i] == h->node_id)
+			t->fencing[i--] = t->fencing[--t->n_fencing];
+	/* Both halves would wait for the other's watchdog, and both would continue. */
+	if (confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_TIME && !MUTANT(timeout_always_confirms)) {
+		rc = -1;
+		text = "only its watchdog says so, and it would say the same of us over there";
+	}
+	if (rc == 0) {
+		node__log_message(n, NODE_NOTICE, "%s is confirmed dead: %s", host, text);
+		add_node_id(t->fenced, &t->n_fenced, h->node_id);
+		t->failure[0] = '\0';
+		t->checking = false;
+		return true;
+	}
+	if (t->checking) {
+		t->checking = false;
+		t->check_took_ms = n->now_ms - t->since_ms;
+		node__log_message(n, NODE_INFO, "%s", text);
+		return true;
+	}
+	wait = (uint64_t)TIE_RETRY_MS << (t->failures < 4 ? t->failures : 4);
+	t->failures++;
+	t->again_ms = n->now_ms + (wait < TIE_RETRY_MAX_MS ? wait : TIE_RETRY_MAX_MS);
+	snprintf(t->failure, sizeof(t->failure), "%s could not be confirmed dead: %s", host, text);
+	node__log_message(n, NODE_ERROR, "%s", t->failure);
+	return true;
+}
+
+void node__tiebreak_confirm_off(struct node *n, const char *host)
+{
+	const Gantry__Host *h = model_host(&n->model, host);
+	struct clog_status st;
+
+	node_log_status(n, &st);
+	if (!h || n->stopped || !is_even_split(n, &st) || node__contains_id(st.members, st.n_members, h->node_id))
+		return;
+	if (node__contains_id(n->ring, n->n_ring, h->node_id)) {
+		node__log_message(n, NODE_WARNING, "%s is not off: its corosync is here", host);
+		return;
+	}
+	node__log_message(n, NODE_WARNING, "an administrator has confirmed that %s is off", host);
+	add_node_id(n->tie.fenced, &n->tie.n_fenced, h->node_id);
+	if (!n->tie.given)
+		report_fenced_to_log(n, &st);
+}

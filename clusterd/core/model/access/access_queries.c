@@ -1,0 +1,175 @@
+/* The right that a user needs for each query to clusterd, one row each. Queries without a row are reserved for root and
+ * the cluster's hosts. */
+#include <errno.h>
+
+#include "clusterd/core/model/access/access.h"
+#include "clusterd/core/model/model_internal.h"
+
+#define CLUSTER .domain = NULL
+#define DOMAIN(name) .named = &(name), .domain = (name)
+
+/* clang-format off */
+/*	    body            field           right                what it is about; `c` is the question's message */
+#define RIGHTS_NEEDED(ROW) \
+	ROW(STATUS_REQUEST, status_request, RIGHT_VIEW,          CLUSTER) \
+	/* else he gets what he may see */ \
+	ROW(MODEL_REQUEST,  model_request,  right_of_model(c),   CLUSTER) \
+	ROW(WATCH_EVENTS,   watch_events,   RIGHT_NONE,          CLUSTER) \
+	ROW(WATCH_TASK,     watch_task,     RIGHT_VIEW,          .task_id = c->task_id) \
+	/* users manage their own */ \
+	ROW(FACTORS,        factors,        *c->user ? RIGHT_ACCESS : RIGHT_NONE, CLUSTER) \
+	ROW(OIDC_REQUEST,       oidc_request,       RIGHT_ACCESS,        CLUSTER) \
+	ROW(LOGIN,          login,          RIGHT_NONE,          CLUSTER) \
+	ROW(PRESENT,        present,        RIGHT_NONE,          CLUSTER) \
+	ROW(SETUP_REQUEST,      setup_request,      RIGHT_NONE,          CLUSTER) \
+	/* about the user who asks */ \
+	ROW(WHO_AM_I,       who_am_i,       RIGHT_NONE,          CLUSTER) \
+	ROW(OWN_PASSWORD,   own_password,   RIGHT_NONE,          CLUSTER) \
+	ROW(OWN_TOKEN,      own_token,      RIGHT_NONE,          CLUSTER) \
+	ROW(USER_ADD,       user_add,       RIGHT_ACCESS,        CLUSTER) \
+	ROW(PASSWORD_SET,   password_set,   RIGHT_ACCESS,        CLUSTER) \
+	ROW(TOKEN_MAKE,     token_make,     RIGHT_ACCESS,        CLUSTER) \
+	/* a host that joins gets the cluster's keys */ \
+	ROW(TOKEN,          token,          RIGHT_ACCESS,        CLUSTER) \
+	ROW(CONSOLE_OPEN,   console_open,   RIGHT_CONSOLE,       DOMAIN(c->domain)) \
+	/* of what was opened */ \
+	ROW(CONSOLE_DATA,   console_data,   RIGHT_NONE,          CLUSTER) \
+	ROW(CONSOLE_CLOSE,  console_close,  RIGHT_NONE,          CLUSTER) \
+	ROW(DOMAIN_ACT,     domain_act,     access_right_for_guest_action(c), DOMAIN(c->domain)) \
+	ROW(DOMAIN_ACT_MORE, domain_act_more, RIGHT_NONE,        CLUSTER) \
+	ROW(MIGRATE_CHECK,  migrate_check,  RIGHT_MIGRATE,       DOMAIN(c->domain), \
+	    .storage = c->options ? c->options->storage : NULL, .of_cluster = c->options && *c->options->cluster) \
+	/* the token lets its holder create domains */ \
+	ROW(PEER_ALLOW_TOKEN, peer_allow_token, RIGHT_ACCESS,    CLUSTER) \
+	/* totals: he gets what he may see */ \
+	ROW(USAGE_REQUEST,      usage_request,      *c->domain || *c->host ? RIGHT_VIEW : RIGHT_NONE, DOMAIN(c->domain)) \
+	ROW(WHAT_IF,        what_if,        RIGHT_VIEW,          CLUSTER) \
+	ROW(PLAN_REQUEST,       plan_request,       RIGHT_VIEW,          CLUSTER) \
+	ROW(CPU_BASELINE,   cpu_baseline,   RIGHT_VIEW,          CLUSTER) \
+	ROW(FIREWALL_STATUS, firewall_status, RIGHT_VIEW,        CLUSTER) \
+	ROW(FIREWALL_TEST,  firewall_test,  RIGHT_VIEW,          CLUSTER) \
+	ROW(FIREWALL_LOG,   firewall_log,   RIGHT_VIEW,          DOMAIN(c->domain)) \
+	ROW(FIREWALL_TRY,   firewall_try,   RIGHT_VIEW,          CLUSTER) \
+	ROW(AUDIT_QUERY,    audit_query,    RIGHT_AUDIT,         CLUSTER) \
+	ROW(AUDIT_VERIFY,   audit_verify,   RIGHT_AUDIT,         CLUSTER) \
+	ROW(FENCE_TEST,     fence_test,     RIGHT_HOSTS,         CLUSTER) \
+	ROW(NOTIFY_TEST,    notify_test,    RIGHT_CLUSTER,       CLUSTER) \
+	ROW(POOL_CHECK,     pool_check,     RIGHT_CLUSTER,       CLUSTER) \
+	ROW(REPOSITORY_REQUEST, repository_request, right_of_backups(c),  DOMAIN(c->domain)) \
+	ROW(UPLOAD_BEGIN,   upload_begin,   RIGHT_STORAGE,       .pool = c->pool) \
+	/* it shows the data of a guest, as the files of a backup do */ \
+	ROW(EXPORT_BEGIN,   export_begin,   RIGHT_SNAPSHOT,      .pool = c->pool, .storage = c->pool) \
+	/* of the user's own transfers, whose rights api_transfer.c checks again */ \
+	ROW(TRANSFER_REQUEST,   transfer_request,   RIGHT_NONE,          CLUSTER) \
+	/* with it he has all that there is */ \
+	ROW(BACKUP,         backup,         RIGHT_ACCESS,        CLUSTER)
+/* clang-format on */
+
+/* Only root receives passwords. */
+static enum right right_of_model(const Gantry__CtlModelRequest *r)
+{
+	if (*r->secrets_of || r->fence_secrets)
+		return RIGHT_ROOT;
+	if (r->access || r->access_lists)
+		return RIGHT_ACCESS;
+	return r->metrics ? RIGHT_METRICS : RIGHT_NONE;
+}
+
+/* A backup can be restored by those who may snapshot its domain, but not deleted. */
+static enum right right_of_backups(const Gantry__CtlRepositoryRequest *request)
+{
+	switch (request->verb) {
+	case GANTRY__BACKUP_VERB__BACKUP_VERB_LIST:
+	case GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW:
+	case GANTRY__BACKUP_VERB__BACKUP_VERB_VERIFY:
+	case GANTRY__BACKUP_VERB__BACKUP_VERB_FILES:
+		return RIGHT_SNAPSHOT;
+	case GANTRY__BACKUP_VERB__BACKUP_VERB_DELETE:
+		return RIGHT_STORAGE;
+	default:
+		return RIGHT_CLUSTER;
+	}
+}
+
+enum right access_right_for_guest_action(const Gantry__DomainAct *act)
+{
+	switch (act->guest_command) {
+	case GANTRY__DOMAIN_GUEST_COMMAND__GUEST_COMMAND_REBOOT:
+	case GANTRY__DOMAIN_GUEST_COMMAND__GUEST_COMMAND_RESET:
+	case GANTRY__DOMAIN_GUEST_COMMAND__GUEST_COMMAND_POWER:
+	case GANTRY__DOMAIN_GUEST_COMMAND__GUEST_COMMAND_SLEEP:
+	case GANTRY__DOMAIN_GUEST_COMMAND__GUEST_COMMAND_WAKE:
+		return RIGHT_OPERATE;
+	default:
+		return RIGHT_CONSOLE;
+	}
+}
+
+#define CASE(BODY, field, right_, ...)                                                                                 \
+	case GANTRY__CTL_MESSAGE__BODY_##BODY: {                                                                       \
+		__attribute__((unused)) __typeof__(query->field) c = query->field;                                     \
+		*ret = (struct access_object){__VA_ARGS__};                                                            \
+		return right_;                                                                                         \
+	}
+
+enum right access_right_for_query(const Gantry__CtlMessage *query, struct access_object *ret)
+{
+	*ret = (struct access_object){0};
+	switch (query->body_case) {
+		RIGHTS_NEEDED(CASE)
+	default:
+		return RIGHT_ROOT;
+	}
+}
+
+int access_check_query(const struct model *m, const Gantry__User *user, const Gantry__CtlMessage *query,
+		       struct err *err)
+{
+	struct access_object on;
+	enum right right;
+
+	if (query->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE)
+		return query->propose->command ? access_check_command(m, user, query->propose->command, err) : 0;
+	right = access_right_for_query(query, &on);
+	if (right == RIGHT_ROOT)
+		return err_set_status(err, EACCES, STATUS(PERMISSION),
+				      query->body_case == GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST
+					      ? "only root on a host can read passwords"
+					      : "only root of a host may ask that");
+	return right == RIGHT_NONE ? 0 : access_check(m, user, right, &on, err);
+}
+
+/* ---- names ------------------------------------------------------------------------ */
+
+static void replace_name_with_uuid(const struct model *m, char **name)
+{
+	const Gantry__Domain *d = name ? model_domain(m, *name) : NULL;
+
+	if (d)
+		pb_set_string(name, d->spec->uuid);
+}
+
+static void resolve_names_in_changes(const struct model *m, const Gantry__CmdClusterApply *c)
+{
+	for (size_t i = 0; i < c->n_changes; i++) {
+		if (c->changes[i]->body_case == GANTRY__CLUSTER_CHANGE__BODY_HA_SET)
+			replace_name_with_uuid(m, &c->changes[i]->ha_set->domain);
+		else if (c->changes[i]->body_case == GANTRY__CLUSTER_CHANGE__BODY_LABEL_SET)
+			replace_name_with_uuid(m, &c->changes[i]->label_set->domain);
+	}
+}
+
+void access_names_to_uuids(const struct model *m, Gantry__CtlMessage *query)
+{
+	const Gantry__Command *command =
+		query->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE ? query->propose->command : NULL;
+	struct access_object on = {0};
+
+	if (command)
+		access_right_for_command(command, &on);
+	else
+		access_right_for_query(query, &on);
+	replace_name_with_uuid(m, on.named);
+	if (command && command->body_case == GANTRY__COMMAND__BODY_CLUSTER_APPLY)
+		resolve_names_in_changes(m, command->cluster_apply);
+}

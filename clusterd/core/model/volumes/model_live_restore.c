@@ -1,0 +1,94 @@
+/* Volumes of a live restore. Such a volume is created empty, and is READY at once: the host of its domain fills it from
+ * the backup while the guest runs. Until then it needs the backup, its repository and a QEMU that knows both, so
+ * nothing else may read it or move it. It stays so when the domain stops or its host dies, and is filled further by the
+ * next start. */
+#include "lib/cluster/derived.h"
+#include "clusterd/core/model/backups/backups_internal.h"
+#include "clusterd/core/model/volumes/volumes_internal.h"
+
+bool model__volume_is_restoring(const Gantry__Volume *v)
+{
+	return v->fill_task && v->state == VOL(READY);
+}
+
+const Gantry__Volume *model__find_restoring_disk(const struct model *m, const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_disks && !model__volumes_are_plain(m); i++) {
+		const Gantry__Disk *disk = spec->disks[i];
+		const Gantry__Volume *v = derived_is_disk_writable(disk) && *disk->volume
+						  ? model_volume(m, disk->pool, disk->volume)
+						  : NULL;
+
+		if (v && model__volume_is_restoring(v))
+			return v;
+	}
+	return NULL;
+}
+
+int model__volume_check_restored(struct model_apply *a, const Gantry__Volume *v)
+{
+	const Gantry__Task *task = v ? model_task(a->m, v->fill_task) : NULL;
+
+	if (!v || !model__volume_is_restoring(v))
+		return 0;
+	if (task && task->state == TASK(RUNNING))
+		return model__refuse(a, STATUS(RETRY),
+				     "volume '%s/%s' is still being restored from repository '%s' while its domain "
+				     "runs: wait for task %llu ('clusterctl task watch %llu')",
+				     v->pool, v->name, v->backup->repository, (unsigned long long)task->id,
+				     (unsigned long long)task->id);
+	return model__refuse(a, STATUS(RETRY),
+			     "volume '%s/%s' is only partly restored from repository '%s': let a domain run with it "
+			     "until the rest is there, or delete it",
+			     v->pool, v->name, v->backup->repository);
+}
+
+int model__live_restore_report(struct model_apply *a, Gantry__Volume *v, const Gantry__CmdVolumeReport *c)
+{
+	const Gantry__Domain *d = NULL;
+
+	for (size_t i = 0; !d && i < a->s->n_domains; i++)
+		if (derived_disk_of_volume(a->s->domains[i]->spec, v))
+			d = a->s->domains[i];
+	if (!d || !model_str_equal(d->host, c->host) || !c->ok)
+		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': %s does not fill it (any more)", c->pool,
+				     c->name, c->host);
+	model__log_event(a, INFO, "volume", v->name, "volume-filled", "%s/%s is completely restored from %s", v->pool,
+			 v->name, v->backup->repository);
+	/* Plans may delete the backup now. */
+	d = model_domain_by_uuid(a->m, v->backup->domain_uuid);
+	for (size_t i = 0; d && i < d->n_backups; i++)
+		d->backups[i]->counted &= !model_str_equal(d->backups[i]->repository, v->backup->repository);
+	gantry__backup_part__free_unpacked(v->backup, NULL);
+	v->backup = NULL;
+	v->fill_task = 0;
+	a->clones_changed = true;
+	model__mark_host_dirty(a);
+	return 0;
+}
+
+bool model_backup_is_in_use(const struct model *m, const char *repository, const char *uuid, uint64_t time_ms)
+{
+	for (size_t i = 0; i < m->state->n_volumes; i++) {
+		const Gantry__BackupPart *part = m->state->volumes[i]->backup;
+
+		if (part && model_str_equal(part->repository, repository) &&
+		    (!uuid || (part->time_ms == time_ms && model_str_equal(part->domain_uuid, uuid))))
+			return true;
+	}
+	return false;
+}
+
+void model__goals_of_live_restores(const struct model *m, Gantry__AgentGoals *goals)
+{
+	MODEL_EACH (i, m, MODEL_SET_VOLUMES) {
+		Gantry__Volume *v = m->state->volumes[i];
+
+		for (size_t k = 0; model__volume_is_restoring(v) && k < goals->n_domains; k++) {
+			if (!derived_disk_of_volume(goals->domains[k]->spec, v))
+				continue;
+			PB_APPEND(goals, fills, v);
+			break;
+		}
+	}
+}

@@ -1,0 +1,15 @@
+/* The leader's housekeeping in the repositories of backups: it deletes what a plan does not keep any more, counts the
+ * backups of a domain after each change, and collects the garbage of each repository once a day. gantry-backup does the
+ * work, one job at a time for each repository. */
+#pragma once
+
+#include <uv.h>
+
+#include "clusterd/daemon/cluster_node.h"
+
+struct backup_controller;
+
+struct backup_controller *backup_controller_new(uv_loop_t *loop, struct cluster_node *node);
+/* Ends running jobs; on_closed comes once. Free it when the node is closed. */
+void backup_controller_close(struct backup_controller *k, void (*on_closed)(void *data), void *data);
+void backup_controller_free(struct backup_controller *k);

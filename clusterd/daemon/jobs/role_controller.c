@@ -1,0 +1,351 @@
+#include "clusterd/daemon/jobs/role_controller.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "lib/cluster/derived.h"
+#include "clusterd/daemon/jobs/controller.h"
+#include "clusterd/daemon/membership_client.h"
+#include "clusterd/daemon/corosync/quorum_link.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
+#include "lib/base/subprocess.h"
+
+#define POLL_MS 100
+#define AGAIN_MS 2000 /* after a step that failed */
+#define RING_MS 15000 /* for corosync to find the members; then the promotion begins again */
+#define COMMAND_MS 60000
+
+enum step {
+	STEP_NONE,
+	STEP_STOP,    /* corosync may run, and must not */
+	STEP_STOPPED, /* it was told to end */
+	STEP_RING,    /* it was started */
+};
+
+struct role_controller {
+	struct controller controller;
+	void (*on_changed)(void *data);
+	void *data;
+	enum step step;
+	uint64_t due_ms, ring_until_ms;
+	struct quorum_link *corosync; /* while step is not STEP_NONE */
+	struct subprocess *command;
+	struct membership_client *client;
+	bool querying, changed;
+	uint64_t written_index; /* of the model that the worker's file is from */
+	struct buf written;
+	char why[ERR_TEXT_MAX]; /* "": no trouble */
+	Gantry__HostProblem problem;
+};
+
+static const struct node *get_node(const struct role_controller *k)
+{
+	return cluster_node_core(k->controller.node);
+}
+
+static uint64_t now_ms(const struct role_controller *k)
+{
+	return uv_now(k->controller.loop);
+}
+
+static bool has_systemd(void)
+{
+	return access(PATH_SYSTEMD, F_OK) == 0;
+}
+
+static void fail_role_change(struct role_controller *k, const char *why)
+{
+	if (strcmp(k->why, why) != 0)
+		log_warning("%s; trying again", why);
+	snprintf(k->why, sizeof(k->why), "%s", why);
+	k->due_ms = now_ms(k) + AGAIN_MS;
+}
+
+static void on_quorum_info(void *data, const struct quorum_info *info)
+{
+}
+
+static void set_step(struct role_controller *k, enum step step)
+{
+	k->step = step;
+	if (step != STEP_NONE && !k->corosync)
+		k->corosync = quorum_link_new(k->controller.loop, on_quorum_info, k);
+	else if (step == STEP_NONE && k->corosync)
+		quorum_link_close(TAKE_PTR(k->corosync));
+}
+
+static void finish_role_change(struct role_controller *k, const char *role)
+{
+	log_notice("this host is a %s now", role);
+	k->changed = true;
+	k->on_changed(k->data);
+}
+
+/* ---- the worker's file */
+
+static int write_file(struct role_controller *k, struct err *err)
+{
+	const Gantry__ClusterModel *s = node_model(get_node(k))->state;
+	struct buf text = {0};
+	int rc = 0;
+
+	if (!worker_file_render(s, node_id(get_node(k)), &text))
+		rc = err_set(err, EAGAIN, "this host knows no member that it could follow");
+	else if (strcmp(buf_str(&text), buf_str(&k->written)) != 0 &&
+		 !atomic_file_has_content(PATH_WORKER, buf_str(&text)))
+		rc = atomic_file_write(PATH_WORKER, text.data, text.len, 0644, err);
+	if (rc < 0) {
+		buf_free(&text);
+		return rc;
+	}
+	buf_free(&k->written);
+	k->written = text;
+	k->written_index = s->applied_index;
+	return 0;
+}
+
+int role_controller_prepare(struct worker_file *ret, struct err *err)
+{
+	static const char *const of_members[] = {PATH_CLUSTER_DB "-wal", PATH_CLUSTER_DB "-shm", PATH_CLUSTER_DB,
+						 PATH_PKI_CA_KEY};
+	struct buf text = {0};
+	int rc;
+
+	*ret = (struct worker_file){0};
+	if (access(PATH_WORKER, F_OK) < 0 && errno == ENOENT)
+		return 0;
+	rc = atomic_file_read(PATH_WORKER, WORKER_FILE_MAX, &text, err);
+	if (rc == 0 && worker_file_parse(buf_str(&text), ret, err) < 0)
+		rc = err_prefix(err, -EINVAL, PATH_WORKER " is damaged (see 'clusterctl host list' on a member)");
+	buf_free(&text);
+	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(of_members); i++)
+		rc = atomic_file_delete(of_members[i], err);
+	return rc;
+}
+
+/* ---- starting and stopping corosync */
+
+static void on_command(void *data, const struct subprocess_result *result)
+{
+	struct role_controller *k = data;
+	struct err err = {0};
+
+	k->command = NULL;
+	/* Stopping fails if corosync does not run. stop_corosync() looks at the effect. */
+	if (k->step == STEP_STOPPED) {
+		k->due_ms = now_ms(k) + 2 * QUORUM_LINK_MS;
+	} else if (k->step == STEP_RING && subprocess_check_exit(result, "systemctl", &err) < 0) {
+		err_prefix(&err, -EIO, "it cannot become a member, because corosync does not start");
+		fail_role_change(k, err.text);
+		k->due_ms = k->ring_until_ms;
+		set_step(k, STEP_STOP);
+	}
+	controller_job_ended(&k->controller);
+}
+
+static int run_command(struct role_controller *k, const char *const *argv, struct err *err)
+{
+	const struct subprocess_options options = {.argv = argv, .timeout_ms = COMMAND_MS};
+	int rc = subprocess_run(k->controller.loop, &options, on_command, k, &k->command, err);
+
+	k->controller.jobs += rc == 0;
+	return rc;
+}
+
+/* Without corosync.conf the service manager does not start corosync again. The key is deleted last, because it shows
+ * after a crash that this work is not done. */
+static int stop_corosync(struct role_controller *k, struct err *err)
+{
+	static const char *const by_systemd[] = {"systemctl", "stop", "corosync", NULL};
+	static const char *const by_itself[] = {"corosync-cfgtool", "-H", "--force", NULL};
+	int rc = atomic_file_delete(PATH_COROSYNC_CONF, err);
+
+	if (rc < 0)
+		return rc;
+	if (k->step != STEP_STOPPED || quorum_link_info(k->corosync).known) {
+		rc = run_command(k, has_systemd() ? by_systemd : by_itself, err);
+		set_step(k, rc == 0 ? STEP_STOPPED : STEP_STOP);
+		return rc;
+	}
+	rc = atomic_file_delete(PATH_COROSYNC_AUTHKEY, err);
+	if (rc == 0)
+		set_step(k, STEP_NONE);
+	return rc;
+}
+
+/* Other service managers start corosync when its configuration appears, or the administrator does. */
+static int start_corosync(struct role_controller *k, const Gantry__CtlJoined *files, struct err *err)
+{
+	static const char *const argv[] = {"systemctl", "restart", "corosync", NULL};
+	int rc;
+
+	set_step(k, STEP_STOP);
+	rc = atomic_file_write(PATH_COROSYNC_AUTHKEY, files->authkey.data, files->authkey.len, 0400, err);
+	if (rc == 0)
+		rc = atomic_file_write(PATH_COROSYNC_CONF, files->corosync_conf, strlen(files->corosync_conf), 0644,
+				       err);
+	if (rc == 0 && has_systemd())
+		rc = run_command(k, argv, err);
+	if (rc < 0)
+		return rc;
+	set_step(k, STEP_RING);
+	k->ring_until_ms = now_ms(k) + RING_MS;
+	return 0;
+}
+
+/* ---- promotion */
+
+static void on_member_files(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *reply, const char *text)
+{
+	struct role_controller *k = data;
+	struct err err = {0};
+
+	k->querying = false;
+	if (reply && reply->body_case == GANTRY__CTL_MESSAGE__BODY_JOINED) {
+		rc = start_corosync(k, reply->joined, &err);
+		explicit_bzero(reply->joined->authkey.data, reply->joined->authkey.len);
+	} else {
+		rc = err_set(&err, EIO, "it does not get corosync's files: %s",
+			     reply && reply->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR ? reply->error->text : text);
+	}
+	if (rc < 0) {
+		err_prefix(&err, rc, "it cannot become a member");
+		fail_role_change(k, err.text);
+	}
+}
+
+/* Asks the member that this worker follows, which is current. */
+static void request_member_files(struct role_controller *k)
+{
+	const Gantry__Host *member = model_host_by_node(node_model(get_node(k)), node_upstream_member(get_node(k)));
+	Gantry__CtlMessage query = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlMemberFiles body = GANTRY__CTL_MEMBER_FILES__INIT;
+
+	if (!member)
+		return;
+	query.body_case = GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES;
+	query.member_files = &body;
+	k->querying = true;
+	membership_client_start(k->client, member, &query);
+}
+
+static int promote_to_member(struct role_controller *k, struct err *err)
+{
+	struct quorum_info ring;
+	int rc;
+
+	if (k->step != STEP_RING) {
+		request_member_files(k);
+		return 0;
+	}
+	ring = quorum_link_info(k->corosync);
+	if (ring.quorate && ring.total_votes > 1) {
+		rc = atomic_file_delete(PATH_WORKER, err);
+		if (rc == 0)
+			finish_role_change(k, "member");
+		return rc;
+	}
+	if (now_ms(k) < k->ring_until_ms)
+		return 0;
+	set_step(k, STEP_STOP);
+	if (ring.known)
+		return err_set(err, ETIMEDOUT,
+			       "it cannot become a member, because its corosync does not reach the members: open UDP "
+			       "port %d between them",
+			       PORT_COROSYNC);
+	return err_set(err, ETIMEDOUT, "it cannot become a member, because corosync does not run: start it");
+}
+
+/* ---- the timer */
+
+/* An administrator may take a promotion back before it is complete. */
+static bool is_promoted(const struct role_controller *k)
+{
+	const Gantry__Host *own = model_host_by_node(node_model(get_node(k)), node_id(get_node(k)));
+
+	return cluster_node_role_changed(k->controller.node) && own && derived_is_member(own) && !own->demoting;
+}
+
+static int reconcile_worker(struct role_controller *k, struct err *err)
+{
+	int rc = 0;
+
+	if (node_is_current(get_node(k)) && k->written_index != node_model(get_node(k))->state->applied_index)
+		rc = write_file(k, err);
+	if (rc < 0 || is_promoted(k))
+		return rc < 0 ? rc : promote_to_member(k, err);
+	k->why[0] = '\0';
+	return k->step == STEP_NONE ? 0 : stop_corosync(k, err);
+}
+
+static void reconcile_role(uv_timer_t *timer)
+{
+	struct role_controller *k = timer->data;
+	struct err err = {0};
+	int rc = 0;
+
+	if (k->changed || k->command || k->querying || now_ms(k) < k->due_ms)
+		return;
+	if (node_is_worker(get_node(k))) {
+		rc = reconcile_worker(k, &err);
+	} else if (cluster_node_role_changed(k->controller.node)) {
+		rc = write_file(k, &err);
+		if (rc == 0)
+			finish_role_change(k, "worker");
+		else
+			err_prefix(&err, rc, "it cannot become a worker");
+	}
+	if (rc < 0)
+		fail_role_change(k, err.text);
+}
+
+Gantry__HostProblem *role_controller_problem(struct role_controller *k)
+{
+	return k->why[0] ? &k->problem : NULL;
+}
+
+struct role_controller *role_controller_new(uv_loop_t *loop, struct cluster_node *node, void (*on_changed)(void *data),
+					    void *data)
+{
+	struct role_controller *k = mem_alloc(sizeof(*k));
+
+	controller_start(&k->controller, loop, node, POLL_MS, reconcile_role);
+	k->on_changed = on_changed;
+	k->data = data;
+	k->client = membership_client_new(loop, on_member_files, k);
+	k->controller.jobs++; /* until the questions are closed */
+	gantry__host_problem__init(&k->problem);
+	k->problem.kind = (char *)"role";
+	k->problem.text = k->why;
+	k->problem.remedy =
+		(char *)"remove the cause, and the host tries again; see the journals of clusterd and corosync";
+	if (node_is_worker(get_node(k)) && access(PATH_COROSYNC_AUTHKEY, F_OK) == 0)
+		set_step(k, STEP_STOP);
+	return k;
+}
+
+static void on_client_closed(void *data)
+{
+	controller_job_ended(&((struct role_controller *)data)->controller);
+}
+
+void role_controller_close(struct role_controller *k, void (*on_closed)(void *data), void *data)
+{
+	set_step(k, STEP_NONE);
+	controller_close(&k->controller, on_closed, data);
+	membership_client_close(k->client, on_client_closed, k);
+	if (k->command)
+		subprocess_cancel(k->command);
+}
+
+void role_controller_free(struct role_controller *k)
+{
+	buf_free(&k->written);
+	free(k);
+}

@@ -1,0 +1,347 @@
+#include "storage/backup/program/replica_store.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <libnbd.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/statvfs.h>
+
+#include "storage/backup/program/disk_source.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/fault.h"
+#include "lib/base/limits.h"
+#include "lib/base/write_all.h"
+#include "lib/pb/pb.h"
+
+#define PART "part"
+#define JOURNAL "journal"
+#define LAST "last"
+#define SYNC_BYTES (64u << 20) /* so that the end of a round has little left to wait for */
+
+struct round_store {
+	const Gantry__RoundJob *job;
+	int directory, part; /* part: -1 unless a round goes to the journal */
+	struct nbd_handle *disks[LIMIT_DOMAIN_DISKS];
+	Gantry__Backup *last, *round; /* round: the one that is arriving, or is read from the journal */
+	uint64_t unsynced;
+	uint8_t chunk[ROUND_CHUNK_BYTES];
+};
+
+static int set_file_error(const struct round_store *s, const char *name, struct err *err)
+{
+	return err_set(err, errno, "%s/%s: %s", s->job->directory, name, strerror(errno));
+}
+
+static int set_nbd_error(const struct round_store *s, size_t i, struct err *err)
+{
+	return err_set(err, nbd_get_errno() ?: EIO, "volume %s: %s", s->job->volumes[i]->name, nbd_get_error());
+}
+
+static void replace_manifest(Gantry__Backup **field, Gantry__Backup *to)
+{
+	gantry__backup__free_unpacked(*field, NULL);
+	*field = to;
+}
+
+/* ---- the volumes ---- */
+
+static int open_disk(struct round_store *s, size_t i, struct err *err)
+{
+	const Gantry__RoundVolume *v = s->job->volumes[i];
+	const char *format = v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2 ? "qcow2" : "raw";
+	/* It ends with its only client. */
+	const char *argv[] = {"qemu-nbd", "--format", format, "--discard=unmap", "--", v->path, NULL};
+
+	s->disks[i] = nbd_create();
+	if (!s->disks[i] || nbd_add_meta_context(s->disks[i], LIBNBD_CONTEXT_BASE_ALLOCATION) < 0)
+		return set_nbd_error(s, i, err);
+	if (nbd_connect_systemd_socket_activation(s->disks[i], (char **)argv) < 0)
+		return err_set(err, EBUSY, "volume %s: qemu-nbd cannot open %s: it is missing, damaged or in use",
+			       v->name, v->path);
+	return 0;
+}
+
+static int flush_disks(struct round_store *s, struct err *err)
+{
+	for (size_t i = 0; i < s->job->n_volumes; i++)
+		if (nbd_flush(s->disks[i], 0) < 0)
+			return set_nbd_error(s, i, err);
+	return 0;
+}
+
+static int check_range(const struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
+{
+	uint64_t size = s->round && f->disk < s->round->n_disks ? s->round->disks[f->disk]->size_bytes : 0;
+
+	if (f->length == 0 || f->length > ROUND_CHUNK_BYTES || f->offset >= size || f->length > size - f->offset ||
+	    (f->data.len != 0 && f->data.len != f->length))
+		return err_set(err, EPROTO, "a block of the round is outside of its disks");
+	return 0;
+}
+
+static int write_block(struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
+{
+	int rc = f->data.len ? nbd_pwrite(s->disks[f->disk], f->data.data, f->length, f->offset, 0)
+			     : nbd_zero(s->disks[f->disk], f->length, f->offset, 0);
+
+	return rc < 0 ? set_nbd_error(s, f->disk, err) : 0;
+}
+
+/* The volumes have all of s->round. */
+static int record_completed_round(struct round_store *s, struct err *err)
+{
+	_cleanup_free_ char *path = str_printf("%s/" LAST, s->job->directory);
+	struct buf packed = {0};
+	int rc = flush_disks(s, err);
+
+	pb_pack(s->round, &packed);
+	if (rc == 0)
+		rc = atomic_file_write(path, packed.data, packed.len, 0600, err);
+	buf_free(&packed);
+	if (rc == 0)
+		replace_manifest(&s->last, TAKE_PTR(s->round));
+	return rc;
+}
+
+static int read_last_round(struct round_store *s, struct err *err)
+{
+	_cleanup_free_ char *path = str_printf("%s/" LAST, s->job->directory);
+	struct buf packed = {0};
+	int rc = atomic_file_read(path, ROUND_FRAME_BYTES, &packed, err);
+
+	if (rc == 0)
+		s->last = pb_unpack(&gantry__backup__descriptor, packed.len, packed.data);
+	buf_free(&packed);
+	if (rc == 0 && !s->last)
+		return err_set(err, EBADMSG, "%s is damaged", path);
+	return rc == -ENOENT ? 0 : rc;
+}
+
+static int accept_round_manifest(struct round_store *s, const Gantry__RoundFrame *begin, struct err *err)
+{
+	const Gantry__Backup *b = begin->backup;
+
+	if (s->round || !b || !b->time_ms || begin->id != s->job->id || b->n_disks != s->job->n_volumes)
+		return err_set(err, ESTALE, "the round belongs to another replica than number %" PRIu64, s->job->id);
+	for (size_t i = 0; i < b->n_disks; i++) {
+		_cleanup_free_ char *name = str_printf("%s/%s", b->disks[i]->pool, b->disks[i]->volume);
+		int64_t size = nbd_get_size(s->disks[i]);
+
+		if (strcmp(name, s->job->volumes[i]->name) != 0)
+			return err_set(err, ESTALE, "volume %s was expected, not %s", s->job->volumes[i]->name, name);
+		if (size < 0 || (uint64_t)size < b->disks[i]->size_bytes)
+			return err_set(err, ENOSPC, "volume %s has %" PRIu64 " bytes, but its replica only %" PRId64,
+				       name, b->disks[i]->size_bytes, size);
+	}
+	s->round = pb_clone(b);
+	return 0;
+}
+
+/* ---- the journal ---- */
+
+static int sync_partial_journal(struct round_store *s, struct err *err)
+{
+	struct statvfs fs;
+
+	if (fdatasync(s->part) < 0)
+		return set_file_error(s, PART, err);
+	if (fstatvfs(s->part, &fs) == 0 && (uint64_t)fs.f_bavail * fs.f_frsize < LIMIT_SCRATCH_FREE_BYTES)
+		return err_set(err, ENOSPC,
+			       "less than %u MiB are free below %s, where the changes of a round wait until it is "
+			       "complete; free some space there",
+			       (unsigned)(LIMIT_SCRATCH_FREE_BYTES >> 20), s->job->directory);
+	return 0;
+}
+
+static int append_to_journal(struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
+{
+	struct buf out = {0};
+	int rc = 0;
+
+	replication_pack_frame(f, &out);
+	if (write_all(s->part, out.data, out.len) < 0)
+		rc = set_file_error(s, PART, err);
+	buf_free(&out);
+	return rc;
+}
+
+/* Returns 1 at the end of the round. */
+static int replay_frame(struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
+{
+	if (f->step == ROUND_STEP(BEGIN))
+		return accept_round_manifest(s, f, err);
+	if (f->step == ROUND_STEP(END) && s->round)
+		return 1;
+	fault_point("round.replay");
+	return check_range(s, f, err) ?: write_block(s, f, err);
+}
+
+static int replay_journal(struct round_store *s, int fd, struct err *err)
+{
+	struct frame_parser parser;
+	int rc = 0;
+
+	frame_parser_init(&parser, ROUND_FRAME_BYTES, 1u << FRAME_BACKUP);
+	while (rc == 0) {
+		_cleanup_frame_ Gantry__RoundFrame *f = NULL;
+		ssize_t n;
+
+		rc = replication_unpack_frame(&parser, &f, err);
+		if (rc > 0) {
+			rc = replay_frame(s, f, err);
+		} else if (rc == 0) {
+			n = read(fd, frame_parser_reserve(&parser, LIMIT_RPC_READ_BYTES), LIMIT_RPC_READ_BYTES);
+			if (n > 0)
+				frame_parser_commit(&parser, (size_t)n);
+			else
+				rc = n < 0 ? set_file_error(s, JOURNAL, err)
+					   : err_set(err, EBADMSG, "%s/" JOURNAL " has no end", s->job->directory);
+		}
+	}
+	frame_parser_free(&parser);
+	return rc < 0 ? rc : 0;
+}
+
+int replica_store_apply_journal(struct round_store *s, struct err *err)
+{
+	_cleanup_close_ int fd = openat(s->directory, JOURNAL, O_RDONLY | O_CLOEXEC);
+	int rc;
+
+	if (fd < 0 && errno != ENOENT)
+		return set_file_error(s, JOURNAL, err);
+	rc = fd < 0 ? 0 : replay_journal(s, fd, err) ?: record_completed_round(s, err);
+	/* Durably, also after a predecessor that was killed here: it must never be written over what a guest writes. */
+	if (rc == 0 && ((fd >= 0 && unlinkat(s->directory, JOURNAL, 0) < 0) || fsync(s->directory) < 0))
+		return set_file_error(s, JOURNAL, err);
+	return rc;
+}
+
+/* ---- a round ---- */
+
+int replica_store_begin(struct round_store *s, const Gantry__RoundFrame *begin, struct err *err)
+{
+	int rc = accept_round_manifest(s, begin, err);
+
+	if (rc < 0 || (!s->last && !s->job->complete))
+		return rc;
+	s->part = openat(s->directory, PART, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	return s->part < 0 ? set_file_error(s, PART, err) : append_to_journal(s, begin, err) ?: sync_partial_journal(s, err);
+}
+
+static int on_extent(void *data, const char *context, uint64_t offset, uint32_t *extents, size_t n, int *error)
+{
+	*(uint32_t *)data = n >= 2 && (extents[1] & LIBNBD_STATE_ZERO) ? extents[0] : 0;
+	return 0;
+}
+
+int replica_store_hash_blocks(struct round_store *s, const Gantry__RoundFrame *chunk,
+			      uint8_t hashes[ROUND_HASHES_BYTES], struct err *err)
+{
+	uint32_t zeros = 0;
+	int rc = check_range(s, chunk, err);
+
+	if (rc < 0)
+		return rc;
+	if (nbd_block_status(s->disks[chunk->disk], chunk->length, chunk->offset,
+			     (nbd_extent_callback){.callback = on_extent, .user_data = &zeros},
+			     LIBNBD_CMD_FLAG_REQ_ONE) < 0)
+		return set_nbd_error(s, chunk->disk, err);
+	if (zeros < chunk->length &&
+	    disk_source_read(s->disks[chunk->disk], s->chunk, chunk->length, chunk->offset, NULL))
+		return set_nbd_error(s, chunk->disk, err);
+	return (int)replication_hash_block(zeros < chunk->length ? s->chunk : NULL, chunk->length, hashes);
+}
+
+int replica_store_write(struct round_store *s, const Gantry__RoundFrame *block, struct err *err)
+{
+	int rc = check_range(s, block, err);
+
+	if (rc == 0)
+		rc = s->part >= 0 ? append_to_journal(s, block, err) : write_block(s, block, err);
+	s->unsynced += block->data.len;
+	if (rc < 0 || s->unsynced < SYNC_BYTES)
+		return rc;
+	s->unsynced = 0;
+	return s->part >= 0 ? sync_partial_journal(s, err) : flush_disks(s, err);
+}
+
+int replica_store_commit(struct round_store *s, struct err *err)
+{
+	Gantry__RoundFrame end = GANTRY__ROUND_FRAME__INIT;
+	int rc;
+
+	if (!s->round)
+		return err_set(err, EPROTO, "a round ends that has not begun");
+	if (s->part < 0)
+		return record_completed_round(s, err);
+	end.step = ROUND_STEP(END);
+	rc = append_to_journal(s, &end, err);
+	if (rc == 0 &&
+	    (fsync(s->part) < 0 || renameat(s->directory, PART, s->directory, JOURNAL) < 0 || fsync(s->directory) < 0))
+		rc = set_file_error(s, JOURNAL, err);
+	close(TAKE_FD(s->part));
+	replace_manifest(&s->round, NULL);
+	return rc;
+}
+
+/* ---- begin and end ---- */
+
+const Gantry__Backup *replica_store_last_round(const struct round_store *s)
+{
+	return s->last;
+}
+
+static int open_directory(struct round_store *s, struct err *err)
+{
+	_cleanup_close_ int above = -1;
+	int rc = path_make_dirs(s->job->directory, 0700, err);
+
+	if (rc < 0)
+		return rc;
+	s->directory = open(s->job->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (s->directory >= 0)
+		above = openat(s->directory, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	return above < 0 || fsync(above) < 0 ? set_file_error(s, ".", err) : 0;
+}
+
+int replica_store_open(const Gantry__RoundJob *job, struct round_store **ret, struct err *err)
+{
+	struct round_store *s = mem_alloc(sizeof(*s));
+	int rc;
+
+	s->job = job;
+	s->directory = s->part = -1;
+	rc = open_directory(s, err);
+	for (size_t i = 0; rc == 0 && i < job->n_volumes; i++)
+		rc = open_disk(s, i, err);
+	if (rc == 0)
+		rc = read_last_round(s, err) ?: replica_store_apply_journal(s, err);
+	if (rc < 0)
+		replica_store_close(s);
+	else
+		*ret = s;
+	return rc;
+}
+
+void replica_store_close(struct round_store *s)
+{
+	if (!s)
+		return;
+	for (size_t i = 0; i < s->job->n_volumes && s->disks[i]; i++) {
+		(void)nbd_shutdown(s->disks[i], 0);
+		nbd_close(s->disks[i]); /* waits for its qemu-nbd */
+	}
+	if (s->part >= 0)
+		close(s->part);
+	if (s->directory >= 0) {
+		unlinkat(s->directory, PART, 0);
+		close(s->directory);
+	}
+	replace_manifest(&s->last, NULL);
+	replace_manifest(&s->round, NULL);
+	free(s);
+}

@@ -1,0 +1,215 @@
+#include "storage/backup/program/replication.h"
+
+#include <errno.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+
+#define HANDSHAKE_S 10
+#define SILENT_S 120
+#define CONNECT_TRIES 20 /* the other host may get its goals a moment later */
+#define CONNECT_AGAIN_US 500000
+
+size_t replication_hash_block(const uint8_t *data, size_t len, uint8_t hashes[ROUND_HASHES_BYTES])
+{
+	size_t n = 0;
+
+	memset(hashes, 0, ROUND_HASHES_BYTES);
+	for (size_t at = 0; at < len; at += ROUND_BLOCK_BYTES, n += ROUND_HASH_BYTES) {
+		size_t block = len - at < ROUND_BLOCK_BYTES ? len - at : ROUND_BLOCK_BYTES;
+
+		if (data && !mem_is_zero(data + at, block) &&
+		    !EVP_Digest(data + at, block, hashes + n, NULL, EVP_sha256(), NULL))
+			abort();
+	}
+	return n;
+}
+
+void replication_pack_frame(const Gantry__RoundFrame *frame, struct buf *out)
+{
+	struct buf payload = {0};
+
+	pb_pack(frame, &payload);
+	frame_append(out, FRAME_BACKUP, payload.data, payload.len);
+	buf_free(&payload);
+}
+
+int replication_unpack_frame(struct frame_parser *parser, Gantry__RoundFrame **ret, struct err *err)
+{
+	struct frame frame;
+	int rc = frame_parser_next(parser, &frame, err);
+
+	if (rc <= 0)
+		return rc;
+	*ret = frame.kind == FRAME_BACKUP ? pb_unpack(&gantry__round_frame__descriptor, frame.len, frame.payload)
+					  : NULL;
+	return *ret ? 1 : err_set(err, EPROTO, "a message of the round cannot be read");
+}
+
+/* ---- connections ---- */
+
+int replication_load_tls(const Gantry__RoundJob *job, struct tls_context **ret, struct err *err)
+{
+	_cleanup_free_ char *ca = str_printf("%s/ca.crt", job->pki), *cert = str_printf("%s/host.crt", job->pki),
+			    *key = str_printf("%s/host.key", job->pki);
+
+	return tls_context_load(ca, cert, key, ret, err);
+}
+
+static void set_socket_timeout(int fd, int seconds)
+{
+	const struct timeval limit = {.tv_sec = seconds};
+
+	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit));
+	setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof(limit));
+}
+
+/* Returns a socket that listens on the job's address, or is connected to it. */
+static int open_socket(const Gantry__RoundJob *job, bool listens, struct err *err)
+{
+	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+	_cleanup_free_ char *port = str_printf("%u", job->port);
+	_cleanup_close_ int fd = -1;
+	struct addrinfo *to;
+	int on = 1, rc = getaddrinfo(job->address, port, &hints, &to);
+
+	if (rc)
+		return err_set(err, EHOSTUNREACH, "address %s: %s", job->address, gai_strerror(rc));
+	fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (fd >= 0 && listens) {
+		setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+		rc = bind(fd, to->ai_addr, to->ai_addrlen) ?: listen(fd, 8);
+	} else if (fd >= 0) {
+		set_socket_timeout(fd, HANDSHAKE_S);
+		rc = connect(fd, to->ai_addr, to->ai_addrlen);
+	}
+	rc = fd >= 0 && rc == 0 ? 0 : errno == EINPROGRESS ? ETIMEDOUT : errno;
+	freeaddrinfo(to);
+	if (rc)
+		return err_set(err, rc, "cannot %s port %s of %s: %s", listens ? "listen on" : "connect to", port,
+			       job->address, strerror(rc));
+	return TAKE_FD(fd);
+}
+
+static int set_tls_error(const struct round_link *l, int result, struct err *err)
+{
+	int saved = errno, kind = SSL_get_error(l->ssl, result);
+	const char *why = ERR_reason_error_string(ERR_get_error());
+
+	ERR_clear_error();
+	if (kind == SSL_ERROR_WANT_READ || kind == SSL_ERROR_WANT_WRITE)
+		return err_set(err, ETIMEDOUT, "the other host does not answer");
+	if (kind == SSL_ERROR_SYSCALL && saved)
+		why = strerror(saved);
+	return err_set(err, ECONNRESET, "the connection has ended%s%s", why ? ": " : "", why ? why : "");
+}
+
+static int check_peer_certificate(const struct round_link *l, const char *peer, const struct tls_context *tls,
+				  struct err *err)
+{
+	X509 *cert = SSL_get0_peer_certificate(l->ssl);
+	_cleanup_free_ char *host = NULL, *cluster = NULL;
+	int rc = cert ? pki_certificate_names(cert, &host, &cluster, err)
+		      : err_set(err, EACCES, "the other side has no certificate");
+
+	if (rc == 0 && (strcmp(host, peer) != 0 || strcmp(cluster, tls->cluster_uuid) != 0))
+		return err_set(err, EACCES, "the other side is host '%s' of cluster %s, not '%s' of this one", host,
+			       cluster, peer);
+	return rc;
+}
+
+/* Takes ownership of fd. */
+static int do_tls_handshake(const Gantry__RoundJob *job, struct tls_context *tls, int fd, int (*begin)(SSL *),
+			    struct round_link *l, struct err *err)
+{
+	int on = 1, rc;
+
+	*l = (struct round_link){.fd = fd, .ssl = SSL_new(tls->ctx)};
+	frame_parser_init(&l->parser, ROUND_FRAME_BYTES, 1u << FRAME_BACKUP);
+	if (!l->ssl || !SSL_set_fd(l->ssl, fd))
+		abort();
+	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+	set_socket_timeout(fd, HANDSHAKE_S);
+	rc = begin(l->ssl);
+	rc = rc == 1 ? check_peer_certificate(l, job->peer, tls, err) : set_tls_error(l, rc, err);
+	set_socket_timeout(fd, SILENT_S);
+	if (rc < 0)
+		replication_close(l);
+	return rc;
+}
+
+int replication_listen(const Gantry__RoundJob *job, struct err *err)
+{
+	return open_socket(job, true, err);
+}
+
+int replication_accept(const Gantry__RoundJob *job, struct tls_context *tls, int listener, struct round_link *ret,
+		       struct err *err)
+{
+	int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
+
+	return fd < 0 ? err_set(err, errno, "accept: %s", strerror(errno))
+		      : do_tls_handshake(job, tls, fd, SSL_accept, ret, err);
+}
+
+int replication_connect(const Gantry__RoundJob *job, struct tls_context *tls, struct round_link *ret, struct err *err)
+{
+	int fd = open_socket(job, false, err);
+
+	for (int tries = 1; fd == -ECONNREFUSED && tries < CONNECT_TRIES; tries++) {
+		usleep(CONNECT_AGAIN_US);
+		fd = open_socket(job, false, err);
+	}
+	return fd < 0 ? fd : do_tls_handshake(job, tls, fd, SSL_connect, ret, err);
+}
+
+int replication_write_frame(struct round_link *l, const Gantry__RoundFrame *frame, struct err *err)
+{
+	struct buf out = {0};
+	size_t n = 0;
+	int rc = 0;
+
+	replication_pack_frame(frame, &out);
+	for (size_t at = 0; rc == 0 && at < out.len; at += n)
+		if (!SSL_write_ex(l->ssl, out.data + at, out.len - at, &n))
+			rc = set_tls_error(l, 0, err);
+	buf_free(&out);
+	return rc;
+}
+
+int replication_read_frame(struct round_link *l, Gantry__RoundFrame **ret, struct err *err)
+{
+	_cleanup_frame_ Gantry__RoundFrame *frame = NULL;
+	size_t n;
+	int rc;
+
+	while ((rc = replication_unpack_frame(&l->parser, &frame, err)) == 0) {
+		if (!SSL_read_ex(l->ssl, frame_parser_reserve(&l->parser, LIMIT_RPC_READ_BYTES), LIMIT_RPC_READ_BYTES,
+				 &n))
+			return set_tls_error(l, 0, err);
+		frame_parser_commit(&l->parser, n);
+	}
+	if (rc < 0)
+		return rc;
+	if (*frame->error)
+		return err_set(err, EREMOTEIO, "%s", frame->error);
+	*ret = TAKE_PTR(frame);
+	return 0;
+}
+
+void replication_close(struct round_link *l)
+{
+	SSL_free(l->ssl);
+	close(l->fd);
+	frame_parser_free(&l->parser);
+}

@@ -1,0 +1,116 @@
+/* The receiver of rounds (replication.h), and the end of its work when a domain is to start from the replica. */
+#include <errno.h>
+#include <string.h>
+
+#include "storage/backup/program/job.h"
+#include "storage/backup/program/replica_store.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/fault.h"
+#include "lib/pb/pb.h"
+
+/* Returns 1 when the round is complete. */
+static int handle_frame(struct round_link *l, struct round_store *store, const Gantry__RoundFrame *f, struct err *err)
+{
+	Gantry__RoundFrame reply = GANTRY__ROUND_FRAME__INIT;
+	uint8_t hashes[ROUND_HASHES_BYTES];
+	int rc;
+
+	reply.step = f->step;
+	switch (f->step) {
+	case ROUND_STEP(BEGIN):
+		reply.time_ms = replica_store_last_round(store) ? replica_store_last_round(store)->time_ms : 0;
+		return replica_store_begin(store, f, err) ?: replication_write_frame(l, &reply, err);
+	case ROUND_STEP(HASHES):
+		rc = replica_store_hash_blocks(store, f, hashes, err);
+		reply.data = (ProtobufCBinaryData){.len = (size_t)rc, .data = hashes};
+		return rc < 0 ? rc : replication_write_frame(l, &reply, err);
+	case ROUND_STEP(DATA):
+		return replica_store_write(store, f, err);
+	case ROUND_STEP(END):
+		fault_point("round.received");
+		rc = replica_store_commit(store, err);
+		/* The round counts, even if the sender never hears of it. */
+		if (rc == 0)
+			(void)replication_write_frame(l, &reply, NULL);
+		return rc ?: replica_store_apply_journal(store, err) ?: 1;
+	default:
+		return err_set(err, EPROTO, "the round has an unknown step (%d): upgrade this host", f->step);
+	}
+}
+
+/* Reads on until the sender has seen it: closing with unread data could discard the text. */
+static void send_refusal(struct round_link *l, const struct err *why)
+{
+	Gantry__RoundFrame reply = GANTRY__ROUND_FRAME__INIT, *f;
+
+	reply.error = (char *)why->text;
+	if (replication_write_frame(l, &reply, NULL) == 0)
+		while (replication_read_frame(l, &f, NULL) == 0)
+			replication_frame_free(&f);
+}
+
+static int receive_replication_round(const Gantry__RoundJob *job, struct round_link *l, struct err *err)
+{
+	struct round_store *store = NULL;
+	int rc = replica_store_open(job, &store, err);
+
+	while (rc == 0) {
+		_cleanup_frame_ Gantry__RoundFrame *f = NULL;
+
+		rc = replication_read_frame(l, &f, err) ?: handle_frame(l, store, f, err);
+	}
+	replica_store_close(store);
+	if (rc < 0 && rc != -ETIMEDOUT && rc != -ECONNRESET)
+		send_refusal(l, err);
+	return rc < 0 ? rc : 0;
+}
+
+/* Tells the agent, which logs it. */
+static void report_failure(const struct err *why)
+{
+	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
+
+	step.n_damage = 1;
+	step.damage = &(char *){(char *)why->text};
+	job_report_progress(&step);
+}
+
+int replication_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
+{
+	_cleanup_close_ int listener = replication_listen(job->round, err);
+	struct tls_context *tls;
+	struct round_link link;
+	int rc = listener < 0 ? listener : replication_load_tls(job->round, &tls, err);
+
+	if (rc < 0)
+		return rc;
+	while (!job_is_cancelled()) {
+		/* A stranger gets no line in the log; the sender reports its own failures. */
+		if (replication_accept(job->round, tls, listener, &link, err) < 0) {
+			usleep(10000);
+			continue;
+		}
+		if (receive_replication_round(job->round, &link, err) < 0)
+			report_failure(err);
+		replication_close(&link);
+	}
+	tls_context_free(tls);
+	return 0;
+}
+
+int replication_finish(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
+{
+	struct round_store *store;
+	int rc = replica_store_open(job->round, &store, err);
+
+	if (rc < 0)
+		return rc;
+	if (replica_store_last_round(store))
+		last->backup = pb_clone(replica_store_last_round(store));
+	else
+		rc = err_set(err, ENOENT,
+			     "%s has no record of a complete round, so the volumes may be of no one moment",
+			     job->round->directory);
+	replica_store_close(store);
+	return rc;
+}
