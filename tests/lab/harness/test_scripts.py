@@ -54,3 +54,19 @@ def test_step_prints_one_line_and_logs_the_rest(tmp_path):
 def test_failed_step_shows_its_log_and_ends_the_script(tmp_path):
     done = step(tmp_path / "log", "echo the cause; exit 3")
     assert (done.returncode, done.stdout) == (1, "Work: FAILED\n") and "the cause" in done.stderr, done
+
+
+@pytest.mark.parametrize(
+    "file, template",
+    [
+        ("a.c", "int %s; /* a folder */\n"),
+        ("a.py", "%s = open('folder').tell()\n"),
+        ("a.ts", "const %s = Promise.resolve('folder');\n"),
+    ],
+)
+def test_style_check_refuses_retired_terms_only_in_identifiers(tmp_path, file, template):
+    for name, status in (("pool_folder", 1), ("poolFolder", 1), ("task_password", 0)):
+        (tmp_path / file).write_text(template % name)
+        (tmp_path / "empty.h").touch()  # without any file clang-format reads its standard input
+        done = run("tools/check-style", tmp_path)
+        assert (done.returncode, name in done.stdout) == (status, bool(status)), done
