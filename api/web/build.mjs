@@ -1,4 +1,4 @@
-// node build.mjs DIRECTORY: the console as static files. node build.mjs --tests DIRECTORY: its unit tests, for node --test.
+// node build.mjs DIR: the console as static files. node build.mjs --tests DIR: its unit tests, for node --test.
 import { build } from "esbuild";
 import { cp, readdir } from "node:fs/promises";
 

@@ -56,7 +56,8 @@ class RawGuest:
     """The same guest without anything of ours: each migration starts a QEMU on the other host and ends the old one."""
 
     def __init__(self, lab, memory, command_line, qemu, bare):
-        self.lab, self.directory, self.turn, self.memory = lab, Path(tempfile.mkdtemp(prefix="gantry-bench-")), 0, memory
+        self.lab, self.turn, self.memory = lab, 0, memory
+        self.directory = Path(tempfile.mkdtemp(prefix="gantry-bench-"))
         kernel, initrd = lab.guest_files(bare)
         # No multiple of 256 KiB for a QEMU before 9.0, which loses pages under TCG otherwise; ours does the same.
         version = subprocess.run([qemu, "--version"], capture_output=True, text=True, check=True).stdout

@@ -508,7 +508,7 @@ static int load_scenario(struct arguments *a, struct sim_scenario *sc, int argc,
 	a->o.scenario = sc;
 	a->o.minutes = a->o.post_copy = 0;
 	a->from = a->to = 1;
-	if (!sc->options.text || !parse_options(a, (int)sc->options.n_text, sc->options.name) ||
+	if (!sc->options.text || !parse_options(a, (int)sc->options.n_tokens, sc->options.token) ||
 	    !parse_options(a, argc, argv))
 		return err_set(err, EINVAL, "%s has no valid line 'options'; see gantry-sim --help", a->scenario);
 	if (a->varies || a->shrink_to)

@@ -476,7 +476,7 @@ void host_clusterd_start(struct sim *s, struct sim_host *h)
 {
 	struct sim_member *m = h->member;
 	/* There must be one when the others join. */
-	bool gives_snapshot = h->id == 1 && users_build_first(s);
+	bool gives_snapshot = h->id == 1 && users_create_before_join(s);
 	struct node_options o = {.host = h->name,
 				 .act = run_action,
 				 .data = h,

@@ -648,7 +648,7 @@ static bool start_domains(struct sim *s, struct user *u)
 bool users_set_up(struct sim *s)
 {
 	struct user *u = &s->users->list[0];
-	bool first = users_build_first(s), start_later = first || sim_is_scripted(s);
+	bool first = users_create_before_join(s), start_later = first || sim_is_scripted(s);
 
 	if (!make_cluster(s, u))
 		return false;

@@ -1,4 +1,4 @@
-// node python-client.mjs DIRECTORY < openapi.json: generates a Python client, for tests/lab/web/test_generated_client.py.
+// node python-client.mjs DIR < openapi.json: generates a Python client, for tests/lab/web/test_generated_client.py.
 // quicktype makes models.py, which has only the classes, and api.py, which also converts them from and to JSON.
 // client.py gets a method for each operation that answers in JSON.
 import { readFileSync, writeFileSync } from "node:fs";

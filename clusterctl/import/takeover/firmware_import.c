@@ -21,7 +21,7 @@ struct store {
 };
 
 /* Begins with the variables of a new domain. Owner of ret->content: caller, also after an error. */
-static int init_firmware_store(struct store *ret, struct err *err)
+static int init_store(struct store *ret, struct err *err)
 {
 	struct buf template = {0};
 	int rc = atomic_file_read(FIRMWARE_VARS_TEMPLATE, FIRMWARE_VARS_BYTES, &template, err);
@@ -51,7 +51,7 @@ static int store_tpm_state(struct store *store, const struct buf *file, struct e
 }
 
 /* Puts one part into the store, if the machine has it. -ENOTSUP and -EBADMSG: its content is of no use. */
-static int fetch_firmware_part(struct source *s, const struct machine *m, const char *part, struct store *store)
+static int fetch_part(struct source *s, const struct machine *m, const char *part, struct store *store)
 {
 	const json_t *image = json_object_get(m->facts, part);
 	struct buf file = {0};
@@ -79,7 +79,7 @@ static int plan_firmware_part(struct source *s, struct machine *m, const char *p
 
 	if (!json_object_get(m->facts, part))
 		return 0;
-	int rc = has_place ? fetch_firmware_part(s, m, part, store)
+	int rc = has_place ? fetch_part(s, m, part, store)
 			   : err_set(s->err, ENOTSUP, "the first disk has to be a file, or an image in Ceph");
 	/* What cannot be read just now is no reason to do without it. */
 	if (rc != -ENOTSUP && rc != -EBADMSG && rc != -ENOENT)
@@ -114,7 +114,7 @@ int firmware_import_plan(struct source *s, struct machine *m)
 		return 0;
 	if (json_object_get(m->facts, MACHINE_TPM))
 		machine_remove_loss_warning(m, GUEST_OS_EMPTY_TPM);
-	int rc = init_firmware_store(&store, s->err);
+	int rc = init_store(&store, s->err);
 	_cleanup_free_ uint8_t *content = store.content;
 	if (rc < 0)
 		return machine_block_on_error(s, m, rc);
@@ -141,7 +141,8 @@ int firmware_import_run(struct source *s, const struct machine *m, const char *u
 	if (rc < 0 || !firmware_import_is_needed(m))
 		return rc;
 	json_auto_t *place = firmware_store_location(m, uuid);
-	rc = init_firmware_store(&store, s->err) ?: fetch_firmware_part(s, m, MACHINE_UEFI_VARS, &store) ?: fetch_firmware_part(s, m, MACHINE_TPM, &store);
+	rc = init_store(&store, s->err) ?: fetch_part(s, m, MACHINE_UEFI_VARS, &store);
+	rc = rc ?: fetch_part(s, m, MACHINE_TPM, &store);
 	rc = rc ?: disk_location_write(s, place, store.content, store.len);
 	free(store.content);
 	return rc;

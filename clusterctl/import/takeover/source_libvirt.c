@@ -12,11 +12,11 @@
 #include "lib/spec/spec.h"
 #include "lib/formats/xmlfile_reader.h"
 
-#define_domain NO_KERNEL "/taken-over-by-gantry"
-#define_domain VARIABLES "/var/lib/libvirt/qemu/nvram/%s_VARS.fd"
-#define_domain TPM_DIRECTORY "/var/lib/libvirt/swtpm/%s/tpm2"
-#define_domain TPM_FILE "/tpm2-00.permall"
-#define_domain VIRSH(...) ARGV("virsh", "--connect", "qemu:///system", "--quiet", __VA_ARGS__)
+#define NO_KERNEL "/taken-over-by-gantry"
+#define VARIABLES "/var/lib/libvirt/qemu/nvram/%s_VARS.fd"
+#define TPM_DIRECTORY "/var/lib/libvirt/swtpm/%s/tpm2"
+#define TPM_FILE "/tpm2-00.permall"
+#define VIRSH(...) ARGV("virsh", "--connect", "qemu:///system", "--quiet", __VA_ARGS__)
 
 /* Returns the names of the domains that `virsh list` selects by these options, as the keys of an object. *ret: a new
  * reference. */

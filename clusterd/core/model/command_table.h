@@ -114,10 +114,10 @@
 	    "reporting on a domain's replica") \
 	/* domains */ \
 	ROW(DOMAIN_CREATE,    domain_create,    BY_USER, \
-	    feature_level_for_specs(LEVEL_0_2, &c->spec, 1), NONE, "creating a domain") \
+	    specs_level(LEVEL_0_2, &c->spec, 1), NONE, "creating a domain") \
 	ROW(DOMAIN_CLONE,     domain_clone,     BY_USER, \
-	    feature_level_for_specs(LEVEL_0_2, c->clones, c->n_clones), ANY, "cloning a domain") \
-	ROW(TEMPLATE_CREATE,  template_create,  BY_USER,             feature_level_for_specs(LEVEL_0_2, &c->spec, 1), ANY, \
+	    specs_level(LEVEL_0_2, c->clones, c->n_clones), ANY, "cloning a domain") \
+	ROW(TEMPLATE_CREATE,  template_create,  BY_USER,             specs_level(LEVEL_0_2, &c->spec, 1), ANY, \
 	    "making a template") \
 	ROW(DOMAIN_UNDEFINE,  domain_undefine,  BY_USER,             LEVEL_0_2,  ANY,  "undefining a domain") \
 	ROW(DOMAIN_START,     domain_start,     BY_USER | BY_LEADER, LEVEL_0_2,  NAMED(c->domain), \
@@ -128,7 +128,7 @@
 	    "choosing a domain's next host") \
 	ROW(DOMAIN_RENAME,    domain_rename,    BY_USER,             LEVEL_0_2,  ANY,  "renaming a domain") \
 	ROW(DOMAIN_EDIT,      domain_edit,      BY_USER, \
-	    feature_level_for_specs(LEVEL_0_2, &c->spec, 1), ANY, "editing a domain") \
+	    specs_level(LEVEL_0_2, &c->spec, 1), ANY, "editing a domain") \
 	ROW(DOMAIN_CHANGE,    domain_change,    BY_USER,             LEVEL_0_2,  ANY, \
 	    "changing a domain") \
 	ROW(DOMAIN_CHANGED,   domain_changed,   BY_HOST,             LEVEL_0_2,  ANY, \
@@ -174,7 +174,7 @@
 	ROW(PEER_RESOLVE,     peer_resolve,     BY_USER,             LEVEL_0_2,  ANY,  "resolving a domain in doubt") \
 	/* saved images, snapshots */ \
 	ROW(DOMAIN_SAVE,      domain_save,      BY_USER | BY_LEADER, LEVEL_0_2,  ANY,  "saving a domain") \
-	ROW(DOMAIN_RESTORE,   domain_restore,   BY_USER,             feature_level_for_specs(LEVEL_0_2, &c->spec, 1), ANY, \
+	ROW(DOMAIN_RESTORE,   domain_restore,   BY_USER,             specs_level(LEVEL_0_2, &c->spec, 1), ANY, \
 	    "restoring a domain") \
 	ROW(IMAGE_REPORT,     image_report,     BY_HOST,             LEVEL_0_2,  ANY,  "reporting on a saved image") \
 	ROW(IMAGE_USE,        image_use,        BY_HOST,             LEVEL_0_2,  ANY,  "using up a saved image") \
@@ -189,7 +189,7 @@
 	ROW(REPOSITORY_ADD,   repository_add,   BY_USER,             LEVEL_0_2,  ANY,  "adding a repository") \
 	ROW(REPOSITORY_REMOVE, repository_remove, BY_USER,           LEVEL_0_2,  ANY,  "removing a repository") \
 	ROW(BACKUP_CREATE,    backup_create,    BY_USER | BY_LEADER, LEVEL_0_2,  ANY,  "backing up a domain") \
-	ROW(BACKUP_RESTORE,   backup_restore,   BY_USER | BY_LEADER, feature_level_for_specs(LEVEL_0_2, &c->spec, 1), ANY, \
+	ROW(BACKUP_RESTORE,   backup_restore,   BY_USER | BY_LEADER, specs_level(LEVEL_0_2, &c->spec, 1), ANY, \
 	    "restoring a backup") \
 	ROW(BACKUP_REPORT,    backup_report,    BY_HOST,             LEVEL_0_2,  ANY,  "reporting on a backup") \
 	ROW(BACKUP_DELETED,   backup_deleted,   BY_HOST,             LEVEL_0_2,  NONE, "deleting a backup") \

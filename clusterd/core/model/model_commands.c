@@ -31,7 +31,7 @@ static bool domain_affects_host(const struct model_apply *a, const Gantry__Domai
 #define TASK_ID(id) (task_affects_host(a, model_task(m, id)) ? ANY : NONE)
 
 /* Returns the level of a command that contains specifications of domains. */
-static uint32_t feature_level_for_specs(uint32_t level, Gantry__DomainSpec *const *specs, size_t n)
+static uint32_t specs_level(uint32_t level, Gantry__DomainSpec *const *specs, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		if (spec_required_feature_level(specs[i]) > level)

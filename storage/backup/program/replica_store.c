@@ -143,7 +143,7 @@ static int accept_round_manifest(struct round_store *s, const Gantry__RoundFrame
 
 /* ---- the journal ---- */
 
-static int sync_partial_journal(struct round_store *s, struct err *err)
+static int sync_new_journal(struct round_store *s, struct err *err)
 {
 	struct statvfs fs;
 
@@ -157,7 +157,7 @@ static int sync_partial_journal(struct round_store *s, struct err *err)
 	return 0;
 }
 
-static int append_to_journal(struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
+static int journal_append(struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
 {
 	struct buf out = {0};
 	int rc = 0;
@@ -229,7 +229,7 @@ int replica_store_begin(struct round_store *s, const Gantry__RoundFrame *begin, 
 	if (rc < 0 || (!s->last && !s->job->complete))
 		return rc;
 	s->part = openat(s->directory, PART, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-	return s->part < 0 ? set_file_error(s, PART, err) : append_to_journal(s, begin, err) ?: sync_partial_journal(s, err);
+	return s->part < 0 ? set_file_error(s, PART, err) : journal_append(s, begin, err) ?: sync_new_journal(s, err);
 }
 
 static int on_extent(void *data, const char *context, uint64_t offset, uint32_t *extents, size_t n, int *error)
@@ -261,12 +261,12 @@ int replica_store_write(struct round_store *s, const Gantry__RoundFrame *block, 
 	int rc = check_range(s, block, err);
 
 	if (rc == 0)
-		rc = s->part >= 0 ? append_to_journal(s, block, err) : write_block(s, block, err);
+		rc = s->part >= 0 ? journal_append(s, block, err) : write_block(s, block, err);
 	s->unsynced += block->data.len;
 	if (rc < 0 || s->unsynced < SYNC_BYTES)
 		return rc;
 	s->unsynced = 0;
-	return s->part >= 0 ? sync_partial_journal(s, err) : flush_disks(s, err);
+	return s->part >= 0 ? sync_new_journal(s, err) : flush_disks(s, err);
 }
 
 int replica_store_commit(struct round_store *s, struct err *err)
@@ -279,7 +279,7 @@ int replica_store_commit(struct round_store *s, struct err *err)
 	if (s->part < 0)
 		return record_completed_round(s, err);
 	end.step = ROUND_STEP(END);
-	rc = append_to_journal(s, &end, err);
+	rc = journal_append(s, &end, err);
 	if (rc == 0 &&
 	    (fsync(s->part) < 0 || renameat(s->directory, PART, s->directory, JOURNAL) < 0 || fsync(s->directory) < 0))
 		rc = set_file_error(s, JOURNAL, err);

@@ -80,7 +80,8 @@
 	/* labels decide who may do what */ \
 	ROW(DOMAIN_EDIT,      domain_edit,      CHANGE,   DOMAIN(c->domain), .like = c->domain, SPEC(c->spec), \
 	    .of_cluster = c->n_labels > 0) \
-	ROW(DOMAIN_CHANGE,    domain_change,    CHANGE,   DOMAIN(c->domain), .disk = requested_disk(c), .nic = requested_nic(c), \
+	ROW(DOMAIN_CHANGE,    domain_change,    CHANGE,   DOMAIN(c->domain), .disk = requested_disk(c), \
+	    .nic = requested_nic(c), \
 	    .device = requested_device(c)) \
 	ROW(DATA_SET,         data_set,         CHANGE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_PIN,       domain_pin,       CHANGE,   DOMAIN(c->domain)) \

@@ -13,15 +13,15 @@
 #define RIGHTS_NEEDED(ROW) \
 	ROW(STATUS_REQUEST, status_request, RIGHT_VIEW,          CLUSTER) \
 	/* else he gets what he may see */ \
-	ROW(MODEL_REQUEST,  model_request,  right_of_model(c),   CLUSTER) \
+	ROW(MODEL_REQUEST, model_request, right_of_model(c),   CLUSTER) \
 	ROW(WATCH_EVENTS,   watch_events,   RIGHT_NONE,          CLUSTER) \
 	ROW(WATCH_TASK,     watch_task,     RIGHT_VIEW,          .task_id = c->task_id) \
 	/* users manage their own */ \
 	ROW(FACTORS,        factors,        *c->user ? RIGHT_ACCESS : RIGHT_NONE, CLUSTER) \
-	ROW(OIDC_REQUEST,       oidc_request,       RIGHT_ACCESS,        CLUSTER) \
+	ROW(OIDC_REQUEST,   oidc_request,   RIGHT_ACCESS,        CLUSTER) \
 	ROW(LOGIN,          login,          RIGHT_NONE,          CLUSTER) \
 	ROW(PRESENT,        present,        RIGHT_NONE,          CLUSTER) \
-	ROW(SETUP_REQUEST,      setup_request,      RIGHT_NONE,          CLUSTER) \
+	ROW(SETUP_REQUEST,  setup_request,  RIGHT_NONE,          CLUSTER) \
 	/* about the user who asks */ \
 	ROW(WHO_AM_I,       who_am_i,       RIGHT_NONE,          CLUSTER) \
 	ROW(OWN_PASSWORD,   own_password,   RIGHT_NONE,          CLUSTER) \
@@ -42,9 +42,9 @@
 	/* the token lets its holder create domains */ \
 	ROW(PEER_ALLOW_TOKEN, peer_allow_token, RIGHT_ACCESS,    CLUSTER) \
 	/* totals: he gets what he may see */ \
-	ROW(USAGE_REQUEST,      usage_request,      *c->domain || *c->host ? RIGHT_VIEW : RIGHT_NONE, DOMAIN(c->domain)) \
+	ROW(USAGE_REQUEST,  usage_request,  *c->domain || *c->host ? RIGHT_VIEW : RIGHT_NONE, DOMAIN(c->domain)) \
 	ROW(WHAT_IF,        what_if,        RIGHT_VIEW,          CLUSTER) \
-	ROW(PLAN_REQUEST,       plan_request,       RIGHT_VIEW,          CLUSTER) \
+	ROW(PLAN_REQUEST,   plan_request,   RIGHT_VIEW,          CLUSTER) \
 	ROW(CPU_BASELINE,   cpu_baseline,   RIGHT_VIEW,          CLUSTER) \
 	ROW(FIREWALL_STATUS, firewall_status, RIGHT_VIEW,        CLUSTER) \
 	ROW(FIREWALL_TEST,  firewall_test,  RIGHT_VIEW,          CLUSTER) \
@@ -60,7 +60,7 @@
 	/* it shows the data of a guest, as the files of a backup do */ \
 	ROW(EXPORT_BEGIN,   export_begin,   RIGHT_SNAPSHOT,      .pool = c->pool, .storage = c->pool) \
 	/* of the user's own transfers, whose rights api_transfer.c checks again */ \
-	ROW(TRANSFER_REQUEST,   transfer_request,   RIGHT_NONE,          CLUSTER) \
+	ROW(TRANSFER_REQUEST, transfer_request, RIGHT_NONE,          CLUSTER) \
 	/* with it he has all that there is */ \
 	ROW(BACKUP,         backup,         RIGHT_ACCESS,        CLUSTER)
 /* clang-format on */

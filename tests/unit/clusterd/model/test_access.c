@@ -320,7 +320,7 @@ static void test_tokens_expire_and_can_be_deleted(void **state)
 	fixture_end(&f);
 }
 
-static bool is_right_listed(const Gantry__CtlMe *me, enum right right, const char *kind, const char *name)
+static bool has_right(const Gantry__CtlMe *me, enum right right, const char *kind, const char *name)
 {
 	bool reported = pb_strings_contain(me->rights, me->n_rights, right_to_string(right));
 
@@ -354,7 +354,7 @@ static void test_reported_permissions_match_enforced_ones(void **state)
 		me = access_view_own_rights(&f.m, anna, f.time_ms);
 		for (const struct access_object *on = objects; on < objects + ARRAY_SIZE(objects); on++)
 			for (enum right right = 1; right < RIGHTS; right++)
-				if (is_right_listed(me, right, on->pool ? "pool" : "domain", on->pool ?: on->domain ?: "") !=
+				if (has_right(me, right, on->pool ? "pool" : "domain", on->pool ?: on->domain ?: "") !=
 				    (access_check(&f.m, anna, right, on, NULL) == 0))
 					fail_msg("after %s: '%s' on object %td", grant, right_to_string(right),
 						 on - objects);

@@ -195,14 +195,14 @@ static const struct row rows[] = {
 	{"objective_set",      "{'objective': {'who': '@'}}",                DOMAIN,  "cluster", CLUSTERS},
 	{"objective_delete",   "{'who': '@'}",                             DOMAIN,  "cluster", CLUSTERS},
 
-	{"status_request",   "{}",                                       NOTHING, "view", CLUSTERS},
-	{"model_request",    "{'domains': ['@']}",                       DOMAIN,  "", OWNER}, /* he gets what he sees */
-	{"model_request",    "{'metrics': true}",                        NOTHING, "metrics", CLUSTERS},
-	{"model_request",    "{'access': true}",                         NOTHING, "access", CLUSTERS},
-	{"model_request",    "{'access_lists': true}",                   NOTHING, "access", CLUSTERS},
-	{"model_request",    "{'secrets_of': '@'}",                      DOMAIN,  "", ROOT},
-	{"model_request",    "{'fence_secrets': true}",                  NOTHING, "", ROOT},
-	{"setup_request",        "{}",                                       NOTHING, "", OWNER},
+	{"status_request", "{}",                                       NOTHING, "view", CLUSTERS},
+	{"model_request", "{'domains': ['@']}",                       DOMAIN,  "", OWNER}, /* he gets what he sees */
+	{"model_request", "{'metrics': true}",                        NOTHING, "metrics", CLUSTERS},
+	{"model_request", "{'access': true}",                         NOTHING, "access", CLUSTERS},
+	{"model_request", "{'access_lists': true}",                   NOTHING, "access", CLUSTERS},
+	{"model_request", "{'secrets_of': '@'}",                      DOMAIN,  "", ROOT},
+	{"model_request", "{'fence_secrets': true}",                  NOTHING, "", ROOT},
+	{"setup_request",    "{}",                                       NOTHING, "", OWNER},
 	{"who_am_i",         "{}",                                       NOTHING, "", OWNER},
 	{"own_password",     "{}",                                       NOTHING, "", OWNER}, /* test_clusterd_users */
 	{"own_token",        "{'name': 't'}",                            NOTHING, "", OWNER},
@@ -214,7 +214,7 @@ static const struct row rows[] = {
 	{"factors",          "{'verb': 'add'}",                          NOTHING, "", OWNER}, /* his own */
 	{"factors",          "{'verb': 'list', 'user': 'otto'}",         NOTHING, "access", CLUSTERS},
 	{"factors",          "{'verb': 'delete', 'user': 'otto'}",       NOTHING, "access", CLUSTERS},
-	{"oidc_request",         "{'test': true}",                           NOTHING, "access", CLUSTERS},
+	{"oidc_request",     "{'test': true}",                           NOTHING, "access", CLUSTERS},
 	{"login",            "{'user': 'otto'}",                         NOTHING, "", OWNER},
 	{"present",          "{}",                                       NOTHING, "", OWNER},
 	{"console_open",     "{'domain': '@'}",                          DOMAIN,  "console", OWNER},
@@ -228,11 +228,11 @@ static const struct row rows[] = {
 	{"migrate_check",    "{'domain': '@', 'options': {'cluster': 'south'}}", DOMAIN, "migrate cluster", CLUSTERS},
 	{"peer_allow_token", "{'name': 'north'}",                        NOTHING, "access", CLUSTERS},
 	{"peer_call",        "{}",                                       NOTHING, "", ROOT}, /* by its own secret */
-	{"usage_request",        "{'domain': '@'}",                          DOMAIN,  "view", OWNER},
-	{"usage_request",        "{'host': 'hostA'}",                        NOTHING, "view", CLUSTERS},
-	{"usage_request",        "{}",                                       NOTHING, "", OWNER}, /* of what he sees */
+	{"usage_request",    "{'domain': '@'}",                          DOMAIN,  "view", OWNER},
+	{"usage_request",    "{'host': 'hostA'}",                        NOTHING, "view", CLUSTERS},
+	{"usage_request",    "{}",                                       NOTHING, "", OWNER}, /* of what he sees */
 	{"what_if",          "{'failed': ['hostA']}",                    NOTHING, "view", CLUSTERS},
-	{"plan_request",         "{'query': 'start', 'name': '@'}",       DOMAIN,  "view", CLUSTERS},
+	{"plan_request",     "{'query': 'start', 'name': '@'}",       DOMAIN,  "view", CLUSTERS},
 	{"cpu_baseline",     "{}",                                       NOTHING, "view", CLUSTERS},
 	{"firewall_status",  "{'counters': true}",                       NOTHING, "view", CLUSTERS},
 	{"firewall_test",    "{'from': 'mine', 'to': '@'}",              DOMAIN,  "view", CLUSTERS},
@@ -245,17 +245,17 @@ static const struct row rows[] = {
 	{"fence_test",       "{'host': 'hostB'}",                        NOTHING, "hosts", CLUSTERS},
 	{"notify_test",      "{'name': 'ops'}",                          NOTHING, "cluster", CLUSTERS},
 	{"pool_check",       "{'pool': {'name': '@'}}",                  POOL,    "cluster", CLUSTERS},
-	{"repository_request",   "{'verb': 'list', 'domain': '@'}",          DOMAIN,  "snapshot", OWNER},
-	{"repository_request",   "{'verb': 'list'}",                         NOTHING, "snapshot", CLUSTERS},
-	{"repository_request",   "{'verb': 'show', 'uuid': '22222222-2222-4222-8222-222222222222'}", NOTHING, "snapshot",
+	{"repository_request", "{'verb': 'list', 'domain': '@'}",          DOMAIN,  "snapshot", OWNER},
+	{"repository_request", "{'verb': 'list'}",                         NOTHING, "snapshot", CLUSTERS},
+	{"repository_request", "{'verb': 'show', 'uuid': '22222222-2222-4222-8222-222222222222'}", NOTHING, "snapshot",
 	 CLUSTERS},
-	{"repository_request",   "{'verb': 'files', 'domain': '@', 'path': '/etc/shadow'}", DOMAIN, "snapshot", OWNER},
-	{"repository_request",   "{'verb': 'delete', 'domain': '@'}",        DOMAIN,  "storage", OWNER},
-	{"repository_request",   "{'verb': 'gc'}",                        NOTHING, "cluster", CLUSTERS},
-	{"repository_request",   "{'verb': 'probe'}",                        NOTHING, "cluster", CLUSTERS},
+	{"repository_request", "{'verb': 'files', 'domain': '@', 'path': '/etc/shadow'}", DOMAIN, "snapshot", OWNER},
+	{"repository_request", "{'verb': 'delete', 'domain': '@'}",        DOMAIN,  "storage", OWNER},
+	{"repository_request", "{'verb': 'gc'}",                        NOTHING, "cluster", CLUSTERS},
+	{"repository_request", "{'verb': 'probe'}",                        NOTHING, "cluster", CLUSTERS},
 	{"upload_begin",     "{'pool': '@', 'name': 'a'}",               POOL,    "storage", OWNER},
 	{"export_begin",     "{'pool': '@', 'name': 'disk'}",            POOL,    "snapshot storage", OWNER},
-	{"transfer_request",     "{}",                                       NOTHING, "", OWNER}, /* of his own */
+	{"transfer_request", "{}",                                       NOTHING, "", OWNER}, /* of his own */
 	{"backup",           "{}",                                       NOTHING, "access", CLUSTERS},
 	{"join",             "{}",                                       NOTHING, "", ROOT},
 	{"host_check",       "{}",                                       NOTHING, "", ROOT},

@@ -15,7 +15,7 @@
 #include "lib/base/hostconf.h"
 #include "lib/base/ip_prefix.h"
 #include "lib/base/limits.h"
-#include "tests/unit/temp_directory.h"
+#include "tests/unit/temp_dir.h"
 
 static char dir[64], path[96];
 
