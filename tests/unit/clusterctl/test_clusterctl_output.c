@@ -55,14 +55,14 @@ static void test_columns_that_do_not_fit_are_printed_below_row(void **state)
 	struct output_table *t = output_table_new(OUTPUT_TABLE, columns, ARRAY_SIZE(columns));
 	struct buf wide = {0}, narrow = {0};
 
-	output_table_row(t, (char *const[]){str_dup("web1"), str_dup("1"), str_dup("no host has capacity for it now")},
+	output_table_row(t, (char *const[]){str_dup("web1"), str_dup("1"), str_dup("no host has CPUs for it now")},
 			 json_null());
 	output_table_row(t, (char *const[]){str_dup("mail"), str_dup("12"), str_dup("")}, json_null());
 	output_table_to_string(t, 0, &wide);
-	assert_string_equal(buf_str(&wide), "Name ID Reason\nweb1  1 no host has capacity for it now\nmail 12 \n");
+	assert_string_equal(buf_str(&wide), "Name ID Reason\nweb1  1 no host has CPUs for it now\nmail 12 \n");
 	output_table_to_string(t, 30, &narrow);
 	assert_string_equal(buf_str(&narrow),
-			    "Name ID\nweb1  1\n    Reason:  no host has capacity\n             for it now\nmail 12\n");
+			    "Name ID\nweb1  1\n    Reason:  no host has CPUs\n             for it now\nmail 12\n");
 	output_table_free(t);
 	buf_free(&wide);
 	buf_free(&narrow);
@@ -224,9 +224,9 @@ static void test_saved_domain_is_listed_as_saved(void **state)
 	_cleanup_free_ char *why = cmd_why_not_running(&m, &d);
 	assert_string_equal(why, "its host hostB was shutting down; it continues when the host returns");
 	d.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING;
-	d.reason = (char *)"no host has capacity";
+	d.reason = (char *)"no host has CPUs";
 	_cleanup_free_ char *waits = cmd_why_not_running(&m, &d);
-	assert_string_equal(waits, "no host has capacity");
+	assert_string_equal(waits, "no host has CPUs");
 	d.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_PAUSED;
 	d.reason = (char *)"pool 'vms' is full";
 	d.goal = GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_PAUSED;
@@ -253,9 +253,9 @@ static void test_failed_start_reports_retry_on_another_host(void **state)
 	_cleanup_free_ char *failed = task_waiting_line(&now);
 	assert_string_equal(failed, "web1 could not be started on hostA: no such file; trying another host");
 	d.start_failures = 0;
-	d.reason = (char *)"no host has capacity";
+	d.reason = (char *)"no host has CPUs";
 	_cleanup_free_ char *waits = task_waiting_line(&now);
-	assert_string_equal(waits, "web1: no host has capacity");
+	assert_string_equal(waits, "web1: no host has CPUs");
 	d.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_RUNNING;
 	_cleanup_free_ char *runs = task_waiting_line(&now);
 	assert_string_equal(runs, "");

@@ -342,7 +342,7 @@ static void test_usage_history_leaves_last_disk_space_to_cluster_log(void **stat
 	start(d, UINT64_MAX);
 	assert_int_equal(job(d, USAGE_JOB_ADD), -ENOSPC);
 	assert_int_equal(stored_s(d), 10);
-	assert_non_null(strstr(usage_store_error(d->store), "free capacity"));
+	assert_non_null(strstr(usage_store_error(d->store), "free some space"));
 	assert_int_equal(usage_store_losses(d->store), 1);
 }
 
