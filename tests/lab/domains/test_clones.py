@@ -6,10 +6,24 @@ import subprocess
 
 import pytest
 
-from labkit.cluster import wait_until
+from conftest import make_lab
+from labkit.cluster import Cluster, wait_until
 from labkit.codes import Reason, Status, assert_refused, reason_codes
 
 SMALL = {"memory": 64, "mb": 4, "rate": 0, "bare": True}
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    """Hosts whose CPUs seem idle. Otherwise each samples this machine's load at another time, and the planner prefers
+    the one that has seen least."""
+    with make_lab("clones") as lab:
+        for host in lab.hosts:
+            for file in filter(os.path.exists, ("/proc/stat", "/proc/pressure/cpu")):
+                lab.exec(host, ["mount", "--bind", "/dev/null", file])
+        cluster = Cluster(lab)
+        cluster.create_all()
+        yield cluster
 
 
 @pytest.fixture(scope="module")
