@@ -636,6 +636,14 @@ static void mirror_cancel(struct domain *d, struct block_jobs *jobs)
 
 /* ---- once per pass ------------------------------------------------------------------------------------- */
 
+static void mirror_prepare(struct domain *d, const Gantry__DomainGoal *goal)
+{
+	/* The guest must not wait for the target of a move that was aborted while no agent ran. */
+	if (d->mirrored_task != 0 && !mirror_has_task(d, goal) && !mirror_is_committed(d, goal))
+		mirror_end_guest_pause(d);
+	mirror_acquire_lease(d);
+}
+
 static void mirror_advance(struct domain *d, const Gantry__DomainGoal *goal, struct block_jobs *jobs)
 {
 	struct domain_mirror *m = d->mirror;
@@ -643,7 +651,7 @@ static void mirror_advance(struct domain *d, const Gantry__DomainGoal *goal, str
 
 	switch (m->phase) {
 	case PHASE_LEASE:
-		mirror_acquire_lease(d);
+		mirror_prepare(d, goal);
 		break;
 	case PHASE_CHECK:
 		if (cancelled)
