@@ -476,7 +476,8 @@ static void mirror_complete_job(struct domain *d, struct block_jobs *jobs)
 	struct block_job *job = block_jobs_find(jobs, QEMU_MIRROR_JOB);
 	struct domain_mirror *m = d->mirror;
 
-	if (!job || job->error) {
+	/* A job that a previous agent finished may have ended before this pause, and lacks the writes since. */
+	if (!job || job->error || (!m->ending && job->state != BLOCK_JOB_READY)) {
 		mirror_job_failed(d, job);
 	} else if (!m->ending) {
 		m->ending = block_job_finish(jobs, job) == 0;
