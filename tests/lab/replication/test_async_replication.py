@@ -165,7 +165,9 @@ def test_replica_older_than_rpo_requires_manual_failover(cluster):
     ctl(cluster, "replication", "set", "db", "--rpo", "6s")
     stop_at(cluster, home, "round.disk-sent")
     wait_until("the replica is too old", lambda: not replica(cluster)["failover"], 30)
-    assert "more than --rpo 6s" in ctl(cluster, "cluster", "verify", check=False).stdout
+    # verify measures the age at the last report of a host, so it lags behind the list.
+    verify = ("cluster", "verify")
+    wait_until("verify warns", lambda: "more than --rpo 6s" in ctl(cluster, *verify, check=False).stdout, 30)
     assert "confirmed dead" in ctl(cluster, "replication", "promote", "db", check=False).stderr
     cluster.lab.kill(home)
     wait_until("db waits", lambda: "replication promote" in (query_domain(cluster, "db") or {}).get("reason", ""), 60)
