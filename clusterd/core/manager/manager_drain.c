@@ -84,7 +84,9 @@ static const Gantry__Host *forced_target(const struct model *m, const Gantry__Do
 {
 	const struct target_rule rule = {.domain = d, .tries = TRIES, .forced = true};
 	char text[ERR_TEXT_MAX];
-	const char *obstacle = explain_no_target(&rule, m, h, text, sizeof(text));
+	/* The drain stays in effect, so the destination's own drain may have begun long after the command. */
+	const char *obstacle = h->drain ? "it is draining or in maintenance itself: choose another host"
+					: explain_no_target(&rule, m, h, text, sizeof(text));
 
 	buf_printf(ret_why, "%s: %s", h->name, obstacle ?: "the drain forces this destination");
 	return obstacle ? NULL : h;

@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "clusterd/core/manager/explain.h"
 #include "clusterd/core/manager/manager.h"
 #include "tests/unit/model_fixture.h"
 
@@ -86,10 +87,43 @@ static void test_drain_with_invalid_options_is_refused(void **state)
 	fixture_end(&f);
 }
 
+static size_t count_blocked_domains(const struct fixture *f, const char *host)
+{
+	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
+	Gantry__CtlPlanned *plan = NULL;
+	struct err err = {0};
+	size_t n;
+
+	request.query = GANTRY__PLAN_QUERY__PLAN_QUERY_DRAIN;
+	request.name = (char *)host;
+	assert_int_equal(explain(&f->m, &(struct explain_by){0}, &request, &plan, &err), 0);
+	n = plan->n_blocked;
+	gantry__ctl_planned__free_unpacked(plan, NULL);
+	return n;
+}
+
+static void test_forced_drain_does_not_migrate_to_drained_host(void **state)
+{
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	add_domain(&f, 1, 1, "hostA");
+	fixture_ok(&f, "{'host_mode': {'host': 'hostB', 'mode': 'cordoned'}}");
+	fixture_ok(&f, DRAIN("'move_only': true, 'destination': 'hostB', 'migration': {'to_cordoned': true}"));
+	assert_int_equal(count_blocked_domains(&f, "hostA"), 0);
+	fixture_ok(&f, "{'host_mode': {'host': 'hostB', 'mode': 'draining'}}");
+	assert_int_equal(count_blocked_domains(&f, "hostA"), 1);
+	fixture_ok(&f, "{'host_mode': {'host': 'hostB', 'mode': 'maintenance'}}");
+	assert_int_equal(count_blocked_domains(&f, "hostA"), 1);
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_drain_with_invalid_options_is_refused),
+		cmocka_unit_test(test_forced_drain_does_not_migrate_to_drained_host),
 		cmocka_unit_test(test_parallel_maintenance_is_limited_by_spare_capacity),
 		cmocka_unit_test(test_parallel_reboots_preserve_quorum),
 	};
