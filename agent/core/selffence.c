@@ -22,7 +22,7 @@
  *   O  23000     the others fence the host (DEADLINE_RETURN_MS)
  *
  * The daemon keeps the countdown over a restart of the agent, so that a crash does not start it again. It pauses while
- * no clusterd is connected, except on a host with a watchdog (selffence_clusterd). */
+ * no clusterd is connected, except on a host with a watchdog (selffence_set_clusterd_present). */
 #include "agent/core/selffence.h"
 
 #include "lib/base/mutant.h"

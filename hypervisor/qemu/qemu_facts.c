@@ -75,7 +75,7 @@ static const char *get_json_string(json_t *object, const char *key)
 	return text ? text : "";
 }
 
-/* Counts the features that are on in a model's expansion. ret_words: gets their names, borrowed; or NULL. */
+/* Counts the features that are on in a model's expansion. ret_names: gets their names, borrowed; or NULL. */
 static size_t count_enabled_features(json_t *expansion, const char **ret_names)
 {
 	json_t *props = json_object_get(json_object_get(expansion, "model"), "props"), *value;

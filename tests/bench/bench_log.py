@@ -33,7 +33,7 @@ REALTIME_ROUNDS = 2
 CIBADMIN_S = 8
 IDLE_TRIES = 8
 DOMAINS = 1000
-# Each member takes a snapshot within so many commands (is_snapshot_turn() in clusterd/core/member/node.c).
+# Each member takes a snapshot within so many commands (is_snapshot_due() in clusterd/core/member/node_snapshot.c).
 SNAPSHOT_COMMANDS = 21000
 # A member that has missed so many commands gets entries, or a snapshot (LIMIT_CLOG_KEPT_ENTRIES).
 MISSED = {"catching_up_entries": 15000, "catching_up_snapshot": 45000}

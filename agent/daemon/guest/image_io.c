@@ -47,7 +47,7 @@ struct image_io {
 	size_t taken;	   /* of the data that was read ahead */
 };
 
-/* A file of this host outside of any pool: its directory is treated as a pool (image_io_place). */
+/* A file of this host outside of any pool: its directory is treated as a pool (image_io_resolve_location). */
 static bool image_io_is_local_file(const struct image_io *io)
 {
 	return io->pool->name[0] == '/';

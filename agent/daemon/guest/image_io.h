@@ -4,7 +4,7 @@
  * Memory: some 20 MiB, whatever the guest's size.
  *
  *   writing: image_io_create, image_io_write, image_io_finish. The file gets its name only when it is complete, durable
- * and read back; a failure leaves no file. reading: image_io_open, image_io_feed. deleting: image_io_remove. */
+ * and read back; a failure leaves no file. reading: image_io_open, image_io_stream_out. deleting: image_io_remove. */
 #pragma once
 
 #include <stdbool.h>

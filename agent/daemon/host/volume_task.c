@@ -180,7 +180,7 @@ static void volume_task_serve_backup(struct volume_task *t)
 	struct err err;
 	int rc = 0;
 
-	/* guest/domain_fill.c does the rest. */
+	/* guest/domain_live_restore.c does the rest. */
 	if (path || t->volume->fill_task)
 		volume_task_create_volume(t);
 	else

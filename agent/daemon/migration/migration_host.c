@@ -448,8 +448,8 @@ void migration_host_abort_source(struct domain *d)
 	finish_rollback(d, rc, &err);
 }
 
-/* The destination's engine learns of COMMIT when the guest runs (migration_host_activated): nothing may delay that. The
- * source's engine learns of ABORT when its leases are back (OP_SETTLE_ABORT). */
+/* The destination's engine learns of COMMIT when the guest runs (migration_host_on_activated): nothing may delay that.
+ * The source's engine learns of ABORT when its leases are back (OP_SETTLE_ABORT). */
 static void migration_host_read_decision(struct migration *m)
 {
 	enum migration_decision decision;

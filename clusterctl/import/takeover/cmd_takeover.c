@@ -30,7 +30,7 @@ struct run {
 
 /* What a command does with each machine. */
 struct action {
-	/* Adds the obstacles, and sets *ret_word if nothing has to be done. */
+	/* Adds the obstacles, and sets *ret_status if nothing has to be done. */
 	int (*plan)(struct run *r, struct machine *m, const char **ret_status);
 	int (*run)(struct takeover *t, struct machine *m);
 	const char *done;

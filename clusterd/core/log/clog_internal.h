@@ -26,7 +26,7 @@
 #define CLOG_RECOVERY_EPOCHS 1000000 /* skipped when an administrator has given up most hosts */
 #define CLOG_CHUNK_BYTES (700u << 10)
 #define CLOG_CHUNKS_PER_REQUEST 4
-#define CLOG_PACED_CHUNK_BYTES (32u << 10) /* see is_paced() in clog_catchup.c */
+#define CLOG_PACED_CHUNK_BYTES (32u << 10) /* see is_catchup_throttled() in clog_catchup.c */
 #define CLOG_ALONE_VOTERS_MAX 4		   /* half of the voters may decide alone if there are at most this many */
 #define CLOG_ARENA_QWORDS 2048		   /* small messages are unpacked here; parts that do not fit, on the heap */
 #define CLOG_TAIL_MAX 50000		   /* entries that a late member buffers while it catches up */

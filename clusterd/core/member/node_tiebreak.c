@@ -44,7 +44,7 @@ static void reset_tie_state(struct node_tie *t)
 	t->n_fenced = t->n_fencing = 0;
 	t->failure[0] = '\0';
 	/* The device's vote for the previous view may have been reported to both sides; the same is true of the ring
-	 * (node__tie_ring). */
+	 * (node__tiebreak_on_ring). */
 	t->corosync.quorate = t->corosync.device_votes = false;
 }
 

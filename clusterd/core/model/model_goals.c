@@ -35,8 +35,8 @@ void model__goal_of_domain(const struct model *m, const Gantry__Domain *d, Gantr
 	g->restore_task = g->restore ? d->task_id : 0;
 	g->snapshot_work = model__pending_snapshot_op(m, d, &g->snapshot_tag);
 	g->snapshot_task = g->snapshot_work ? d->task_id : 0;
-	/* There is a confirmation for every earlier owner (model__domain_leave, COMMIT), so the agent need not wait for
-	 * its lease. */
+	/* There is a confirmation for every earlier owner (model__domain_clear_owner, COMMIT), so the agent need not
+	 * wait for its lease. */
 	if (!model_str_empty(d->previous_host) && !model_str_empty(d->previous_confirmation) && d->generation > 1) {
 		g->lease_from = d->previous_host;
 		g->lease_from_generation = d->generation - 1;

@@ -388,8 +388,8 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 	if (obstacle)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' cannot be placed on %s: %s", d->spec->name,
 				     h->name, obstacle);
-	/* Domains without an owner have a confirmation already (model__domain_leave); the leader may provide a better
-	 * text. */
+	/* Domains without an owner have a confirmation already (model__domain_clear_owner); the leader may provide a
+	 * better text. */
 	assert(!*d->host);
 	if (*c->confirmation)
 		pb_set_string(&d->previous_confirmation, c->confirmation);

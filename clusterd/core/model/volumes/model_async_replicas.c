@@ -3,8 +3,8 @@
  * AsyncReplica.time_ms.
  *
  * The volumes stay on their host until a domain is placed on the host of the replica, or an administrator says so. Both
- * need the confirmation that the first host is dead. Then the two hosts change sides (take_over), and what the dead one
- * has is a replica without a moment, from which nothing starts. */
+ * need the confirmation that the first host is dead. Then the two hosts change sides (promote_replica), and what the
+ * dead one has is a replica without a moment, from which nothing starts. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>

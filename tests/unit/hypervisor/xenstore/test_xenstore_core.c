@@ -1,5 +1,5 @@
 /* The store without sockets: transactions at random against a plain model, turns, and what snapshots may cost.
- * tests/lab/test_xenstore_*.py have the protocol. */
+ * tests/lab/xenstore/test_xenstore_*.py have the protocol. */
 #include "lib/base/cleanup.h"
 #include "hypervisor/xenstore/core/cells.h"
 #include "hypervisor/xenstore/core/xenstore.h"

@@ -26,7 +26,7 @@ export function freeVdev(disks: Disk[]): string {
 /** A string of xl.cfg has the same escapes as one of JSON, as far as names need any. */
 const quoted = JSON.stringify;
 
-/** wish: the values of the form. The disk is the first to boot from: while it is empty, the CD-ROM is next. */
+/** draft: the values of the form. The disk is the first to boot from: while it is empty, the CD-ROM is next. */
 export function configOf(draft: Record<string, string>, format: string): string {
   const volume = draft.image ?? `${draft.pool}/${draft.name}-xvda`;
   const disks = [`${volume},${format},xvda,rw`, `${draft.iso},${draft.iso && "raw"},hdc,cdrom`];

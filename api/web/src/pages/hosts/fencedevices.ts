@@ -12,7 +12,7 @@ function paramsOf({ params = "", password }: Record<string, string>) {
   });
 }
 
-/** wish: the values of the form. Throws an error for a parameter that is not KEY=VALUE. */
+/** draft: the values of the form. Throws an error for a parameter that is not KEY=VALUE. */
 export function devicesOf(draft: Record<string, string>) {
   const params = paramsOf(draft);
   const wrong = params.findIndex(({ key }) => !key);

@@ -21,7 +21,7 @@ export const kinds = [
   },
 ];
 
-/** wish: the values of the form. Returns the pool for the API, and its target for the command line. */
+/** draft: the values of the form. Returns the pool for the API, and its target for the command line. */
 export function poolOf(draft: Record<string, string>) {
   const { type, typed, stored } = kinds.find((kind) => kind.type === draft.type)!;
   const place = draft[type]!.trim().replace(typed, "");
