@@ -406,7 +406,7 @@ change, the domain stays as it was.
 
 *import* esxi://[_USER_@]_HOST_[:_PORT_]/_MACHINE_ *--pool* _POOL_ [*--warm*|*--copy-only*|*--trial*] [*--no-convert*] [*--virtio-win* _PATH_] [*--vddk* _DIRECTORY_] [*--datastore* _NAME=DIRECTORY_,...] [*--force*]
 	Import a machine from an ESXi host, and install its virtio drivers unless *--no-convert* is given. The options
-	of both forms above apply. *--dry-run* names what is missing; *--force* ignores a lack of capacity. *--warm*
+	of both forms above apply. *--dry-run* names what is missing; *--force* ignores a lack of space. *--warm*
 	copies a running machine up to its last snapshot, which you have to take, then shuts it down and copies the
 	rest. Nothing else is changed on ESXi. *--copy-only* does only the first copy, for a later import. *--trial*
 	also starts a copy as _NAME_-trial, without network. *--virtio-win* names the drivers for Windows. If ESXi

@@ -127,7 +127,7 @@ static int set_variable(uint8_t *vars, const char *name, const struct variable *
 	for (end = at; end < LIST_END && vars[end] == 0xff;)
 		end++;
 	if (variable_size(&new) > end - at)
-		return err_set(err, ENOSPC, "its UEFI variables have no capacity for %s", name);
+		return err_set(err, ENOSPC, "its UEFI variables have no space for %s", name);
 	memcpy(vars + at, &new, sizeof(new));
 	memcpy(vars + at + sizeof(new), wide, new.name_bytes);
 	memcpy(vars + at + sizeof(new) + new.name_bytes, value->data, value->len);

@@ -653,13 +653,13 @@ static void check_async_replica(const Gantry__Domain *d, uint64_t now, struct fi
 			    *every = units_format_seconds(2 * (uint64_t)c->every_s);
 
 	if (!c->time_ms || *c->reason || async_replica_lag_ms(d, now) > limit_ms)
-		findings_add(out, WARNING, c->time_ms ? "replica-old" : "one-replica",
-			     str_printf("domain %s", d->spec->name),
-			     *d->host
-				     ? str_printf("see that %s is online and has capacity; the replica is then updated",
-						  c->host)
-				     : str_printf("start %s: only running domains are replicated", d->spec->name),
-			     "%s", text);
+		findings_add(
+			out, WARNING, c->time_ms ? "replica-old" : "one-replica",
+			str_printf("domain %s", d->spec->name),
+			*d->host ? str_printf("see that %s is online and has free space; the replica is then updated",
+					      c->host)
+				 : str_printf("start %s: only running domains are replicated", d->spec->name),
+			"%s", text);
 	else if (d->ha && !c->rpo_s)
 		findings_add(out, WARNING, "replica-not-used", str_printf("domain %s", d->spec->name),
 			     str_printf("allow a loss, such as 'clusterctl replication set %s --rpo %s'", d->spec->name,

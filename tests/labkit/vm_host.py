@@ -40,7 +40,7 @@ BRIDGES = ("br-lab", "br-guest", "br-control")
 MODULES = ["virtio_pci", "virtio_blk", "virtio_net", "9pnet_virtio", "9p", "overlay", "ext4", "crc32c_generic"]
 # x86-64-v2 with AES. With "max", Linux and libc choose AVX and "rep movsb", which are slow to emulate.
 CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+aes,+pclmulqdq"
-# tsc: Linux distrusts that of an AMD processor with capacity for two CPUs, and would read the emulated HPET instead.
+# tsc: Linux distrusts that of an AMD processor with slots for two CPUs, and would read the emulated HPET instead.
 HOST_OPTIONS = f"{KERNEL_OPTIONS} panic=1 net.ifnames=0 tsc=reliable init_on_alloc=0 norandmaps"
 
 # Runs before the host has a root: busybox, as in every initramfs of Debian. The rest is vm_init.py.
@@ -153,7 +153,7 @@ class VmHost(Host):
     def qemu(self):
         # By default QEMU keeps up to 1 GiB of translated code.
         argv = ["qemu-system-x86_64", "-name", self.name, "-accel", "tcg,tb-size=512", "-M", "q35", "-cpu", CPU]
-        # With capacity for one CPU only, QEMU's emulator makes no barriers, and the guest's network then stops for
+        # With a slot for one CPU only, QEMU's emulator makes no barriers, and the guest's network then stops for
         # ever.
         argv += ["-smp", "1,maxcpus=2"]
         argv += ["-m", f"{self.memory_mib}M", "-nodefaults", "-no-user-config", "-display", "none"]

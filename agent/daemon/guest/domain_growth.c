@@ -21,7 +21,7 @@ struct growing_disk {
 	struct disk_growth growth;
 	uint64_t device_bytes; /* size before the current or last extension */
 	uint64_t since_ms;     /* start of the extension in progress; 0: none */
-	bool stuck;	       /* the guest is paused until there is capacity on the disk */
+	bool stuck;	       /* the guest is paused until there is space on the disk */
 	bool full;	       /* the pool had no capacity */
 };
 

@@ -279,7 +279,7 @@ static void create_destination_engine(struct migration *m)
 	}
 }
 
-/* Frees capacity for the guest by starting its QEMU; migration_host_on_reserved() tells the engine. */
+/* Reserves capacity for the guest by starting its QEMU; migration_host_on_reserved() tells the engine. */
 static int start_incoming_qemu(struct domain *d, const Gantry__MigrationGoal *goal, struct err *err)
 {
 	uint64_t free_bytes = host_memory_free(d->host, goal->spec->huge_pages);

@@ -12,7 +12,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/formats/ovf.h"
 
-#define NAME_CHARS 80 /* limit of the domain's name in file names: tar has capacity for 99 */
+#define NAME_CHARS 80 /* limit of the domain's name in file names: tar allows 99 */
 
 /* The temporary directory with the disks of the package. */
 struct package {

@@ -406,7 +406,7 @@ static int check_pool_space(const struct api *api, const Gantry__CtlUploadBegin 
 			available -= t->shown->size_bytes < available ? t->shown->size_bytes : available;
 	return need <= available ? 0
 				 : err_set_status(err, ENOSPC, STATUS(CONSTRAINT),
-						  "the file has %" PRIu64 " MiB, pool '%s' has capacity for %" PRIu64
+						  "the file has %" PRIu64 " MiB, pool '%s' has space for %" PRIu64
 						  " MiB: free some space there, or choose another pool",
 						  need >> 20, p->name, available >> 20);
 }

@@ -100,7 +100,7 @@ static int check_free_space(struct job *j, uint64_t need, uint64_t reserved)
 	if (need <= available)
 		return 0;
 	return err_set_status(&j->result.err, ENOSPC, STATUS(CONSTRAINT),
-			      "it needs %" PRIu64 " MiB in %s, which has capacity for %" PRIu64
+			      "it needs %" PRIu64 " MiB in %s, which has space for %" PRIu64
 			      " MiB: delete other transfers, free some space there, or use another host",
 			      need >> 20, j->spool->directory, available >> 20);
 }

@@ -139,7 +139,7 @@ def images_that_are_refused():
             cluster.upload("base.raw", "vms/base", sha256="0" * 64)
         with raises(gantry.Denied, "'storage'"):
             viewer.upload("base.raw", "vms/base")
-        with raises(gantry.Conflict, "pool 'vms' has capacity for"):
+        with raises(gantry.Conflict, "pool 'vms' has space for"):
             cluster.post("uploads", {"pool": "vms", "name": "base", "size_bytes": 1 << 60})
         with raises(gantry.TaskFailed, "cannot be detected"):
             cluster.upload("base.raw", "vms/base")

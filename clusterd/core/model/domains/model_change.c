@@ -243,13 +243,13 @@ void model__set_unavailable_cdroms(struct model_apply *a, Gantry__Domain *d, cha
 			model__log_event(
 				a, WARNING, "domain", name, "cdrom-away",
 				"%s cannot reach pool %s: the drive %s of %s is empty until it can ('clusterctl "
-				"cd-eject %s %s' forgets the CD-ROM)",
+				"cd-eject %s %s' forgets the image)",
 				d->host, d->spec->disks[disk_location(d->spec, vdevs[i])]->pool, vdevs[i], name, name,
 				vdevs[i]);
 	for (size_t i = 0; i < d->n_away_cdroms; i++)
 		if (!pb_strings_contain(vdevs, n, d->away_cdroms[i]) && model__has_cdrom(d, d->away_cdroms[i]))
 			model__log_event(a, INFO, "domain", name, "cdrom-back",
-					 "the drive %s of %s has its CD-ROM again", d->away_cdroms[i], name);
+					 "the drive %s of %s has its image again", d->away_cdroms[i], name);
 	pb_strings_set(&d->away_cdroms, &d->n_away_cdroms, vdevs, n);
 }
 

@@ -196,7 +196,7 @@ static void test_upload_with_invalid_name_checksum_or_size_is_rejected(void **st
 	send_request(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'a', 'size_bytes': 3, 'sha256': 'abc'}}");
 	EXPECT_ERROR(&c, BAD_DATA, "invalid sha256");
 	send_request(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'a', 'size_bytes': 4000000000000000000}}");
-	EXPECT_ERROR(&c, CONSTRAINT, "which has capacity for");
+	EXPECT_ERROR(&c, CONSTRAINT, "which has space for");
 	for (int i = 0; i < LIMIT_USER_TRANSFERS; i++) {
 		_cleanup_free_ char *name = str_printf("disk%d", i);
 
