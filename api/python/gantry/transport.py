@@ -28,7 +28,7 @@ def tls_context(ca: str) -> ssl.SSLContext:
     """Trusts only the certificates in the file ca.
 
     A cluster's own CA, whose organization is the cluster's UUID, signs only its hosts, and each of them may answer.
-    Their certificates have no addresses, so the name is not compared. Any other CA also signs strangers: it is.
+    Their certificates have no addresses, so the name is not compared. Any other CA also signs other servers: it is.
     """
     try:
         context = ssl.create_default_context(cafile=ca)
