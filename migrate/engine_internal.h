@@ -132,7 +132,7 @@ struct engine {
 	uv_timer_t tick, later, poll_timer;
 	int open_handles;
 	struct err error; /* error of a data channel; reported unless the peer's own reason arrives within
-			       PEER_WORD_MS */
+			       PEER_REASON_WAIT_MS */
 	uint64_t error_ms;
 	int settle_rc;
 	struct err settle_err;

@@ -122,8 +122,8 @@ int storage_file_copy(struct storage *st, const struct storage_file *from, const
 		      storage_cb cb, void *data, struct err *err);
 /* Returns what QEMU opens for it; NULL: no such pool. Owner: caller. */
 char *storage_file_uri(const struct storage *st, const char *pool, const char *name);
-/* Calls one of the verbs of volume.h for a volume of these pools: storage_volume_do(st, volume_delete, volume, ...).
- * -ENOENT: the pool is unknown; otherwise the errors of verb(). */
+/* Calls one of the verbs of volume.h for a volume of these pools: storage_volume_run_op(st, volume_delete, volume,
+ * ...). -ENOENT: the pool is unknown; otherwise the errors of verb(). */
 int storage_volume_run_op(struct storage *st, volume_verb *verb, Gantry__Volume *volume, storage_cb cb, void *data,
 			  struct err *err);
 /* Returns the size of the device that a disk's qcow2 image grows on (volume.h); 0: it is not on a device. Does not

@@ -1,7 +1,7 @@
 /* Changes to the devices of a running QEMU, as a sequence of QMP commands. Pure. New devices are built by the same code
  * as at the start (qemu_args.h), so that the other side of a migration builds the same device in the same place.
  * Interrupted steps can be repeated: a device that already exists, or is already gone, is not an error
- * (qemu_plug_result). */
+ * (qemu_plug_step_result). */
 #pragma once
 
 #include <jansson.h>

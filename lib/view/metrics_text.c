@@ -224,17 +224,17 @@ static void write_migration_metrics(struct buf *out, const Gantry__ClusterModel 
 	write_counter(out, "gantry_migration_bytes", "Total bytes sent by migrations.", t->transferred_bytes, false);
 	write_counter(out, "gantry_migration_seconds", "Total duration of migrations.", t->total_ms, true);
 	write_counter(out, "gantry_migration_downtime_seconds", "Total downtime of migrations.", t->downtime_ms, true);
-	write_counter(out, "gantry_migrations_foretold",
-		      "Number of migrations with a prediction; the next four metrics only include these.", t->foretold,
+	write_counter(out, "gantry_migrations_predicted",
+		      "Number of migrations with a prediction; the next four metrics only include these.", t->predicted,
 		      false);
-	write_counter(out, "gantry_migration_foretold_seconds", "Total predicted duration.", t->foretold_total_ms,
+	write_counter(out, "gantry_migration_predicted_seconds", "Total predicted duration.", t->predicted_total_ms,
 		      true);
-	write_counter(out, "gantry_migration_foretold_real_seconds", "Total actual duration.",
-		      t->foretold_real_total_ms, true);
-	write_counter(out, "gantry_migration_foretold_downtime_seconds", "Total predicted downtime.",
-		      t->foretold_downtime_ms, true);
-	write_counter(out, "gantry_migration_foretold_real_downtime_seconds", "Total actual downtime.",
-		      t->foretold_real_downtime_ms, true);
+	write_counter(out, "gantry_migration_predicted_actual_seconds", "Total actual duration.",
+		      t->predicted_actual_total_ms, true);
+	write_counter(out, "gantry_migration_predicted_downtime_seconds", "Total predicted downtime.",
+		      t->predicted_downtime_ms, true);
+	write_counter(out, "gantry_migration_predicted_actual_downtime_seconds", "Total actual downtime.",
+		      t->predicted_actual_downtime_ms, true);
 }
 
 void metrics_render_prometheus(const Gantry__CtlModel *m, struct buf *out)

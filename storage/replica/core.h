@@ -68,7 +68,7 @@ struct core_io {
 enum core_state { CORE_NEW, CORE_LOST, CORE_ALONE, CORE_CATCHING_UP, CORE_EQUAL, CORE_SERVING };
 
 struct core;
-/* map: core_map_bytes(size) bytes as read from the disk. round: greater
+/* map: replica_bitmap_bytes(size) bytes as read from the disk. round: greater
  * than any round of an earlier core. instance: a number that no other core has. */
 struct core *replica_core_new(uint64_t size, const uint8_t *map, uint64_t round, uint64_t instance,
 			      const struct core_io *io, void *data);

@@ -84,7 +84,7 @@ struct domain_part {
 		const char *name;
 		void (*fn)(struct domain *d, json_t *data);
 	} * events;
-	/* Called in each pass (host/agent_pass.c) once the agent has goals. */
+	/* Called in each pass (host/agent_reconcile.c) once the agent has goals. */
 	void (*reconcile)(struct domain *d);
 	/* Returns why the domain does not match its goal, for people; NULL: this part knows no reason. */
 	const char *(*reason)(const struct domain *d);

@@ -17,8 +17,8 @@
 	{"offline", 0, NULL, "pause the guest during the whole copy", ARG_NONE}, \
 	{"paused", 'p', NULL, "leave it paused on the destination", ARG_NONE}, \
 	{"bandwidth", 0, "RATE", "maximum bandwidth per second, such as 100M", ARG_TEXT}, \
-	{"plane", 0, "WORD", "secure (encrypted), or direct on a trusted network", ARG_PLANE}, \
-	{"compression", 0, "WORD", "off, zstd, or auto (only where it helps)", ARG_COMPRESSION}, \
+	{"plane", 0, "MODE", "secure (encrypted), or direct on a trusted network", ARG_PLANE}, \
+	{"compression", 0, "MODE", "off, zstd, or auto (only where it helps)", ARG_COMPRESSION}, \
 	{"channels", 0, "N", "parallel connections; default 1; more than one disables post-copy", ARG_TEXT}
 /* clang-format on */
 

@@ -53,12 +53,12 @@ static const struct {
 	double weight;
 	scorer_fn *part;
 } scorers[] = {
-	{"memory", 1, score_free_memory}, {"vcpus", 0.5, score_free_vcpus}, {"load", 1, score_idle_cpu},
-	{"pressure", 1, score_pressure},  {"wishes", 4, score_soft_rules},
+	{"memory", 1, score_free_memory}, {"vcpus", 0.5, score_free_vcpus},	{"load", 1, score_idle_cpu},
+	{"pressure", 1, score_pressure},  {"preferences", 4, score_soft_rules},
 };
 
 #define N_SCORERS (sizeof(scorers) / sizeof(scorers[0]))
-_Static_assert(N_SCORERS <= SCHED_PARTS_MAX, "a verdict has capacity for all parts");
+_Static_assert(N_SCORERS <= SCHED_PARTS_MAX, "a result has space for all parts");
 
 const char *sched_score_part_name(size_t part)
 {

@@ -440,7 +440,7 @@ static void update_full_pools(struct model_apply *a, Gantry__Host *h, const Gant
 	for (size_t i = 0; i < h->n_full_pools; i++)
 		if (!pb_strings_contain(reported->full_pools, reported->n_full_pools, h->full_pools[i]) &&
 		    !is_pool_full_elsewhere(a, h, h->full_pools[i]))
-			model__log_event(a, INFO, "pool", h->full_pools[i], "pool-has-capacity",
+			model__log_event(a, INFO, "pool", h->full_pools[i], "pool-has-space",
 					 "pool %s has free space again", h->full_pools[i]);
 	pb_strings_set(&h->full_pools, &h->n_full_pools, reported->full_pools, reported->n_full_pools);
 }

@@ -26,11 +26,11 @@ static void count_migration(Gantry__ClusterModel *s, const Gantry__Task *task)
 	t->downtime_ms += f->downtime_ms;
 	if (!p)
 		return;
-	t->foretold++;
-	t->foretold_total_ms += p->total_ms;
-	t->foretold_downtime_ms += p->downtime_ms;
-	t->foretold_real_total_ms += f->total_ms;
-	t->foretold_real_downtime_ms += f->downtime_ms;
+	t->predicted++;
+	t->predicted_total_ms += p->total_ms;
+	t->predicted_downtime_ms += p->downtime_ms;
+	t->predicted_actual_total_ms += f->total_ms;
+	t->predicted_actual_downtime_ms += f->downtime_ms;
 }
 
 /* ---- the start of a migration -------------------------------------------------- */

@@ -513,9 +513,9 @@ static void test_pool_full_event_is_emitted_once(void **state)
 	/* A little capacity is not worth a word. */
 	assert_int_equal(pool_has_free(f, "hostB", 110), 0);
 	assert_int_equal(pool_has_free(f, "hostB", 130), 1);
-	assert_int_equal(events_of(f, "pool-has-capacity"), 0);
+	assert_int_equal(events_of(f, "pool-has-space"), 0);
 	pool_has_free(f, "hostC", 130);
-	assert_int_equal(events_of(f, "pool-has-capacity"), 1);
+	assert_int_equal(events_of(f, "pool-has-space"), 1);
 }
 
 int main(void)

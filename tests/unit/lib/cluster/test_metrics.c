@@ -22,9 +22,9 @@ static const char model[] =
 	"'off', 'uuid': 'u2'}, 'state': 'stopped'}],'tasks': [{'kind': 'migrate', 'state': 'running'}, {'kind': "
 	"'migrate', 'state': 'done'}, {'kind': 'start', 'state': 'running'}],'pools': [{'name': 'vms'}],"
 	"'volumes': [{'pool': 'vms', 'size_bytes': 10}, {'pool': 'vms', 'size_bytes': 20}, {'pool': 'b'}],'migrated': "
-	"{'done': 3, 'failed': 1, 'transferred_bytes': 5000, 'total_ms': 12034, 'downtime_ms': 90, 'foretold': 2, "
-	"'foretold_total_ms': 8001, 'foretold_real_total_ms': 9000, 'foretold_downtime_ms': 40, "
-	"'foretold_real_downtime_ms': 60}},'soft': [{'node_id': 1, 'memory_free_bytes': 4096, 'pools': [{'name': "
+	"{'done': 3, 'failed': 1, 'transferred_bytes': 5000, 'total_ms': 12034, 'downtime_ms': 90, 'predicted': 2, "
+	"'predicted_total_ms': 8001, 'predicted_actual_total_ms': 9000, 'predicted_downtime_ms': 40, "
+	"'predicted_actual_downtime_ms': 60}},'soft': [{'node_id': 1, 'memory_free_bytes': 4096, 'pools': [{'name': "
 	"'vms', 'ok': true, 'checked': true, 'capacity_bytes': 100, 'free_bytes': 7}, {'name': 'away', 'checked': "
 	"true}],'domains': [{'uuid': 'u1', 'generation': 4, 'cpu_time_ns': 61234567890}, {'uuid': 'u1', 'generation': "
 	"3, 'cpu_time_ns': 1}]}]}";
@@ -157,8 +157,8 @@ static void test_metrics_match_cluster_state(void **state)
 		"gantry_migrations_running 1",
 		"gantry_migrations_total{result=\"failed\"} 1",
 		"gantry_migration_seconds_total 12.034",
-		"gantry_migration_foretold_seconds_total 8.001",
-		"gantry_migration_foretold_real_downtime_seconds_total 0.060",
+		"gantry_migration_predicted_seconds_total 8.001",
+		"gantry_migration_predicted_actual_downtime_seconds_total 0.060",
 	};
 	char *text = text_of(model);
 
